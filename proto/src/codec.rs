@@ -108,6 +108,7 @@ pub fn pack(message: AgentMessage) -> AgentMessage {
     }
 }
 
+/// Decompresses and decodes an agent's message, within the limits on size and field count.
 fn unpack(packed: &[u8]) -> Result<AgentMessage, Status> {
     let mut plain = Vec::new();
     DeflateDecoder::new(packed)

@@ -118,6 +118,7 @@ impl From<ReadError> for v1::ReadError {
     }
 }
 
+/// Converts a fact's time from Unix milliseconds. `family` is only for the error.
 pub fn time(family: Family, at_unix_ms: i64) -> Result<Timestamp, BadFact> {
     Timestamp::from_millisecond(at_unix_ms).map_err(|_| BadFact::Time { family, at_unix_ms })
 }
@@ -145,6 +146,7 @@ fn problem_to_wire(problem: Problem) -> v1::Problem {
 /// The prefix of the protobuf enum values for kinds of facts. The kind's key follows in upper case.
 const PREFIX: &str = "FAMILY_";
 
+/// Converts the protobuf enum number of a kind of fact.
 pub fn family(number: i32) -> Result<Family, BadFact> {
     let unknown = BadFact::UnknownFamily { number };
     let Ok(wire) = v1::Family::try_from(number) else {

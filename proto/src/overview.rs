@@ -38,6 +38,7 @@ impl Overview {
         self.switch(id).map_or(id, |switch| &switch.name)
     }
 
+    /// Finds a guest by its id, and returns it with its node.
     pub fn guest(&self, id: u32) -> Option<(&NodeOverview, &GuestOverview)> {
         for node in &self.nodes {
             if let Some(guest) = node.guests.iter().find(|guest| guest.id == id) {
@@ -71,7 +72,7 @@ impl NeedOverview {
         self.purpose.as_ref()?.kind.as_ref()
     }
 
-    /// Lists what speaks against the need, for people.
+    /// Joins the problems and findings of this network need into one line for display.
     pub fn remarks(&self) -> String {
         let findings = self.findings.iter().map(|finding| &finding.headline);
         let remarks = self.problems.iter().chain(findings);

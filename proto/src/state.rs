@@ -23,6 +23,7 @@ impl From<Option<State>> for v1::State {
 }
 
 impl v1::State {
+    /// Converts to the model's state. Returns `None` if the cluster has no such element.
     pub fn if_present(self) -> Option<State> {
         match self {
             Self::Working => Some(State::Working),

@@ -91,8 +91,8 @@ impl Incident {
         self.subject.iter().chain(effects)
     }
 
-    /// Whether the incident is this node's trouble. That of one node is not that of its peers, although
-    /// they lose their links to it.
+    /// Whether the incident affects this node or its guests. An incident about one node does not
+    /// concern its peers, although they lose their links to it.
     pub fn concerns_node(&self, name: &str) -> bool {
         let is_shared = self.subject.as_ref().and_then(Subject::node).is_none();
 

@@ -50,7 +50,7 @@ pub fn client(
     key: PrivateKeyDer<'static>,
     trust: &[CertificateDer<'static>],
 ) -> Result<ClientConfig, TlsError> {
-    let config = builder()?
+    let config = tls13_client_builder()?
         .with_root_certificates(roots(trust)?)
         .with_client_auth_cert(chain, key)
         .map_err(TlsError::Credentials)?;
@@ -60,14 +60,15 @@ pub fn client(
 /// Returns the configuration for a node without a certificate. It trusts only the CA with this
 /// fingerprint.
 pub fn unauthenticated_client(ca: Fingerprint) -> Result<ClientConfig, TlsError> {
-    let config = builder()?
+    let config = tls13_client_builder()?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(FingerprintVerifier { ca }))
         .with_no_client_auth();
     Ok(with_common_settings(config))
 }
 
-fn builder() -> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, TlsError> {
+fn tls13_client_builder()
+-> Result<rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>, TlsError> {
     ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .map_err(TlsError::Credentials)
@@ -103,7 +104,7 @@ impl ServerCertVerifier for FingerprintVerifier {
 
         let mut roots = RootCertStore::empty();
         roots.add(ca.clone().into_owned())?;
-        verifier(Arc::new(roots))?.verify_server_cert(
+        webpki_verifier(Arc::new(roots))?.verify_server_cert(
             end_entity,
             intermediates,
             server_name,
@@ -140,7 +141,7 @@ impl ServerCertVerifier for FingerprintVerifier {
     }
 }
 
-fn verifier(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, rustls::Error> {
+fn webpki_verifier(roots: Arc<RootCertStore>) -> Result<Arc<WebPkiServerVerifier>, rustls::Error> {
     WebPkiServerVerifier::builder_with_provider(roots, provider())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))

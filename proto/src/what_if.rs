@@ -16,18 +16,22 @@ impl From<Outcome> for v1::WhatIfResponse {
             premise: outcome.premise,
             rank: v1::Rank::from(outcome.rank).into(),
             worst: v1::Rank::from(outcome.worst).into(),
-            partitions: outcome.partitions.into_iter().map(partition).collect(),
-            down_nodes: names(&outcome.gone),
-            link_losses: outcome.networks.iter().map(link_loss).collect(),
-            fencing: outcome.fencing.iter().map(fencing).collect(),
-            regrouping: outcome.reforming.map(regrouping),
+            partitions: outcome
+                .partitions
+                .into_iter()
+                .map(partition_to_wire)
+                .collect(),
+            down_nodes: node_names(&outcome.gone),
+            link_losses: outcome.networks.iter().map(link_loss_to_wire).collect(),
+            fencing: outcome.fencing.iter().map(fencing_to_wire).collect(),
+            regrouping: outcome.reforming.map(regrouping_to_wire),
             explanation: outcome.trace,
             unknowns: outcome
                 .unknown
                 .into_iter()
                 .chain(outcome.unplaced.map(|servers| servers.to_string()))
                 .collect(),
-            need_losses: outcome.needs.iter().map(need_loss).collect(),
+            need_losses: outcome.needs.iter().map(need_loss_to_wire).collect(),
             not_checked: outcome.not_checked,
             consequences: outcome.consequences,
             guests: Vec::new(),
@@ -103,9 +107,9 @@ impl v1::Rank {
     }
 }
 
-fn partition(partition: Partition) -> v1::Partition {
+fn partition_to_wire(partition: Partition) -> v1::Partition {
     v1::Partition {
-        nodes: names(&partition.nodes),
+        nodes: node_names(&partition.nodes),
         votes: partition.votes,
         expected: partition.expected,
         needed: partition.needed,
@@ -118,24 +122,24 @@ fn partition(partition: Partition) -> v1::Partition {
     }
 }
 
-fn need_loss(loss: &NeedLoss) -> v1::NeedLoss {
+fn need_loss_to_wire(loss: &NeedLoss) -> v1::NeedLoss {
     v1::NeedLoss {
         purpose: Some((&loss.purpose).into()),
-        nodes: names(&loss.nodes),
+        nodes: node_names(&loss.nodes),
         is_certain: loss.is_certain,
         guests: loss.guests.clone(),
     }
 }
 
-fn link_loss(loss: &NetworkLoss) -> v1::LinkLoss {
+fn link_loss_to_wire(loss: &NetworkLoss) -> v1::LinkLoss {
     v1::LinkLoss {
         link: loss.link.into(),
-        nodes: names(&loss.nodes),
-        uncertain_nodes: names(&loss.perhaps),
+        nodes: node_names(&loss.nodes),
+        uncertain_nodes: node_names(&loss.perhaps),
     }
 }
 
-fn fencing(fencing: &Fencing) -> v1::Fencing {
+fn fencing_to_wire(fencing: &Fencing) -> v1::Fencing {
     v1::Fencing {
         node: fencing.node.to_string(),
         is_armed: match fencing.armed {
@@ -148,7 +152,7 @@ fn fencing(fencing: &Fencing) -> v1::Fencing {
     }
 }
 
-fn regrouping(reforming: Reforming) -> v1::Regrouping {
+fn regrouping_to_wire(reforming: Reforming) -> v1::Regrouping {
     v1::Regrouping {
         duration_ms: reforming.ms,
         is_dangerous: reforming.is_dangerous,
@@ -156,6 +160,6 @@ fn regrouping(reforming: Reforming) -> v1::Regrouping {
     }
 }
 
-fn names(nodes: &[NodeName]) -> Vec<String> {
+fn node_names(nodes: &[NodeName]) -> Vec<String> {
     nodes.iter().map(NodeName::to_string).collect()
 }

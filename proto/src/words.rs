@@ -83,7 +83,7 @@ impl fmt::Display for HurtGuest {
 }
 
 impl HurtGuest {
-    /// `VM 402 "db"`
+    /// Returns the guest's display name, such as `VM 402 "db"`.
     pub fn label(&self) -> String {
         guest_label(self.id, self.is_container, self.name.as_deref())
     }
@@ -99,6 +99,7 @@ pub(crate) fn guest_label(id: u32, is_container: bool, name: Option<&str>) -> St
 }
 
 impl Harm {
+    /// Describes the harm to a guest in a few words, for display.
     pub fn words(self) -> &'static str {
         match self {
             Self::Stopped => "stopped",
@@ -113,7 +114,7 @@ impl Harm {
 }
 
 impl Incident {
-    /// When it opened or last came back.
+    /// Returns when the incident opened or last reopened.
     pub fn since_unix_ms(&self) -> i64 {
         let last = self.periods.last();
         last.map_or(self.opened_unix_ms, |period| period.opened_unix_ms)

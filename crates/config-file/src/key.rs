@@ -26,7 +26,7 @@ pub trait Settings: Default {
     fn set(&mut self, key: &str, value: &Value<'_>) -> Option<Parsed<()>>;
 
     /// Reads one of the nested tables in [`Self::TABLES`], or one `[[name]]` entry of it.
-    fn take_table(&mut self, _name: &str, _inner: NestedTable<'_, '_>) {}
+    fn read_nested_table(&mut self, _name: &str, _inner: NestedTable<'_, '_>) {}
 
     /// Returns the conflicts between keys that are each valid on their own.
     fn conflicts(&self) -> Vec<KeyConflict> {
@@ -81,6 +81,7 @@ impl KeyConflict {
         }
     }
 
+    /// Points the conflict at the `[[table]]` entry with this zero-based index.
     #[must_use]
     pub fn in_row(self, row: usize) -> Self {
         Self {
@@ -192,14 +193,14 @@ impl<S: Settings> SettingsReader<S> {
         let full_name = self.full_name(declared.name);
         match value {
             DeValue::Table(table) if !declared.is_list => {
-                self.pass_to_settings(declared.name, None, offset, table);
+                self.delegate_nested_table(declared.name, None, offset, table);
             }
             DeValue::Array(rows) if declared.is_list => {
                 for (row, value) in rows.iter().enumerate() {
                     let offset = value.span().start;
                     match value.get_ref() {
                         DeValue::Table(table) => {
-                            self.pass_to_settings(declared.name, Some(row), offset, table);
+                            self.delegate_nested_table(declared.name, Some(row), offset, table);
                         }
                         _ => self.add_error(offset, not_a_list_error(&full_name)),
                     }
@@ -211,7 +212,7 @@ impl<S: Settings> SettingsReader<S> {
     }
 
     /// Lets the settings read one nested table, because only they know its type.
-    fn pass_to_settings(
+    fn delegate_nested_table(
         &mut self,
         name: &str,
         row: Option<usize>,
@@ -227,7 +228,7 @@ impl<S: Settings> SettingsReader<S> {
             key_offsets: &mut self.key_offsets,
             errors: &mut self.errors,
         };
-        self.settings.take_table(name, nested);
+        self.settings.read_nested_table(name, nested);
     }
 
     fn full_name(&self, key: &str) -> String {
@@ -324,7 +325,7 @@ macro_rules! keys {
                 }
             }
 
-            fn take_table(&mut self, name: &str, inner: $crate::NestedTable<'_, '_>) {
+            fn read_nested_table(&mut self, name: &str, inner: $crate::NestedTable<'_, '_>) {
                 match name {
                     $($($table => self.$table_field = inner.read(),)+)?
                     $($($list => self.$list_field.push(inner.read()),)+)?
@@ -394,14 +395,16 @@ fn list_known_keys<S: Settings>(prefix: &str) -> String {
 /// Counts the typos between two dotted keys. A key in the wrong table counts as one typo.
 fn key_distance(key: &str, known: &str) -> usize {
     let whole = strsim::osa_distance(key, known);
-    let without_table = strsim::osa_distance(last_part(key), last_part(known));
+    let without_table =
+        strsim::osa_distance(without_table_prefix(key), without_table_prefix(known));
     whole.min(without_table + 1)
 }
 
-fn last_part(key: &str) -> &str {
+fn without_table_prefix(key: &str) -> &str {
     key.rsplit('.').next().unwrap_or_default()
 }
 
+/// Whether `key` looks like a misspelling of the table that contains the key `known`.
 fn is_misspelt_table(key: &str, known: &str) -> bool {
     let table = known.split_once('.');
     table.is_some_and(|(table, _)| strsim::osa_distance(key, table) <= MAX_TYPOS)

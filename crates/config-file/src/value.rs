@@ -10,6 +10,7 @@ pub use toml::de::DeValue as Value;
 /// A parsed value, or an error message that is printed after the key's name.
 pub type Parsed<T> = Result<T, String>;
 
+/// Parses a string. `allowed` describes a valid value for the error message.
 pub fn text<'a>(value: &'a Value<'_>, allowed: &str) -> Parsed<&'a str> {
     value
         .as_str()
@@ -25,6 +26,7 @@ pub fn texts<'a>(value: &'a Value<'_>, allowed: &str) -> Parsed<Vec<&'a str>> {
     texts.collect()
 }
 
+/// Parses an absolute path.
 pub fn absolute(value: &Value<'_>) -> Parsed<PathBuf> {
     const ALLOWED: &str = "an absolute path in quotes";
     let path = text(value, ALLOWED)?;

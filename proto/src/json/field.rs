@@ -57,25 +57,27 @@ pub(crate) fn word<E: TryFrom<i32> + Default + Serialize, S: Serializer>(
     )
 }
 
+/// Serializes Unix milliseconds as an RFC 3339 time.
 pub(crate) fn unix_ms<S: Serializer>(
     field: &impl ProtoField<i64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    field.serialize_as(|ms| timestamp(*ms), serializer)
+    field.serialize_as(|ms| clamped_timestamp(*ms), serializer)
 }
 
+/// Serializes Unix seconds as an RFC 3339 time.
 pub(crate) fn unix_s<S: Serializer>(
     field: &impl ProtoField<i64>,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     field.serialize_as(
-        |seconds| timestamp(seconds.saturating_mul(1000)),
+        |seconds| clamped_timestamp(seconds.saturating_mul(1000)),
         serializer,
     )
 }
 
 /// Clamps a time to the years that RFC 3339 can express.
-fn timestamp(unix_ms: i64) -> Timestamp {
+fn clamped_timestamp(unix_ms: i64) -> Timestamp {
     const YEAR_0_UNIX_MS: i64 = -62_167_219_200_000;
     Timestamp::from_millisecond(unix_ms.max(YEAR_0_UNIX_MS)).unwrap_or(Timestamp::MAX)
 }
@@ -89,6 +91,7 @@ pub(crate) fn embedded<S: Serializer>(
     field.serialize_as(parse, serializer)
 }
 
+/// Serializes bytes as hexadecimal digits.
 pub(crate) fn hex<S: Serializer>(
     field: &impl ProtoField<Vec<u8>>,
     serializer: S,
