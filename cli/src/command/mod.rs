@@ -175,7 +175,7 @@ mod tests {
             let matches = clap_definition().get_matches_from(line.split(' '));
             let (_, run) = matches.subcommand().unwrap().1.subcommand().unwrap();
             let run = guard::Args::from_arg_matches(run).unwrap();
-            assert_eq!((run.json, run.cluster.name.as_str()), (true, "b"));
+            assert_eq!((run.output.json, run.cluster.name.as_str()), (true, "b"));
         }
     }
 }

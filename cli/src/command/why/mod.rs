@@ -193,7 +193,7 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
         anonymizer.apply(&mut report);
     }
     if let Some(path) = args.html.clone() {
-        std::fs::write(&path, views::why::render_post_mortem(&report))
+        std::fs::write(&path, views::why::render(&report))
             .map_err(|source| WhyError::Write { path, source })?;
     }
     Ok(report)
