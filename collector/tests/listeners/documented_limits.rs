@@ -15,7 +15,7 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),
     ("60,000; 16 per certificate", "serve.rs", &["MAX_CONNECTIONS: usize = 60_000", "MAX_PER_CERTIFICATE: usize = 16"]),
     ("4,096; 3,072 per address", "tls_listener/handshakes.rs", &["MAX_HANDSHAKES: usize = 4_096", "MAX_PER_ADDRESS: usize = 3_072"]),
-    ("3,072 per address; 5 s each", "tls_listener/listener.rs", &["HANDSHAKE: Duration = Duration::from_secs(5)"]),
+    ("3,072 per address; 5 s each", "tls_listener/listener.rs", &["HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5)"]),
     ("256; 128 per address; 10 s each", "serve.rs", &["MAX_ENROLMENTS: usize = 256", "MAX_ENROLMENTS_PER_ADDRESS: usize = 128", "ENROLMENT_TIMEOUT: Duration = Duration::from_secs(10)"]),
     ("64; 8 per address; 20 s each", "monitoring/listener.rs", &["MAX_CONNECTIONS: usize = 64", "MAX_PER_ADDRESS: usize = 8", "CONNECTION_TIMEOUT: Duration = Duration::from_secs(20)"]),
     ("2,048; 512 per address; 64 requests", "web/listener.rs", &["MAX_CONNECTIONS: usize = 2_048", "MAX_PER_ADDRESS: usize = 512", "STREAMS: u32 = 64"]),
