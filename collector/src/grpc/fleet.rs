@@ -287,10 +287,7 @@ impl AgentStream {
         };
 
         match reason {
-            Some(reason) => {
-                let more = format!("{}: {}", self.peer.identity, status.message());
-                self.refusals.refuse(reason, self.peer.address, more);
-            }
+            Some(reason) => self.refusals.refuse_request(reason, &self.peer, &status),
             None => tracing::warn!(%cluster, node, "stream ended: {}", status.message()),
         }
         status
