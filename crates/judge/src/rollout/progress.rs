@@ -10,6 +10,7 @@ use crate::lease::{LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
 use crate::rule_spec::GateEffect;
 use crate::scene::{Scene, is_running};
+use facts::ha::Ha;
 use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -190,8 +191,7 @@ fn rollout_order(scene: &Scene<'_>) -> Vec<NodeName> {
 }
 
 fn is_ha_master(node: &FreshNode<'_>) -> bool {
-    let manager = node.ha().and_then(|ha| ha.manager.as_ref());
-    manager.is_some_and(|manager| manager.master_node.as_ref() == Some(node.name()))
+    node.ha().and_then(Ha::master) == Some(node.name())
 }
 
 fn count_running_guests(node: &FreshNode<'_>) -> usize {

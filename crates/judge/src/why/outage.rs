@@ -290,7 +290,7 @@ fn restart_without_journal(name: &NodeName, up_at: Ms, timeline: &Timeline) -> C
     Case::new(name, fate, at, Some(up_at))
 }
 
-/// What the timeline shows of a node around the end of one of its boots.
+/// A node's events in the timeline around the end of one of its boots.
 #[derive(Default)]
 struct Absence {
     /// When it lost the cluster before its last line, unless it was back by then.
