@@ -157,6 +157,8 @@ systemctl start dbus.service systemd-logind.service
 systemctl start quorate-agent.service
 check 'the agent is ready before there is a corosync' systemctl is-active quorate-agent.service
 start_outside
+# An agent reads the journal's history only once. Neither may find corosync's start in it.
+poll 100 'the journal, read outside' outside_matches '.journal.known'
 if has_bonds; then build_cluster; else build_single; fi
 mount_pve first
 poll 200 'corosync, seen inside the sandbox' inside_matches '.corosync.known.quorate == true'
@@ -183,7 +185,7 @@ poll 100 'the journal, seen inside the sandbox' inside_matches '.journal.known.e
 poll 100 'routes and forwarding, seen inside the sandbox' inside_matches '.routes.known.forwards != null'
 poll 100 'the storage, seen inside the sandbox' inside_matches '.storage.known.configured[0].id == "first"'
 poll 100 'the storage, seen outside' outside_matches '.storage.known.configured[0].id == "first"'
-poll 400 'the sandbox hides no value' nothing_is_missing
+poll 300 'the sandbox hides no value' nothing_is_missing
 log "missing inside: $(missing_inside)"
 log "known values outside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/outside.json"), inside: $(jq -c '[paths(type != "object" and type != "array" and . != null)] | length' "$results/inside.json")"
 log "failed outside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/outside.json"), inside: $(jq -c '[to_entries[] | select(.value.failed?) | .key]' "$results/inside.json")"
