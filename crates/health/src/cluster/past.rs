@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
-use facts::bond::Bond;
+use crate::state::lacp;
+use facts::bond::{Bond, BondMode};
 use facts::bridge::Bridge;
 use facts::ceph::Ceph;
 use facts::cmap::Cmap;
@@ -326,6 +327,9 @@ pub struct BondPast {
     pub active_changes: TransitionTimes,
     /// The highest number of ports observed.
     pub most_ports: usize,
+    /// When the bond last changed from LACP to another mode, in the kernel or in the network files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub left_lacp_ms: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -481,6 +485,7 @@ impl NodePast {
         {
             self.learn_bonds(bonds, now);
         }
+        self.learn_bond_modes(before, seen, now);
         if has_new_fact(Family::Lldp, before, seen)
             && let Some(neighbours) = seen.lldp()
         {
@@ -748,6 +753,20 @@ impl NodePast {
                     && let Some(past) = self.port_mut(&port.name)
                 {
                     past.lacp_partner = Some(partner.clone());
+                }
+            }
+        }
+    }
+
+    /// Records when a bond leaves LACP. The files count too, because they can be the last thing that
+    /// a node reports before the new mode cuts it off.
+    fn learn_bond_modes(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+        for (name, past) in &mut self.bonds {
+            for mode_of in [lacp::running_mode, lacp::configured_mode] {
+                if mode_of(before, name) == Some(&BondMode::Ieee8023ad)
+                    && mode_of(seen, name).is_some_and(|mode| *mode != BondMode::Ieee8023ad)
+                {
+                    past.left_lacp_ms = Some(now.mono_ms);
                 }
             }
         }

@@ -176,7 +176,7 @@ registry! {
     Node(bond::bond_no_active_port),
     Node(bond::bond_ports_missing),
     Node(bond::bond_flapping),
-    Node(bond::bond_no_lacp_partner),
+    Cluster(bond::bond_no_lacp_partner),
     Node(bond::bond_partners_differ),
     Node(bond::bond_aggregators_differ),
     Node(bond::bond_port_churned),

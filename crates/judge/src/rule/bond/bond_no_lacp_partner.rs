@@ -1,17 +1,24 @@
 //! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a link
 //! aggregation group, the group is static, or the port has stopped passing frames.
+//!
+//! Also finds the reverse: a bond that has left LACP, and has lost its network with that.
 
 use crate::finding::{Finding, Severity};
-use crate::rule::NodeThresholds;
+use crate::rule::Scene;
+use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
+use crate::rule::network::stack::needs_of;
 use crate::rule::outage::is_within;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bond::{Bond, BondPort};
+use facts::bond::{Bond, BondMode, BondPort};
+use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
-use health::cluster::FreshNode;
+use health::cluster::{ConnectionState, FreshNode, Node};
 use health::element::Element;
-use health::state::lacp;
+use health::purpose::Purpose;
+use health::state::{impact, knet, lacp};
+use health::topology::Need;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-lacp-partner",
@@ -33,12 +40,116 @@ const SLOW_RATE_MS: u64 = 30_000;
 /// A new link shows a timeout until it has a partner, which LACP gives three frames.
 const FINDS_PARTNER_MS: u64 = 3 * SLOW_RATE_MS;
 
-pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Finding> {
-    let bonds = node.bonds().into_iter().flatten();
-    bonds
-        .filter(|bond| lacp::is_lacp(bond))
-        .flat_map(|bond| unanswered_lacp_findings(node, bond))
-        .collect()
+pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for node in scene.nodes() {
+        for bond in node.bonds().into_iter().flatten() {
+            if lacp::is_lacp(bond) {
+                found.extend(unanswered_lacp_findings(&node, bond));
+            } else {
+                found.extend(lost_peers_finding(scene, &node, bond));
+            }
+        }
+    }
+
+    for node in scene.cluster.nodes.values() {
+        if node.seen.connection == ConnectionState::Silent && node.past.going_down.is_none() {
+            for bond in node.past.bonds.keys() {
+                found.extend(lost_agent_finding(scene, node, bond));
+            }
+        }
+    }
+    found
+}
+
+/// Blames the bond if a corosync link over it lost its last peer when it left LACP.
+fn lost_peers_finding(scene: &Scene<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
+    let left_ms = node.node.past.bonds.get(&bond.name)?.left_lacp_ms?;
+    // Without a port that is up, the mode does not matter.
+    lacp::up(bond).next()?;
+
+    let name = node.name();
+    let graph = scene.cluster.graph(scene.now);
+    let peer_counts = knet::peer_counts(node.corosync()?);
+    let (_, link, _) = knet::all_transitions(node).find(|(_, link, times)| {
+        let need = graph.need(name, &Purpose::Corosync(*link));
+        need.is_some_and(|need| depends_on(need, &bond.name))
+            && times.latest_ms().is_some_and(|ms| follows(ms, left_ms))
+            && matches!(peer_counts.get(link), Some((0, _)))
+    })?;
+
+    let lost = impact::of_interface(node, &bond.name);
+    let to_peer = lost
+        .iter()
+        .find(|element| matches!(element, Element::Knet { link: own, .. } if *own == link));
+    let effect = format!("corosync link {link} lost its peers");
+    let found = left_lacp_finding(name, &bond.name, bond.mode.as_ref()?, &effect)
+        .with_evidence(name, Family::Corosync, format!("link {link}: disconnected"))
+        .ends_with(to_peer?.clone());
+    Some(found.impact(lost))
+}
+
+/// Blames the bond if an agent that reports over it fell silent when it left LACP.
+fn lost_agent_finding(scene: &Scene<'_>, node: &Node, bond: &IfaceName) -> Option<Finding> {
+    let left_ms = node.past.bonds.get(bond)?.left_lacp_ms?;
+    let graph = scene.cluster.graph(scene.now);
+    let agent = graph.need(&node.name, &Purpose::Collector)?;
+    if !follows(node.seen.heard_at_ms?, left_ms) || !depends_on(agent, bond) {
+        return None;
+    }
+
+    let mode = lacp::running_mode(&node.seen, bond)
+        .into_iter()
+        .chain(lacp::configured_mode(&node.seen, bond))
+        .find(|mode| **mode != BondMode::Ieee8023ad)?;
+
+    let witness = scene.nodes().next()?;
+    let mut lost = Vec::new();
+    let mut has_other_link = false;
+    for need in needs_of(&graph, &node.name) {
+        if depends_on(need, bond) {
+            lost.extend(impact::of_need(&witness, &node.name, need));
+        } else if matches!(need.purpose, Purpose::Corosync(_)) {
+            has_other_link = true;
+        }
+    }
+    if !has_other_link {
+        lost.push(Element::Node(node.name.clone()));
+    }
+
+    Some(left_lacp_finding(&node.name, bond, mode, "its agent fell silent").impact(lost))
+}
+
+/// Whether a loss at `lost_ms` can come from leaving LACP at `left_ms`. The ports go down just before
+/// the mode changes, and the switch gives up on them after three frames at the latest.
+fn follows(lost_ms: u64, left_ms: u64) -> bool {
+    let earliest_ms = left_ms.saturating_sub(Delay::SPREAD.ms());
+    (earliest_ms..=left_ms.saturating_add(FINDS_PARTNER_MS)).contains(&lost_ms)
+}
+
+fn depends_on(need: &Need, bond: &IfaceName) -> bool {
+    need.only_stack().is_some_and(|stack| stack.uses(bond))
+}
+
+/// Reports a change of mode that was followed by `effect`.
+fn left_lacp_finding(name: &NodeName, bond: &IfaceName, mode: &BondMode, effect: &str) -> Finding {
+    let text = Text::new(
+        format!("{bond} of {name} was changed from LACP to {mode}"),
+        format!("then {effect}, so the switch probably still expects LACP"),
+    );
+
+    let subject = Element::Iface(name.clone(), bond.clone());
+    Finding::new(Severity::Warning, subject, text)
+        // The loss of the node must not count as the cause of the change.
+        .with_symptoms([])
+        .delay(PINGS_NOTICE)
+        .with_evidence(name, Family::Bonds, format!("{bond}: changed to {mode}"))
+        .recovers_as(format!("{bond} of {name} carries traffic again"))
+        .remedy(format!(
+            "On the console of {name}, set `bond-mode 802.3ad` for {bond} in /etc/network/interfaces and run \
+             `ifreload -a`. Or make the switch ports suit {mode}."
+        ))
+        .undo(format!("Set `bond-mode {mode}` again."))
 }
 
 /// Returns one finding for the bond if no port that is up has an LACP partner, or else one for each
@@ -136,9 +247,15 @@ fn unanswered_port_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -
 mod tests {
     use super::RULE;
     use crate::delay::Delay;
-    use crate::testing::{ClusterFixture, mac, value};
+    use crate::network_testing::{LACP, TRUNK, configuration, disconnect, trunk};
+    use crate::rule::corosync::{corosync_node_left, corosync_quorum_lost};
+    use crate::rule::node::node_silent;
+    use crate::rule::storage::ceph_testing::causes;
+    use crate::testing::{ClusterFixture, mac, set_cmap, value};
     use expect_test::expect;
     use facts::bond::{BondMode, Churn, MiiStatus};
+    use facts::cmap::CmapValue;
+    use health::cluster::ConnectionState;
 
     const NOBODY: &str = "00:00:00:00:00:00";
 
@@ -223,5 +340,77 @@ mod tests {
             });
         }
         assert_eq!(first_delay(&fixture).ms(), 93_000);
+    }
+
+    /// Sets whether pve-03 reaches its peers, in corosync's statistics of link 0.
+    fn count_as_connected(fixture: &mut ClusterFixture, is_connected: bool) {
+        let keys = [1, 2].map(|peer| {
+            let key = format!("stats.knet.node{peer}.link0.connected");
+            (key, CmapValue::U64(is_connected.into()))
+        });
+        fixture.edit("pve-03", |report| set_cmap(report, keys));
+    }
+
+    fn running_xor() -> ClusterFixture {
+        let mut fixture = trunk(LACP);
+        count_as_connected(&mut fixture, true);
+        fixture.edit("pve-03", |report| {
+            value(&mut report.bonds)[0].mode = Some(BondMode::BalanceXor);
+        });
+        fixture
+    }
+
+    fn configured_xor() -> ClusterFixture {
+        let mut fixture = trunk(LACP);
+        let text = TRUNK.replace("{mode}", "bond-mode balance-xor");
+        fixture.edit("pve-03", |report| {
+            value(&mut report.interfaces).current = Some(configuration(&text, 3));
+        });
+        fixture
+    }
+
+    fn cut_off(fixture: &mut ClusterFixture) {
+        disconnect(fixture, 0, |one, other| one == 3 || other == 3);
+        count_as_connected(fixture, false);
+        fixture.leave(3);
+    }
+
+    #[test]
+    fn leaving_lacp_explains_lost_quorum() {
+        let mut fixture = running_xor();
+        assert!(fixture.advance_s(5).found(RULE).is_empty());
+
+        cut_off(&mut fixture);
+        expect!["warning pve-03/bond0: bond0 of pve-03 was changed from LACP to balance-xor: then corosync link 0 lost its peers, so the switch probably still expects LACP"].assert_eq(&fixture.sentences(RULE));
+        assert_eq!(causes(&fixture, corosync_quorum_lost::RULE), [RULE.name]);
+    }
+
+    #[test]
+    fn changed_file_explains_a_silent_node() {
+        let mut fixture = configured_xor();
+        assert!(fixture.found(RULE).is_empty());
+
+        fixture
+            .connection("pve-03", ConnectionState::Silent)
+            .advance_s(60);
+        expect!["warning pve-03/bond0: bond0 of pve-03 was changed from LACP to balance-xor: then its agent fell silent, so the switch probably still expects LACP"].assert_eq(&fixture.sentences(RULE));
+        assert_eq!(causes(&fixture, node_silent::RULE), [RULE.name]);
+
+        fixture.leave(3);
+        assert_eq!(causes(&fixture, corosync_node_left::RULE), [RULE.name]);
+    }
+
+    #[test]
+    fn old_change_of_mode_is_not_blamed() {
+        let mut fixture = running_xor();
+        cut_off(fixture.advance_s(120));
+        assert!(fixture.found(RULE).is_empty());
+
+        let mut fixture = configured_xor();
+        fixture
+            .advance_s(120)
+            .connection("pve-03", ConnectionState::Silent)
+            .advance_s(60);
+        assert!(fixture.found(RULE).is_empty());
     }
 }
