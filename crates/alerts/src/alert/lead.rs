@@ -22,6 +22,8 @@ pub(super) struct Lead<'a> {
     pub(super) effects: usize,
     /// The group's unmuted faults with `Urgency::AtOnce`. Can include `fault`.
     pub(super) alarms: Vec<&'a Fault>,
+    /// The start of the newest other effect that hurts guests and has outlasted its delay.
+    pub(super) harm_since_unix_ms: Option<i64>,
 }
 
 /// Selects the lead of each group for one receiver, given its routes and the mutes.
@@ -91,7 +93,19 @@ impl<'a> LeadSelector<'a> {
             cause: (fault.id != cause.id).then_some(cause),
             effects: group.effects.len() + group.planned.len(),
             alarms: unmuted,
+            harm_since_unix_ms: self.newest_harm_unix_ms(group, fault),
         })
+    }
+
+    fn newest_harm_unix_ms(&self, group: &FaultGroup<'a>, lead: &Fault) -> Option<i64> {
+        let mut newest: Option<i64> = None;
+        for effect in &group.effects {
+            let hurts_guests = !effect.text(self.findings).hurt.is_empty();
+            if effect.id != lead.id && hurts_guests && self.is_due(effect) {
+                newest = newest.max(Some(effect.since_unix_ms()));
+            }
+        }
+        newest
     }
 
     /// Whether the fault already has a message thread, or has lasted long enough to start one.

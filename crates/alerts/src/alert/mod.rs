@@ -30,6 +30,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::incident::{FaultId, Number, RETURN_MS};
 use deliveries::Deliveries;
+use health::state::{Harm, HurtGuest};
 use judge::finding::Severity;
 use weekly::Week;
 
@@ -147,6 +148,8 @@ pub struct Thread {
     pub notified: BTreeSet<FaultId>,
     /// The newest alarms that were listed since the thread last opened.
     pub alarms: BTreeSet<Alarm>,
+    /// The guests that notifications have named since the thread last opened.
+    pub hurt: BTreeSet<(u32, Harm)>,
     pub group: String,
     pub ends_quietly: bool,
     /// The highest severity sent since the thread last opened.
@@ -176,6 +179,15 @@ pub struct Alerts {
     clock_unix_ms: i64,
     /// The total number of messages given up.
     pub given_up: u64,
+}
+
+impl Thread {
+    /// Whether a notification said that the guest suffers at least this much.
+    fn has_told_of(&self, hurt: &HurtGuest) -> bool {
+        // The worst harm sorts first.
+        let as_bad = self.hurt.range(..=(hurt.guest.id, hurt.harm)).next_back();
+        as_bad.is_some_and(|(id, _)| *id == hurt.guest.id)
+    }
 }
 
 impl PendingMessage {
@@ -375,10 +387,12 @@ impl Alerts {
         at: i64,
     ) {
         let key = (receiver.to_owned(), pending.head);
+        let hurt = message.text.hurt.iter();
         let mut thread = Thread {
             members: pending.members.clone(),
             notified: pending.members.clone(),
             alarms: message.alarms.clone(),
+            hurt: hurt.map(|hurt| (hurt.guest.id, hurt.harm)).collect(),
             group: pending.group.clone(),
             ends_quietly: pending.ends_quietly,
             severity: message.severity,
@@ -395,10 +409,12 @@ impl Alerts {
             if !matches!(message.kind, MessageKind::Opened | MessageKind::Again) {
                 thread.severity = thread.severity.max(before.severity);
                 thread.alarms.extend(before.alarms);
+                thread.hurt.extend(&before.hurt);
             }
             if matches!(message.kind, MessageKind::Changed | MessageKind::Joined) {
                 thread.notified_unix_ms = before.notified_unix_ms;
                 thread.notified = before.notified;
+                thread.hurt = before.hurt;
             }
         }
 

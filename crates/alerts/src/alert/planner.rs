@@ -12,6 +12,7 @@ use crate::incident::{
     Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
 };
 use health::element::Element;
+use health::state::Harm;
 use health::state::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::lease::rollout::Rollout;
@@ -375,11 +376,14 @@ impl Planner<'_> {
             || self.composer.has_changed(&thread.sent.last, top, leads)
     }
 
-    /// Whether the lead is more severe than what the thread has reported, or brings a new urgent
-    /// fault.
+    /// Whether the lead is more severe than what the thread has reported, brings a new urgent
+    /// fault, or hurts more guests.
     fn is_worse_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let mut alarms = lead.alarms.iter();
         if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
+            return true;
+        }
+        if self.hurts_more_guests(lead, thread.sent) {
             return true;
         }
 
@@ -389,6 +393,20 @@ impl Planner<'_> {
         }
         severity > thread.sent.last.severity
             || (lead.fault.is_cluster_wide() && !thread.is_explained_by(lead))
+    }
+
+    /// Whether an effect that began after the last notification has brought harm that none has told
+    /// of. Each effect notifies once at most, however many guests follow.
+    fn hurts_more_guests(&self, lead: &Lead<'_>, sent: &Thread) -> bool {
+        let Some(since_ms) = lead.harm_since_unix_ms else {
+            return false;
+        };
+        if since_ms <= sent.notified_unix_ms || since_ms > self.input.unix_ms {
+            return false;
+        }
+
+        let mut guests = lead.fault.text(self.input.findings).hurt.iter();
+        guests.any(|hurt| hurt.harm != Harm::MayBeOffline && !sent.has_told_of(hurt))
     }
 
     /// Whether an urgent fault tells the receiver more than those that were already sent.

@@ -6,7 +6,7 @@ use judge::prediction::Prediction;
 
 use super::*;
 
-fn hurt(id: u32, harm: Harm) -> HurtGuest {
+pub(super) fn hurt(id: u32, harm: Harm) -> HurtGuest {
     let guest = Guest {
         id,
         kind: GuestKind::Machine,

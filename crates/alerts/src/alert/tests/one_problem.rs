@@ -1,7 +1,9 @@
 //! Tests that one problem is one incident with one notification, and that worse news still arrives.
 
 use super::grouping::AlertPipeline;
+use super::mute::hurt;
 use super::*;
+use health::state::Harm;
 use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
 use judge::testing::{ClusterFixture, finding_of};
 
@@ -184,4 +186,44 @@ fn muted_incident_still_sends_worse_news() {
     let sent = pipeline.run(&both, &[0, 4]);
     assert_eq!(kinds(&sent), [(MessageKind::Opened, 1)]);
     assert_eq!(sent[0].rule, both[1].rule.name);
+}
+
+/// Builds a dead switch, and a storage that is down because of it. Both hurt these guests.
+fn switch_and_storage(guests: &[u32]) -> [Finding; 2] {
+    let (switch, nas) = (Element::Switch("a".into()), Element::Storage("nas".into()));
+    let cause = rule::network::switch_down::RULE;
+    let effect = rule::storage::storage_inactive::RULE;
+
+    let mut both = [
+        finding_of(cause, Severity::Critical, switch, "switch a is down").impact([nas.clone()]),
+        finding_of(effect, Severity::Critical, nas, "storage nas is down"),
+    ];
+    for found in &mut both {
+        found.text.hurt = guests.iter().map(|id| hurt(*id, Harm::Storage)).collect();
+    }
+    both
+}
+
+#[test]
+fn later_effect_that_hurts_guests_notifies_once() {
+    let mut pipeline = pipeline();
+    let sent = pipeline.run(&switch_and_storage(&[])[..1], &[0, 4, 31]);
+    assert_eq!(kinds(&sent), [(MessageKind::Opened, 1)]);
+
+    let both = switch_and_storage(&[101]);
+    assert!(pipeline.run(&both, &[1, 4]).is_empty());
+    let sent = pipeline.run(&both, &[15, 31]);
+    assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
+    assert_eq!(sent[0].text.hurt, [hurt(101, Harm::Storage)]);
+
+    let more = switch_and_storage(&[101, 102]);
+    assert!(pipeline.run(&more, &[1, 31, 31]).is_empty());
+}
+
+#[test]
+fn later_effect_on_the_same_guests_is_no_news() {
+    let both = switch_and_storage(&[101]);
+    let mut pipeline = pipeline();
+    pipeline.run(&both[..1], &[0, 4]);
+    assert!(pipeline.run(&both, &[1, 4, 15, 31]).is_empty());
 }
