@@ -33,6 +33,8 @@ pub enum ServerReply {
     Answered,
     /// It was still silent at this time.
     Silent(u64),
+    /// It was still silent at this time, but answered again before the outage ended.
+    Recovered(u64),
 }
 
 impl PortOutage {
@@ -41,6 +43,13 @@ impl PortOutage {
 
     pub fn covers(&self, at_ms: u64) -> bool {
         self.from_ms <= at_ms && self.until_ms.is_none_or(|until_ms| at_ms < until_ms)
+    }
+
+    /// Whether the outage lasts, and can be the reason if this server is silent now.
+    pub fn can_explain_silence_of(&self, server: IpAddr) -> bool {
+        let reply = self.servers.get(&server);
+        self.until_ms.is_none()
+            && matches!(reply, Some(ServerReply::Awaited | ServerReply::Silent(_)))
     }
 
     /// Starts an outage, and notes the servers that still answer echo tests.
@@ -67,15 +76,17 @@ impl PortOutage {
         }
 
         for echo in server_echoes(facts) {
-            let Some(reply @ ServerReply::Awaited) = self.servers.get_mut(&echo.destination) else {
+            let Some(reply) = self.servers.get_mut(&echo.destination) else {
                 continue;
             };
 
-            if echo.is_answered() {
-                *reply = ServerReply::Answered;
-            } else if echo.delivery == Some(Delivery::Lost) || echo.is_unresolved {
-                *reply = ServerReply::Silent(at_ms);
-            }
+            let is_silent = echo.delivery == Some(Delivery::Lost) || echo.is_unresolved;
+            *reply = match *reply {
+                ServerReply::Awaited if echo.is_answered() => ServerReply::Answered,
+                ServerReply::Awaited if is_silent => ServerReply::Silent(at_ms),
+                ServerReply::Silent(ms) if echo.is_answered() => ServerReply::Recovered(ms),
+                unchanged => unchanged,
+            };
         }
     }
 }

@@ -195,7 +195,9 @@ impl<'a> SwitchOutage<'a> {
 
             match outage.servers.get(&address) {
                 Some(ServerReply::Answered) => return false,
-                Some(ServerReply::Silent(at_ms)) => is_silent |= self.was_down_at(*at_ms),
+                Some(ServerReply::Silent(at_ms) | ServerReply::Recovered(at_ms)) => {
+                    is_silent |= self.was_down_at(*at_ms);
+                }
                 Some(ServerReply::Awaited) | None => {}
             }
         }

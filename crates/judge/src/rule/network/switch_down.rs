@@ -435,7 +435,8 @@ fn switch_finding(
     text: Text,
     lost: &[SwitchPort<'_>],
 ) -> Finding {
-    let impact = lost_elements(lost);
+    let mut impact = lost_elements(lost);
+    impact.extend(scene.health().needs_silenced_with(lost));
     let mut text = with_consequences(text, scene, &impact);
 
     // A loss of quorum decides the remedy and its urgency.

@@ -196,3 +196,54 @@ fn short_partial_or_wider_outage_shows_nothing() {
         assert!(unplaced(&verdict).contains(&nas), "{ports:?}");
     }
 }
+
+/// Returns the alarms after sw-a has died, with one round of tests before that and one a minute after.
+fn alarms_in_outage(before: Delivery, after: &[Delivery]) -> String {
+    let mut fixture = trunk(LACP);
+    test_nas(&mut fixture, before);
+
+    for (node, port) in SW_A {
+        pull(&mut fixture, node, port);
+    }
+    for delivery in after {
+        fixture.advance_s(61);
+        test_nas(&mut fixture, *delivery);
+    }
+    alarms(&fixture)
+}
+
+/// Like [`set_echoes`], and a lost NAS does not answer ARP either.
+fn test_nas(fixture: &mut ClusterFixture, delivery: Delivery) {
+    set_echoes(fixture, delivery);
+
+    let mut entry = neighbour(NAS, "bond0.40", OUTSIDE);
+    entry.has_failed = delivery == Delivery::Lost;
+    fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
+}
+
+#[test]
+fn server_that_falls_silent_with_a_switch_is_its_effect() {
+    use Delivery::{Lost, Passed};
+
+    for after in [&[Lost][..], &[Lost, Lost, Lost]] {
+        let said = alarms_in_outage(Passed, after);
+        let start = "critical switch sw-a: 3 guests lost storage: switch sw-a is down";
+        assert!(said.starts_with(start), "{said}");
+        assert_eq!(said.lines().count(), 1, "{said}");
+    }
+}
+
+#[test]
+fn server_that_fails_at_another_time_is_its_own_alarm() {
+    use Delivery::{Lost, Passed};
+
+    let cases: [(_, &[_]); 3] = [
+        (Lost, &[Lost]),
+        (Passed, &[Passed, Passed, Lost]),
+        (Passed, &[Lost, Lost, Passed, Lost]),
+    ];
+    for (before, after) in cases {
+        let said = alarms_in_outage(before, after);
+        assert!(said.contains("critical storage nas: "), "{said}");
+    }
+}
