@@ -42,6 +42,13 @@ impl Doubt {
             kind,
         }
     }
+
+    /// Whether the interface begins or stops to send its VLANs with the service tag of 802.1ad.
+    pub fn changes_tag_type(&self) -> bool {
+        let ConfOption { key, value, .. } = &self.option;
+        matches!(key.as_str(), "vlan-protocol" | "bridge-vlan-protocol")
+            && value.eq_ignore_ascii_case("802.1ad")
+    }
 }
 
 impl fmt::Display for Doubt {

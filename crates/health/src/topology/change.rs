@@ -45,6 +45,8 @@ pub enum HarmKind {
         vlans: Vec<VlanId>,
         is_certain: bool,
     },
+    /// This interface changes between the tags of 802.1Q and 802.1ad, which a switch keeps apart.
+    OtherTagType(IfaceName),
     /// It was in a directly connected network, or had another router.
     OtherGateway {
         gateway: IpAddr,
@@ -82,7 +84,7 @@ impl HarmKind {
     /// Whether the path is certain to stop working.
     fn is_certain(&self) -> bool {
         match self {
-            Self::Defect(_) | Self::NoLink(_) | Self::LacpEnds => true,
+            Self::Defect(_) | Self::NoLink(_) | Self::OtherTagType(_) | Self::LacpEnds => true,
             Self::OtherVlan { is_certain, .. }
             | Self::OtherGateway { is_certain, .. }
             | Self::OtherPorts { is_certain, .. }
@@ -113,6 +115,9 @@ impl fmt::Display for HarmKind {
                     "the traffic is in VLAN {}, unlike on the other nodes",
                     enumerated(vlans)
                 )
+            }
+            Self::OtherTagType(interface) => {
+                write!(f, "{interface} gets another VLAN protocol than the switch")
             }
             Self::OtherGateway { gateway, .. } => {
                 write!(
@@ -293,9 +298,19 @@ fn has_server_or_gateway(need: &Need, address: IpAddr) -> bool {
 }
 
 /// Returns the harm to each need that works now. `after` are the needs that the files give.
-pub(super) fn compare(graph: &Graph, name: &NodeName, after: &[Need]) -> Option<Vec<Harm>> {
+pub(super) fn compare(
+    graph: &Graph,
+    name: &NodeName,
+    after: &[Need],
+    doubts: &[Doubt],
+) -> Option<Vec<Harm>> {
     let node = graph.nodes.get(name)?;
-    let comparison = Comparison { graph, name, node };
+    let comparison = Comparison {
+        graph,
+        name,
+        node,
+        doubts,
+    };
 
     let mut harms = Vec::new();
     for need in &node.needs {
@@ -415,6 +430,7 @@ struct Comparison<'a> {
     graph: &'a Graph,
     name: &'a NodeName,
     node: &'a GraphNode,
+    doubts: &'a [Doubt],
 }
 
 impl Comparison<'_> {
@@ -483,6 +499,13 @@ impl Comparison<'_> {
             (&need.purpose, old_path.gateway, new_path.gateway)
         {
             return Some(HarmKind::Defect(Defect::NoRoute));
+        }
+
+        // For a server that does not answer now, this can be the repair.
+        if let Some(interface) = self.interface_with_other_tag_type(old, new)
+            && !self.graph.tested.has_server_problem(self.name, need)
+        {
+            return Some(HarmKind::OtherTagType(interface.clone()));
         }
 
         let mut harms = Vec::new();
@@ -554,6 +577,23 @@ impl Comparison<'_> {
             from,
             to,
             is_certain,
+        })
+    }
+
+    /// Returns the interface that keeps a path's VLANs, but sends them with another type of tag.
+    fn interface_with_other_tag_type<'s>(
+        &self,
+        old: &Stack,
+        new: &'s Stack,
+    ) -> Option<&'s IfaceName> {
+        if new.vlans.is_empty() || new.vlans != old.vlans || new.through != old.through {
+            return None;
+        }
+
+        let mut doubts = self.doubts.iter().filter(|doubt| doubt.changes_tag_type());
+        doubts.find_map(|doubt| {
+            let mut interfaces = new.through.iter();
+            interfaces.find(|name| name.as_str() == doubt.interface)
         })
     }
 

@@ -320,9 +320,8 @@ impl Prediction {
     /// Returns the predicted change, with the harms that depend on the other nodes' paths added.
     fn complete_change(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
         let mut change = self.change.clone();
-        change
-            .harms
-            .extend(change::compare(graph, name, &self.needs)?);
+        let harms = change::compare(graph, name, &self.needs, &change.doubts)?;
+        change.harms.extend(harms);
         change.add_taken_addresses(graph, name, &self.new_addresses);
         Some(change)
     }
@@ -530,6 +529,14 @@ impl Graph {
 
     pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
         self.nodes.get(node)?.need(purpose)
+    }
+
+    /// Returns the needs of a node. Empty if the graph lacks the node.
+    pub fn needs_of(&self, node: &NodeName) -> &[Need] {
+        match self.nodes.get(node) {
+            Some(node) => &node.needs,
+            None => &[],
+        }
     }
 
     /// Returns the nodes that report their interfaces now.

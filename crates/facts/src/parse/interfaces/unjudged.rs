@@ -112,7 +112,7 @@ fn is_harmless(key: &str, value: &str) -> bool {
         "bond-min-links" => matches!(value, "0" | "1"),
         "bridge-pvid" => value == "1",
         "link-type" => value == "dummy",
-        "vlan-protocol" => value.eq_ignore_ascii_case("802.1q"),
+        "vlan-protocol" | "bridge-vlan-protocol" => value.eq_ignore_ascii_case("802.1q"),
         _ => false,
     }
 }

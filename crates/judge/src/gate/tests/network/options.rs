@@ -63,6 +63,7 @@ fn risky_options_are_quoted() {
         ("bond0.40", "address 10.40.0.200/24"),
         ("vmbr0", "address 10.10.0.254/24"),
         ("bond0.40", "vlan-protocol 802.1ad"),
+        ("vmbr0", "bridge-vlan-protocol 802.1AD"),
         ("vmbr0", "hwaddress ether 02:00:00:00:03:01"),
         ("bond0.40", "gateway 10.40.0.1"),
         ("bond0", "bond-miimon 0"),
@@ -83,7 +84,8 @@ fn risky_options_are_quoted() {
     expect![[r#"
         NO-GO: a pending network change breaks its network: for storage nas, 10.40.0.200 is in use already
         NO-GO: a pending network change breaks its network: for the gateway, 10.10.0.254 is in use already
-        WARN: `vlan-protocol 802.1ad` on bond0.40 has an unknown effect
+        NO-GO: a pending network change breaks its network: for storage nas, bond0.40 gets another VLAN protocol than the switch
+        NO-GO: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 gets another VLAN protocol than the switch
         WARN: `hwaddress ether 02:00:00:00:03:01` on vmbr0 has an unknown effect
         WARN: `gateway 10.40.0.1` on bond0.40 competes with another route
         WARN: `bond-miimon 0` on bond0 hides a dead port from the bond
