@@ -1,6 +1,5 @@
 //! The health of a switch, which follows from the nodes' ports that are plugged into it.
 
-use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::link::Link;
@@ -91,45 +90,30 @@ impl<'a> Health<'a> {
         switches
     }
 
-    /// Returns the broken needs whose server or gateway fell silent when these ports of a switch
-    /// lost their links. A bond over two switches does not help if the server has one cable.
-    pub fn needs_silenced_with(&self, ports: &[SwitchPort<'_>]) -> Vec<Element> {
-        let mut silent = BTreeSet::new();
+    /// Returns the broken storages that fell silent for a node when its port on a switch lost its
+    /// link. A bond over two switches does not help if the server has one cable.
+    pub fn storages_silenced_with(&self, ports: &[SwitchPort<'_>]) -> Vec<Element> {
+        let mut storages = Vec::new();
         for port in ports {
-            silent.extend(self.servers_silenced_with(port));
-        }
+            let Some(node) = &port.fresh else {
+                continue;
+            };
+            let Some(outage) = node.node.past.outages.get(port.iface) else {
+                continue;
+            };
 
-        let mut needs = Vec::new();
-        for node in &self.nodes {
-            for need in self.needs_of(node.name()) {
+            for need in self.needs_of(port.node) {
                 let mut servers = need.paths.iter().filter_map(|path| path.destination);
-                if servers.any(|server| silent.contains(&server))
+                if need.purpose.is_storage()
+                    && servers.any(|server| outage.can_explain_silence_of(server))
+                    && self.is_unanswered(node, need)
                     && self.need_status(node, need).state == State::Broken
                 {
-                    needs.push(Element::Need(node.name().clone(), need.purpose.clone()));
+                    storages.push(Element::Need(port.node.clone(), need.purpose.clone()));
                 }
             }
         }
-        needs
-    }
-
-    /// Returns the servers that answered the port's node until about the time that it lost its link.
-    fn servers_silenced_with(&self, port: &SwitchPort<'_>) -> Vec<IpAddr> {
-        let Some(node) = &port.fresh else {
-            return Vec::new();
-        };
-        let Some(outage) = node.node.past.outages.get(port.iface) else {
-            return Vec::new();
-        };
-
-        let mut servers = Vec::new();
-        for need in self.needs_of(port.node) {
-            if self.is_unanswered(node, need) {
-                servers.extend(need.paths.iter().filter_map(|path| path.destination));
-            }
-        }
-        servers.retain(|server| outage.can_explain_silence_of(*server));
-        servers
+        storages
     }
 
     /// Returns the ports of a switch, by its name or its chassis id.

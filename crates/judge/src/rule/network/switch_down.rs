@@ -436,7 +436,7 @@ fn switch_finding(
     lost: &[SwitchPort<'_>],
 ) -> Finding {
     let mut impact = lost_elements(lost);
-    impact.extend(scene.health().needs_silenced_with(lost));
+    impact.extend(scene.health().storages_silenced_with(lost));
     let mut text = with_consequences(text, scene, &impact);
 
     // A loss of quorum decides the remedy and its urgency.

@@ -234,6 +234,30 @@ fn server_that_falls_silent_with_a_switch_is_its_effect() {
 }
 
 #[test]
+fn switch_explains_a_silent_server_only_for_the_nodes_that_lost_it_then() {
+    let mut fixture = trunk(LACP);
+    test_nas(&mut fixture, Delivery::Passed);
+    for (node, port) in SW_A {
+        pull(&mut fixture, node, port);
+    }
+
+    fixture.advance_s(122);
+    fixture.edit_all(|node, report| {
+        for echo in &mut value(&mut report.tests).echoes {
+            echo.latency_us = Some(122);
+            if number_of(node) == 1 && echo.destination == ip(NAS) {
+                echo.delivery = Some(Delivery::Lost);
+            }
+        }
+    });
+
+    fixture.advance_s(3_600);
+    test_nas(&mut fixture, Delivery::Lost);
+    let said = alarms(&fixture);
+    assert!(said.contains("critical storage nas: "), "{said}");
+}
+
+#[test]
 fn server_that_fails_at_another_time_is_its_own_alarm() {
     use Delivery::{Lost, Passed};
 
