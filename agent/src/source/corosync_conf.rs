@@ -112,6 +112,18 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     builder.finish(value.map(Box::new))
 }
 
+/// Returns the local copy, or else the cluster's, without checking it. [`collect`] reports problems.
+pub(super) fn parse_any_copy(host: &Host) -> Option<CorosyncConf> {
+    for path in [LOCAL, CLUSTER] {
+        if let Ok(Some(file)) = host.read(path)
+            && let Ok(parsed) = corosync_conf::parse(&file.text)
+        {
+            return Some(parsed.value);
+        }
+    }
+    None
+}
+
 /// Checks whether corosync and pmxcfs could start with this configuration, and records the results
 /// and any failed checks in `start`.
 fn check_next_start(

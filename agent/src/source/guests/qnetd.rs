@@ -7,7 +7,6 @@
 use core::net::IpAddr;
 
 use facts::guests::Guests;
-use facts::reading::Reading;
 
 use crate::host::Host;
 use crate::netlink;
@@ -39,10 +38,6 @@ pub(super) fn mark_qnetd(host: &Host, mut guests: Guests, builder: &mut ReadingB
 /// Returns the address of the quorum device's server from corosync.conf. Host names are not
 /// resolved, because `pvecm qdevice setup` writes an IP address.
 fn qnetd_address(host: &Host) -> Option<IpAddr> {
-    // The `corosync_conf` source reports problems with this file.
-    let Reading::Known { value, .. } = corosync_conf::collect(host) else {
-        return None;
-    };
-    let conf = value.local.or(value.cluster)?;
+    let conf = corosync_conf::parse_any_copy(host)?;
     conf.quorum.device?.host?.parse().ok()
 }
