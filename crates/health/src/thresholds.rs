@@ -100,8 +100,7 @@ thresholds! {
     memory_pressure_percent: u32 = 10;
     clock_skew_ms: u32 = 1_000;
     certificate_days: u32 = 14;
-    /// How long HA fencing can be switched off, or a node in HA maintenance, without a lease before
-    /// that is reported.
+    /// How long a node can be in HA maintenance without a lease before that is reported.
     maintenance_without_lease_s: u32 = 3_600;
 }
 

@@ -16,7 +16,7 @@ use facts::bond::{Bond, BondMode};
 use facts::bridge::Bridge;
 use facts::ceph::Ceph;
 use facts::cmap::Cmap;
-use facts::ha::{FencingState, Ha, HaNodeState, LrmState};
+use facts::ha::{Ha, HaNodeState, LrmState};
 use facts::hardware_address::HardwareAddress;
 use facts::host::{HostLoad, PortTraffic};
 use facts::link::Link;
@@ -367,8 +367,6 @@ pub struct NodePast {
     /// The nodes in HA maintenance according to this node's `/etc/pve`, and when each was first
     /// seen in it.
     pub maintenance_since_ms: BTreeMap<NodeName, u64>,
-    /// When HA was first seen disarmed, that is, with fencing switched off.
-    pub disarmed_since_ms: Option<u64>,
     /// The shutdown in progress. Set until the node reports another power state or boots again.
     pub going_down: Option<GoingDown>,
     /// Set while the node shuts down.
@@ -659,7 +657,7 @@ impl NodePast {
         }
     }
 
-    /// Records since when each node is in HA maintenance, and since when HA is disarmed.
+    /// Records since when each node is in HA maintenance.
     fn learn_ha(&mut self, ha: &Ha, now: Now) {
         let manager = ha.manager.as_ref();
 
@@ -672,10 +670,6 @@ impl NodePast {
                 self.maintenance_since_ms.insert(node.clone(), since_ms);
             }
         }
-
-        let disarm = manager.and_then(|manager| manager.disarm.as_ref());
-        let is_disarmed = disarm.is_some_and(|disarm| disarm.state != Some(FencingState::Armed));
-        self.disarmed_since_ms = is_disarmed.then(|| self.disarmed_since_ms.unwrap_or(now.mono_ms));
     }
 
     /// Updates each interface's history of speed, carrier and errors.

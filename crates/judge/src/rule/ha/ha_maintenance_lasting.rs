@@ -1,5 +1,5 @@
-//! Finds HA left disarmed, or a node left in HA maintenance mode, for suspiciously long although
-//! nobody holds a maintenance lease.
+//! Finds a node that was left in HA maintenance mode for suspiciously long, although nobody holds a
+//! maintenance lease.
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
@@ -30,11 +30,6 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     };
 
     let mut found = Vec::new();
-    if let Some(since_ms) = witness.past.disarmed_since_ms
-        && let Some(minutes) = minutes_if_too_long(scene, since_ms)
-    {
-        found.push(disarmed_finding(scene, &witness.name, minutes));
-    }
     for (name, since_ms) in &witness.past.maintenance_since_ms {
         if let Some(minutes) = minutes_if_too_long(scene, *since_ms) {
             found.push(ha_maintenance_finding(name, &witness.name, minutes));
@@ -43,13 +38,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-/// Whether HA is still disarmed, or the node still in HA maintenance. The finding can vanish
-/// earlier, because its timer restarts with the collector or another witness.
+/// Whether the node is still in HA maintenance. The finding can vanish earlier, because its
+/// timer restarts with the collector or another witness.
 pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
-    ha_witness(scene).is_some_and(|node| match subject {
-        Element::Node(name) => node.past.maintenance_since_ms.contains_key(name),
-        _ => node.past.disarmed_since_ms.is_some(),
-    })
+    let (Some(witness), Element::Node(name)) = (ha_witness(scene), subject) else {
+        return false;
+    };
+    witness.past.maintenance_since_ms.contains_key(name)
 }
 
 /// Returns the node whose report of HA counts.
@@ -64,19 +59,6 @@ fn minutes_if_too_long(scene: &Scene<'_>, since_ms: u64) -> Option<u64> {
     let limit_ms = u64::from(scene.thresholds.maintenance_without_lease_s) * 1_000;
     let duration_ms = scene.now.mono_ms.saturating_sub(since_ms);
     (duration_ms > limit_ms).then_some(duration_ms / 60_000)
-}
-
-fn disarmed_finding(scene: &Scene<'_>, witness: &NodeName, minutes: u64) -> Finding {
-    let text = Text::new(
-        format!("HA has been disarmed in the whole cluster for {minutes} min"),
-        "no guest is recovered if its node dies",
-    );
-
-    Finding::new(Severity::Warning, Element::Cluster, text)
-        .affects(scene.cluster.nodes.keys())
-        .with_evidence(witness, Family::Ha, "manager_status: disarm")
-        .remedy("When the work is done, run `ha-manager crm-command arm-ha`.")
-        .undo("`ha-manager crm-command disarm-ha freeze`")
 }
 
 fn ha_maintenance_finding(name: &NodeName, witness: &NodeName, minutes: u64) -> Finding {
@@ -103,7 +85,7 @@ mod tests {
     use super::RULE;
     use crate::testing::{ClusterFixture, name, value};
     use expect_test::expect;
-    use facts::ha::{Disarm, FencingState, HaNodeState};
+    use facts::ha::HaNodeState;
     use health::cluster::ha_testing::with_ha;
 
     #[test]
@@ -129,24 +111,5 @@ mod tests {
         state(&mut fixture, HaNodeState::Online);
         assert!(!super::may_persist(&fixture.scene(), &subject));
         assert!(fixture.found(RULE).is_empty());
-    }
-
-    #[test]
-    fn reports_disarmed_cluster_after_an_hour() {
-        let mut fixture = ClusterFixture::with_nodes(3);
-        with_ha(&mut fixture);
-        fixture.edit_all(|_, report| {
-            value(&mut report.ha).manager.as_mut().unwrap().disarm = Some(Disarm {
-                state: Some(FencingState::Disarmed),
-                ..Disarm::default()
-            });
-        });
-        assert!(fixture.found(RULE).is_empty());
-        assert!(super::may_persist(
-            &fixture.scene(),
-            &super::Element::Cluster
-        ));
-        fixture.advance_s(7_200);
-        expect!["warning the cluster: HA has been disarmed in the whole cluster for 120 min: no guest is recovered if its node dies"].assert_eq(&fixture.sentences(RULE));
     }
 }
