@@ -99,7 +99,7 @@ fn logged_fault_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment
     }
 
     let mut moments = timeline.between(case.at, case.at);
-    moments.find(|moment| matches!(moment.what, What::Symptom(..)))
+    moments.find(|moment| moment.node == case.node && matches!(moment.what, What::Symptom(..)))
 }
 
 pub(super) fn describe_moment(moment: &Moment) -> String {
