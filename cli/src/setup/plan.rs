@@ -351,7 +351,7 @@ fn removal_actions(host: &Host, is_collector: bool, is_node: bool) -> Vec<Action
 /// Returns what the admin should know before agreeing to the installation.
 fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> Vec<String> {
     let from = match &source.files {
-        Some((dir, _)) => format!("The packages come from {}. ", dir.display()),
+        Some((dir, _)) => format!("The packages come from `{}`. ", dir.display()),
         None => String::new(),
     };
     let mut notes = vec![format!(
