@@ -59,6 +59,13 @@ pub struct Now {
     pub unix_ms: i64,
 }
 
+impl Now {
+    /// Whether `at_ms`, a time on the monotonic clock, is less than `window_ms` ago.
+    pub fn is_within(self, at_ms: Option<u64>, window_ms: u64) -> bool {
+        at_ms.is_some_and(|at_ms| self.mono_ms < at_ms.saturating_add(window_ms))
+    }
+}
+
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Cluster {
     /// The cluster's name, as the nodes report it. Empty until the first one does.

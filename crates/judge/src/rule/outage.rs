@@ -52,12 +52,7 @@ pub(super) fn quote_exit_reason(node: &FreshNode<'_>, daemon: Daemon) -> String 
 /// Whether corosync was stopped so recently that this can be a restart.
 pub(super) fn may_be_restarting(node: &FreshNode<'_>) -> bool {
     let stopped_ms = node.node.past.stopped_corosync_ms;
-    is_within(stopped_ms, RESTARTS_WITHIN_MS, node) && !is_shutting_down(node)
-}
-
-/// Whether `at_ms` is less than `window_ms` ago.
-pub(super) fn is_within(at_ms: Option<u64>, window_ms: u64, node: &FreshNode<'_>) -> bool {
-    at_ms.is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(window_ms))
+    node.now.is_within(stopped_ms, RESTARTS_WITHIN_MS) && !is_shutting_down(node)
 }
 
 pub(super) fn is_shutting_down(node: &FreshNode<'_>) -> bool {
@@ -96,7 +91,7 @@ pub(super) fn is_watchdog_armed(node: &FreshNode<'_>) -> bool {
 pub(super) fn delay_after_recent_outage(found: Finding, node: &FreshNode<'_>) -> Finding {
     let past = &node.node.past;
     let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
-    if is_within(regained_ms, Delay::LASTING.ms(), node) {
+    if node.now.is_within(regained_ms, Delay::LASTING.ms()) {
         found.delay(Delay::LASTING)
     } else {
         found

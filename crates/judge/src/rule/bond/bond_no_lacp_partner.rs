@@ -4,10 +4,10 @@
 //! Also finds the reverse: a bond that has left LACP, and has lost its network with that.
 
 use crate::finding::{Finding, Severity};
+use crate::lease::Lease;
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
-use crate::rule::network::stack::needs_of;
-use crate::rule::outage::is_within;
+use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, BondPort};
@@ -46,20 +46,29 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         for bond in node.bonds().into_iter().flatten() {
             if lacp::is_lacp(bond) {
                 found.extend(unanswered_lacp_findings(&node, bond));
-            } else {
+            } else if !is_worked_on(scene, node.name()) {
                 found.extend(lost_peers_finding(scene, &node, bond));
             }
         }
     }
 
     for node in scene.cluster.nodes.values() {
-        if node.seen.connection == ConnectionState::Silent && node.past.going_down.is_none() {
+        if node.seen.connection == ConnectionState::Silent
+            && node.past.going_down.is_none()
+            && !is_worked_on(scene, &node.name)
+        {
             for bond in node.past.bonds.keys() {
                 found.extend(lost_agent_finding(scene, node, bond));
             }
         }
     }
     found
+}
+
+/// Whether the node is in maintenance, in which its bond can change before the switch does.
+fn is_worked_on(scene: &Scene<'_>, node: &NodeName) -> bool {
+    let lease = scene.leases.and_then(|leases| leases.lease_of(node));
+    lease.is_some_and(Lease::expects_downtime)
 }
 
 /// Blames the bond if a corosync link over it lost its last peer when it left LACP.
@@ -83,9 +92,12 @@ fn lost_peers_finding(scene: &Scene<'_>, node: &FreshNode<'_>, bond: &Bond) -> O
         .iter()
         .find(|element| matches!(element, Element::Knet { link: own, .. } if *own == link));
     let effect = format!("corosync link {link} lost its peers");
-    let found = left_lacp_finding(name, &bond.name, bond.mode.as_ref()?, &effect)
+    let mut found = left_lacp_finding(name, &bond.name, bond.mode.as_ref()?, &effect)
         .with_evidence(name, Family::Corosync, format!("link {link}: disconnected"))
         .ends_with(to_peer?.clone());
+
+    let needs = graph.needs_of(name).iter();
+    found.severity = Damage(needs.filter(|need| depends_on(need, &bond.name)).collect()).severity();
     Some(found.impact(lost))
 }
 
@@ -106,7 +118,7 @@ fn lost_agent_finding(scene: &Scene<'_>, node: &Node, bond: &IfaceName) -> Optio
     let witness = scene.nodes().next()?;
     let mut lost = Vec::new();
     let mut has_other_link = false;
-    for need in needs_of(&graph, &node.name) {
+    for need in graph.needs_of(&node.name) {
         if depends_on(need, bond) {
             lost.extend(impact::of_need(&witness, &node.name, need));
         } else if matches!(need.purpose, Purpose::Corosync(_)) {
@@ -180,7 +192,7 @@ fn partner_wait_delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
     let new_link = Delay::CONFIRM.after_timer(FINDS_PARTNER_MS);
     let has_booted = node.node.past.boots.within(new_link.ms(), node.now) > 0;
     let has_lost_partner = node.node.past.ports.get(&port.name).is_some_and(|past| {
-        past.lacp_partner.is_some() && !is_within(past.got_carrier_ms, new_link.ms(), node)
+        past.lacp_partner.is_some() && !node.now.is_within(past.got_carrier_ms, new_link.ms())
     });
 
     // On a link that stayed up, LACP has already waited for its three frames.
@@ -247,6 +259,7 @@ fn unanswered_port_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -
 mod tests {
     use super::RULE;
     use crate::delay::Delay;
+    use crate::lease::testing::take;
     use crate::network_testing::{LACP, TRUNK, configuration, disconnect, trunk};
     use crate::rule::corosync::{corosync_node_left, corosync_quorum_lost};
     use crate::rule::node::node_silent;
@@ -381,7 +394,7 @@ mod tests {
         assert!(fixture.advance_s(5).found(RULE).is_empty());
 
         cut_off(&mut fixture);
-        expect!["warning pve-03/bond0: bond0 of pve-03 was changed from LACP to balance-xor: then corosync link 0 lost its peers, so the switch probably still expects LACP"].assert_eq(&fixture.sentences(RULE));
+        expect!["critical pve-03/bond0: bond0 of pve-03 was changed from LACP to balance-xor: then corosync link 0 lost its peers, so the switch probably still expects LACP"].assert_eq(&fixture.sentences(RULE));
         assert_eq!(causes(&fixture, corosync_quorum_lost::RULE), [RULE.name]);
     }
 
@@ -398,6 +411,16 @@ mod tests {
 
         fixture.leave(3);
         assert_eq!(causes(&fixture, corosync_node_left::RULE), [RULE.name]);
+    }
+
+    #[test]
+    fn change_of_mode_in_a_maintenance_is_not_blamed() {
+        let mut fixture = configured_xor();
+        take(&mut fixture, "pve-03");
+        fixture
+            .connection("pve-03", ConnectionState::Silent)
+            .advance_s(60);
+        assert!(fixture.found(RULE).is_empty());
     }
 
     #[test]

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::needs_of;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::IfaceName;
@@ -36,7 +35,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let needs = needs_of(&graph, node.name()).iter();
+        let needs = graph.needs_of(node.name()).iter();
         let mut diverted: BTreeMap<&IfaceName, Vec<(&Need, &Path)>> = BTreeMap::new();
         for need in needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))) {
             for path in need.paths.iter().filter(|path| path.is_diverted) {

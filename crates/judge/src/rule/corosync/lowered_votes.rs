@@ -1,6 +1,5 @@
 //! Helpers for clusters in which somebody ran `pvecm expected`.
 
-use crate::rule::outage::is_within;
 use facts::corosync_conf::CorosyncConf;
 use health::cluster::FreshNode;
 use health::state::votes::forced_quorum;
@@ -11,5 +10,7 @@ const JUST_FORCED_MS: u64 = 60_000;
 /// Whether the node's quorum was forced within the last minute.
 pub(crate) fn is_just_forced(node: &FreshNode<'_>, conf: &CorosyncConf) -> bool {
     forced_quorum(node, conf).is_some()
-        && is_within(node.node.past.regained_quorum_ms, JUST_FORCED_MS, node)
+        && node
+            .now
+            .is_within(node.node.past.regained_quorum_ms, JUST_FORCED_MS)
 }

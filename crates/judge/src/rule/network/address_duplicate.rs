@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::needs_of;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::hardware_address::HardwareAddress;
@@ -178,7 +177,7 @@ fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> 
     let mut elements = vec![Element::Iface(name.clone(), interface.clone())];
     let (mut loses_a_link, mut keeps_a_link) = (false, false);
 
-    for need in needs_of(graph, name) {
+    for need in graph.needs_of(name) {
         let stack = need.stacks().find(|stack| stack.top() == Some(interface));
         let Some(stack) = stack.filter(|_| !need.purpose.is_guest_network()) else {
             keeps_a_link |= matches!(need.purpose, Purpose::Corosync(_));

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::finding::Finding;
 use crate::rule::Scene;
-use crate::rule::network::stack::{Damage, needs_of};
+use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -37,7 +37,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in scene.nodes() {
         let mut broken: BTreeMap<Element, (&Defect, Vec<&Need>)> = BTreeMap::new();
-        for need in needs_of(&graph, node.name()) {
+        for need in graph.needs_of(node.name()) {
             if let Some(defect) = health.harmful_defect(need)
                 && let Some(subject) = defect_subject(node.name(), need, defect)
             {

@@ -7,14 +7,6 @@ use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::topology::{Failures, Graph, GraphNode, Need, PathState, Stack};
 
-/// Returns the needs of a node. Empty if the graph lacks the node.
-pub(crate) fn needs_of<'a>(graph: &'a Graph, name: &NodeName) -> &'a [Need] {
-    match graph.nodes.get(name) {
-        Some(node) => &node.needs,
-        None => &[],
-    }
-}
-
 /// Returns what a finding about an unreachable server reports as lost: the silent node that runs
 /// the server, or else the need.
 pub(crate) fn unreachable_server_symptom(

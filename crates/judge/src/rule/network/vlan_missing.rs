@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::configured;
-use crate::rule::network::stack::{Damage, needs_of};
+use crate::rule::network::stack::Damage;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule::network::vlans::VlanSet;
 use crate::rule_spec::*;
@@ -294,7 +294,7 @@ impl MissingVlanGroup<'_> {
         why: &str,
     ) -> Finding {
         let name = self.node.name();
-        let needs = needs_of(graph, name).iter();
+        let needs = graph.needs_of(name).iter();
         let damage = Damage(needs.filter(|need| self.breaks(health, need)).collect());
 
         let headline = format!("{} missing on {bridge} of {name}", self.vlans_are());

@@ -65,18 +65,14 @@ pub(crate) fn has_recently_returned(scene: &Scene<'_>, name: &NodeName, window_m
         return false;
     };
     if node.past.boots.within(window_ms, scene.now) > 0
-        || is_recent(scene, node.past.regained_quorum_ms, window_ms)
+        || scene.now.is_within(node.past.regained_quorum_ms, window_ms)
     {
         return true;
     }
 
     node.past.ports.iter().any(|(port, past)| {
-        is_recent(scene, past.got_carrier_ms, window_ms) && carries_ceph(scene, name, port)
+        scene.now.is_within(past.got_carrier_ms, window_ms) && carries_ceph(scene, name, port)
     })
-}
-
-fn is_recent(scene: &Scene<'_>, at_ms: Option<u64>, window_ms: u64) -> bool {
-    at_ms.is_some_and(|at_ms| scene.now.mono_ms.saturating_sub(at_ms) < window_ms)
 }
 
 fn carries_ceph(scene: &Scene<'_>, name: &NodeName, port: &IfaceName) -> bool {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::{needs_of, unreachable_server_symptom};
+use crate::rule::network::stack::unreachable_server_symptom;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -109,7 +109,7 @@ fn failing_storages<'a>(
     let mut ids = BTreeSet::from_iter(inactive.into_iter().flatten().map(String::as_str));
 
     // pvestatd can hang on a dead server, and then reports nothing at all.
-    for need in needs_of(graph, node.name()) {
+    for need in graph.needs_of(node.name()) {
         if let Purpose::Storage(id) = &need.purpose
             && health.is_unanswered(node, need)
         {
