@@ -32,7 +32,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
         elsewhere: GatePolicy::Warn(When::Always),
     },
     acceptable: true,
-    recovery: "the link is back, or no longer needed",
+    recovery: "the link is back (or no longer needed)",
 });
 
 /// The time that a port gets to negotiate after a boot, and in which a node that has lost power is

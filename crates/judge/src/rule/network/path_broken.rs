@@ -27,7 +27,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
         elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
-    recovery: "the path works again, or is no longer needed",
+    recovery: "the path works again (or is no longer needed)",
 });
 
 /// Returns a finding for each interface or node whose settings break a needed path, with all needs

@@ -446,13 +446,18 @@ fn switch_finding(
     if has_no_quorum {
         text.headline = format!("no quorum: {}", text.headline);
     }
+
+    let name = match switch {
+        UNKNOWN => "the switch of these ports".to_owned(),
+        known => format!("switch {known}"),
+    };
     let remedy = if has_no_quorum {
         format!(
-            "Restore switch {switch} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`."
+            "Restore {name} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`."
         )
     } else {
         format!(
-            "Check switch {switch}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
+            "Check {name}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
         )
     };
 

@@ -32,7 +32,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
         elsewhere: GatePolicy::Warn(When::TrafficMoves),
     },
     acceptable: true,
-    recovery: "it is active again, or no longer needed",
+    recovery: "it is active again (or no longer needed)",
 });
 
 /// One node's loss of a storage.
