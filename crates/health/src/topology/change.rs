@@ -116,9 +116,7 @@ impl fmt::Display for HarmKind {
                     enumerated(vlans)
                 )
             }
-            Self::OtherTagType(interface) => {
-                write!(f, "{interface} gets another VLAN protocol than the switch")
-            }
+            Self::OtherTagType(name) => write!(f, "{name} changes its VLAN protocol"),
             Self::OtherGateway { gateway, .. } => {
                 write!(
                     f,

@@ -84,8 +84,8 @@ fn risky_options_are_quoted() {
     expect![[r#"
         NO-GO: a pending network change breaks its network: for storage nas, 10.40.0.200 is in use already
         NO-GO: a pending network change breaks its network: for the gateway, 10.10.0.254 is in use already
-        NO-GO: a pending network change breaks its network: for storage nas, bond0.40 gets another VLAN protocol than the switch
-        NO-GO: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 gets another VLAN protocol than the switch
+        NO-GO: a pending network change breaks its network: for storage nas, bond0.40 changes its VLAN protocol
+        NO-GO: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 changes its VLAN protocol
         WARN: `hwaddress ether 02:00:00:00:03:01` on vmbr0 has an unknown effect
         WARN: `gateway 10.40.0.1` on bond0.40 competes with another route
         WARN: `bond-miimon 0` on bond0 hides a dead port from the bond
