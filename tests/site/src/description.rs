@@ -27,6 +27,8 @@ pub struct Site {
     pub nodes: usize,
     /// Whether the site needs user-mode Linux: for bonds, VLANs, spanning tree or Open vSwitch.
     pub user_mode: bool,
+    /// Whether the site or its mistakes use nftables, which user-mode Linux lacks.
+    pub nftables: bool,
     /// Whether nodes and switches run lldpd.
     pub lldp: bool,
     /// The switches that send no LLDP although the nodes listen. Simulator only.

@@ -282,7 +282,9 @@ impl Event {
             all.extend(of_server(name, storage));
         }
         all.extend(of_guests(site).into_iter().map(Self::Harmless));
-        all.retain(|event| !event.needs_user_mode() || site.nodes <= MAX_USER_MODE_NODES);
+        if site.nodes > MAX_USER_MODE_NODES || site.nftables {
+            all.retain(|event| !event.needs_user_mode());
+        }
 
         for name in &site.from_start {
             if let Some(fault) = all.iter().find(|event| event.to_string() == *name) {
