@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use super::{GoingDown, NodePast, Now};
 use crate::cluster::ConnectionState;
-use facts::name::NodeName;
+use facts::bond::BondMode;
+use facts::name::{IfaceName, NodeName};
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// A fact that a node reported, with the time at which it was read.
@@ -54,6 +55,19 @@ impl NodeFacts {
         self.connection == other.connection
             && self.boot_id == other.boot_id
             && (Arc::ptr_eq(&self.facts, &other.facts) || own.eq(others))
+    }
+
+    /// Returns the mode that the kernel last showed for a bond.
+    pub fn running_bond_mode(&self, name: &IfaceName) -> Option<&BondMode> {
+        let bond = self.bonds()?.iter().find(|bond| bond.name == *name)?;
+        bond.mode.as_ref()
+    }
+
+    /// Returns the mode that the network files last gave a bond.
+    pub fn configured_bond_mode(&self, name: &IfaceName) -> Option<&BondMode> {
+        let conf = self.interfaces()?.current.as_ref()?;
+        let details = conf.interface(name.as_str())?.details.as_ref()?;
+        details.bond_mode.as_ref()
     }
 
     /// Treats a whole report as read just now, and keeps the parts that an agent would send.

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
-use crate::state::lacp;
 use facts::bond::{Bond, BondMode};
 use facts::bridge::Bridge;
 use facts::ceph::Ceph;
@@ -756,7 +755,10 @@ impl NodePast {
     /// a node reports before the new mode cuts it off.
     fn learn_bond_modes(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         for (name, past) in &mut self.bonds {
-            for mode_of in [lacp::running_mode, lacp::configured_mode] {
+            for mode_of in [
+                NodeFacts::running_bond_mode,
+                NodeFacts::configured_bond_mode,
+            ] {
                 if mode_of(before, name) == Some(&BondMode::Ieee8023ad)
                     && mode_of(seen, name).is_some_and(|mode| *mode != BondMode::Ieee8023ad)
                 {

@@ -7,28 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, MiiStatus, is_passing, is_timed_out};
 use facts::hardware_address::HardwareAddress;
-use facts::name::{IfaceName, NodeName};
-use facts::report::{Facts as _, Family};
+use facts::name::NodeName;
+use facts::report::Family;
 
 use super::{State, Status};
-use crate::cluster::{FreshNode, NodeFacts};
+use crate::cluster::FreshNode;
 use crate::element::Element;
 
 pub fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)
-}
-
-/// Returns the mode that the kernel last showed for the bond.
-pub fn running_mode<'a>(facts: &'a NodeFacts, name: &IfaceName) -> Option<&'a BondMode> {
-    let bond = facts.bonds()?.iter().find(|bond| bond.name == *name)?;
-    bond.mode.as_ref()
-}
-
-/// Returns the mode that the network files last gave the bond.
-pub fn configured_mode<'a>(facts: &'a NodeFacts, name: &IfaceName) -> Option<&'a BondMode> {
-    let conf = facts.interfaces()?.current.as_ref()?;
-    let details = conf.interface(name.as_str())?.details.as_ref()?;
-    details.bond_mode.as_ref()
 }
 
 /// Returns the bond's ports that are up.

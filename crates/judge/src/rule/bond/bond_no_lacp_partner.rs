@@ -110,9 +110,13 @@ fn lost_agent_finding(scene: &Scene<'_>, node: &Node, bond: &IfaceName) -> Optio
         return None;
     }
 
-    let mode = lacp::running_mode(&node.seen, bond)
+    let modes = [
+        node.seen.running_bond_mode(bond),
+        node.seen.configured_bond_mode(bond),
+    ];
+    let mode = modes
         .into_iter()
-        .chain(lacp::configured_mode(&node.seen, bond))
+        .flatten()
         .find(|mode| **mode != BondMode::Ieee8023ad)?;
 
     let witness = scene.nodes().next()?;
