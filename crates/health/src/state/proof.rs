@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use facts::bridge::{Bridge, LearntAddresses, Silence};
+use facts::bridge::{Bridge, Silence};
 use facts::name::{IfaceName, VlanId};
 use facts::network_tests::{Delivery, Echo};
 use facts::proof::{Readings, Traffic};
@@ -15,9 +15,6 @@ use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
 use crate::topology::{Need, PathState, Stack, endpoints};
 
-/// A VLAN that other nodes hear needs new proof after this time. Until then it can just be that no frame
-/// was addressed to this node.
-const MAX_SILENCE: SignedDuration = SignedDuration::from_hours(1);
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;
 
@@ -145,29 +142,24 @@ impl Health<'_> {
             return Proof::Answer;
         }
 
-        let last = last_traffic_at(node, stack);
-        if traffic.is_none() && last.is_none() {
+        if traffic.is_none() && last_traffic_at(node, stack).is_none() {
             return match self.is_used_as_trunk(node, need, stack) {
                 true => Proof::Traffic,
                 false => Proof::NeverSeen,
             };
         }
 
-        match self.misses_traffic_of_peers(node, need, stack, last) {
+        match self.misses_traffic_of_peers(node, need, stack) {
             true => Proof::FellSilent,
             false => Proof::Remembered,
         }
     }
 
-    /// Whether other nodes receive traffic in this network that this node should receive too, but
-    /// does not. `last` is when it last did.
-    fn misses_traffic_of_peers(
-        &self,
-        node: &FreshNode<'_>,
-        need: &Need,
-        stack: &Stack,
-        last: Option<Timestamp>,
-    ) -> bool {
+    /// Whether another node has heard this network clearly more recently than this one.
+    ///
+    /// That is also true of a healthy VLAN without broadcasts. But a VLAN that was taken off the
+    /// node's trunk looks exactly the same, and only a test tells them apart.
+    fn misses_traffic_of_peers(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
         let traffic = self.traffic_on(node, stack);
         let knows_addresses = traffic.is_some_and(|traffic| traffic.addresses > 0);
         let has_listened =
@@ -176,39 +168,18 @@ impl Health<'_> {
         let is_silent = knows_addresses
             || has_listened(SignedDuration::from_secs(Silence::LONG_S.cast_signed()));
         let has_forgotten = !knows_addresses && has_listened(Bridge::AGEING);
-        let is_old = !knows_addresses && last.is_some_and(|at| age(node, at) > MAX_SILENCE);
-        let expects_answers = self.has_address_or_guest_in(node, stack);
 
         for peer in self.nodes.iter().filter(|peer| peer.name() != node.name()) {
-            let Some(theirs) = self.graph.need(peer.name(), &need.purpose) else {
-                continue;
-            };
-            let Some(theirs) = theirs.only_stack() else {
-                continue;
-            };
-            let heard = self.traffic_on(peer, theirs);
-            let Some(heard) = heard.filter(|heard| heard.addresses > 0) else {
-                continue;
-            };
-
-            // A node without stations gets only the frames that go to all ports.
-            let is_missed = heard.silence == Silence::None
-                && (expects_answers || !self.has_address_or_guest_in(peer, theirs));
-            let is_busy = heard.addresses >= LearntAddresses::BUSY;
-            if (is_silent && is_missed) || (has_forgotten && is_busy) || is_old {
+            if let Some(theirs) = self.graph.need(peer.name(), &need.purpose)
+                && let Some(theirs) = theirs.only_stack()
+                && let Some(heard) = self.traffic_on(peer, theirs)
+                && heard.addresses > 0
+                && (has_forgotten || (is_silent && heard.silence == Silence::None))
+            {
                 return true;
             }
         }
         false
-    }
-
-    /// Whether the node has an address or a running guest in the stack's network.
-    fn has_address_or_guest_in(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
-        self.needs_of(node.name()).any(|need| {
-            let is_unused =
-                matches!(need.purpose, Purpose::Guests { .. }) && need.guests.is_empty();
-            !is_unused && need.stacks().any(|other| is_same_network(other, stack))
-        })
     }
 
     /// Whether a connected corosync link uses the same ports and VLANs as `stack`.

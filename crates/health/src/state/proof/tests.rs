@@ -1,4 +1,4 @@
-use facts::bridge::BridgePort;
+use facts::bridge::{BridgePort, LearntAddresses};
 use facts::ha_config::Datacenter;
 use facts::link::Link;
 use facts::network_tests::Delivery::{Lost, Passed};
@@ -156,27 +156,21 @@ fn proof_ends_with_a_change_of_the_cable() {
 }
 
 #[test]
-fn silence_contradicts_a_proof_if_the_node_should_hear_something() {
-    // Whether guests run on pve-02 and pve-03, what pve-03 hears, the time since the proof, the result.
-    let cases = [
-        (true, true, (1, Silence::None), 0, Proof::FellSilent),
-        (true, true, (1, Silence::Short), 0, Proof::Remembered),
-        (false, true, (2, Silence::None), 0, Proof::Remembered),
-        (false, false, (1, Silence::None), 0, Proof::FellSilent),
-        (false, true, (3, Silence::Long), 0, Proof::FellSilent),
-        (false, true, (1, Silence::Long), 4_000, Proof::FellSilent),
-    ];
-    for case in cases {
-        let (runs_here, runs_there, heard, seconds, expected) = case;
-        let mut fixture = quiet();
-        for (node, runs) in [("pve-02", runs_here), ("pve-03", runs_there)] {
-            if !runs {
-                stop_guests(&mut fixture, node);
+fn traffic_on_another_node_ends_a_remembered_proof() {
+    for has_guests in [true, false] {
+        for silence in [Silence::None, Silence::Short, Silence::Long] {
+            let mut fixture = quiet();
+            if !has_guests {
+                stop_guests(&mut fixture, "pve-02");
             }
-        }
+            assert_eq!(proof(&fixture), Proof::Remembered);
 
-        hear(&mut fixture, "pve-03", Some(heard));
-        assert_eq!(proof(fixture.advance_s(seconds)), expected, "{case:?}");
+            hear(&mut fixture, "pve-03", Some((1, silence)));
+            assert_eq!(proof(&fixture), Proof::FellSilent, "{silence:?}");
+
+            test_frames(&mut fixture, Some("bond0"), |_, _, _| Passed);
+            assert_eq!(proof(&fixture), Proof::Test);
+        }
     }
 }
 
@@ -184,6 +178,10 @@ fn silence_contradicts_a_proof_if_the_node_should_hear_something() {
 fn addresses_that_are_about_to_expire_prove_nothing_against_the_peers() {
     let mut fixture = quiet();
     hear(&mut fixture, "pve-02", Some((5, Silence::Long)));
+    assert_eq!(proof(&fixture), Proof::Remembered);
+
+    // Both can have heard the same frame.
+    hear(&mut fixture, "pve-01", Some((1, Silence::Short)));
     assert_eq!(proof(&fixture), Proof::Remembered);
 
     hear(&mut fixture, "pve-01", Some((1, Silence::None)));
