@@ -47,39 +47,17 @@ const NEVER_BELOW: &str = "quorum.device.heuristics.exec_";
 const MEMBERS_BELOW: &[&str] = &["runtime.members.", "runtime.votequorum."];
 
 /// Link state fields below `stats.knet.nodeX.linkY.`.
-const LINK_STATE: &[&str] = &["enabled", "connected", "mtu"];
+const LINK_STATE: &[&str] = &["connected", "mtu"];
 /// Link counter and measurement fields below `stats.knet.nodeX.linkY.`.
 const LINK_MEASURES: &[&str] = &[
     "latency_ave",
     "latency_samples",
     "tx_ping_packets",
     "rx_pong_packets",
-    "up_count",
     "down_count",
     "tx_total_errors",
-    "tx_total_packets",
-    "rx_total_packets",
 ];
-const TOTEM_MEASURES: &[&str] = &[
-    "stats.srp.avg_backlog_calc",
-    "stats.srp.avg_token_workload",
-    "stats.srp.commit_entered",
-    "stats.srp.commit_token_lost",
-    "stats.srp.consensus_timeouts",
-    "stats.srp.continuous_gather",
-    "stats.srp.continuous_sendmsg_failures",
-    "stats.srp.firewall_enabled_or_nic_failure",
-    "stats.srp.gather_entered",
-    "stats.srp.gather_token_lost",
-    "stats.srp.mcast_retx",
-    "stats.srp.mtt_rx_token",
-    "stats.srp.operational_entered",
-    "stats.srp.operational_token_lost",
-    "stats.srp.recovery_entered",
-    "stats.srp.recovery_token_lost",
-    "stats.srp.rx_msg_dropped",
-    "stats.srp.time_since_token_last_received",
-];
+const RETRANSMITS: &str = "stats.srp.mcast_retx";
 /// Number of scheduling misses that corosync remembers (`MAX_SCHEDMISS_EVENTS`). Their keys are
 /// numbered without gaps.
 const SCHEDMISSES: usize = 10;
@@ -158,9 +136,7 @@ impl Keys {
             MapPart::Members => reader.read_branches(MEMBERS_BELOW)?,
             MapPart::LinkStates => reader.read_links(links, LINK_STATE)?,
             MapPart::Measures => {
-                for key in TOTEM_MEASURES {
-                    reader.read_statistic((*key).to_owned())?;
-                }
+                reader.read_statistic(RETRANSMITS.to_owned())?;
                 reader.read_links(links, LINK_MEASURES)?;
                 reader.read_schedmisses()?;
             }

@@ -49,12 +49,6 @@ const MEASURES: &[Row] = &[
             "latency_samples",
             "tx_ping_packets",
             "rx_pong_packets",
-            "tx_total_packets",
-            "rx_total_packets",
-            "avg_backlog_calc",
-            "avg_token_workload",
-            "mtt_rx_token",
-            "time_since_token_last_received",
         ],
     ),
     (Family::Ha, &[("timestamp", 0.0)], &[]),
@@ -239,7 +233,7 @@ mod tests {
         let cmap = |latency: u64, packets: u64, retransmits: u64| {
             json!({
                 "stats.knet.node2.link0.recent_latency_us": latency,
-                "stats.knet.node2.link0.rx_total_packets": packets,
+                "stats.knet.node2.link0.rx_pong_packets": packets,
                 "stats.srp.mcast_retx": retransmits,
             })
         };

@@ -40,7 +40,6 @@ pub(super) struct Knet {
     /// The address of the receiving node.
     pub(super) address: IpAddr,
     pub(super) is_up: Delayed<bool>,
-    pub(super) ups: u32,
     pub(super) downs: u32,
 }
 
@@ -66,7 +65,6 @@ impl Ring {
                 let knet = Knet {
                     address: site.fill(address, to).parse()?,
                     is_up: Delayed::new(true),
-                    ups: 1,
                     downs: 1,
                 };
                 for from in site.nodes().filter(|from| *from != to) {
@@ -221,7 +219,6 @@ impl Simulator {
             let spread_ms = (from.0 * 31 + to.0 * 17 + link * 7) as u64 * 100 % SPREAD_MS;
             let delay_ms = spread_ms + if passes { LINK_UP_MS } else { LINK_DOWN_MS };
             if knet.is_up.follow(passes, delay_ms, &mut self.clock) {
-                knet.ups += u32::from(passes);
                 knet.downs += u32::from(!passes);
             }
         }

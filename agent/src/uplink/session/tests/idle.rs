@@ -42,30 +42,13 @@ fn cmap(second: u64) -> Fact {
             key(facts::cmap::RECENT_LATENCY),
             300 + wavering(second, series) / 5 + strays,
         );
-        for counter in ["tx_total_packets", "rx_total_packets"] {
+        for counter in ["tx_ping_packets", "rx_pong_packets"] {
             set(key(counter), second * 3 + series);
         }
-        for still in [
-            "connected",
-            "enabled",
-            "mtu",
-            "up_count",
-            "down_count",
-            "tx_total_errors",
-        ] {
+        for still in ["connected", "mtu", "down_count", "tx_total_errors"] {
             set(key(still), 1);
         }
     }
-    for (series, key) in ["avg_backlog_calc", "avg_token_workload", "mtt_rx_token"]
-        .into_iter()
-        .enumerate()
-    {
-        set(format!("stats.srp.{key}"), wavering(second, series as u64));
-    }
-    set(
-        "stats.srp.time_since_token_last_received".to_owned(),
-        wavering(second, 9),
-    );
     Fact::Cmap(known(Cmap::from_iter(keys)))
 }
 

@@ -180,12 +180,10 @@ impl Sources<'_> {
         let packets = self.simulator.uptime_ms(self.node) / 600_000 * 600;
         for (name, value) in [
             ("connected", knet.is_up.value.into()),
-            ("enabled", 1),
             ("mtu", self.knet_mtu(knet).into()),
-            ("up_count", knet.ups.into()),
             ("down_count", knet.downs.into()),
-            ("rx_total_packets", packets),
-            ("tx_total_packets", packets),
+            ("rx_pong_packets", packets),
+            ("tx_ping_packets", packets),
             ("tx_total_errors", 0),
         ] {
             keys.count(&format!("{prefix}.{name}"), value);
