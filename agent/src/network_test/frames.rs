@@ -23,6 +23,11 @@ pub(super) const SMALL_BYTES: u32 = 64;
 const MAX_PORTS: usize = 4;
 /// The maximum number of VLANs in all flows to one node.
 const MAX_PATHS: usize = 4_096;
+/// The loss of a flow is measured with this many bursts of small frames.
+pub(super) const BURSTS: usize = 4;
+const BURST_FRAMES: usize = 25;
+/// Loss is a fault if it hits this many bursts. A port that is full for a moment hits fewer.
+const LOSSY_BURSTS: usize = 3;
 
 /// Returns the port's test address. It depends only on names, so it never changes, and it is never
 /// that of a bond or a bridge.
@@ -59,6 +64,20 @@ impl Frame {
     /// Returns the start and the length that the receiver's socket reports.
     pub(super) fn as_received(&self) -> ([u8; HEADER_BYTES], usize) {
         (self.header, ETHERNET_BYTES + self.bytes as usize)
+    }
+}
+
+/// What became of the bursts of one flow.
+#[derive(Debug, Default)]
+struct BurstLoss {
+    sent: u32,
+    lost: u32,
+    lossy_bursts: usize,
+}
+
+impl BurstLoss {
+    fn permille(&self) -> Option<u32> {
+        (self.lost * 1_000).checked_div(self.sent)
     }
 }
 
@@ -107,8 +126,19 @@ impl<'a> FrameMaker<'a> {
 
     /// Returns the small and the full-size frame of a flow in one VLAN.
     pub(super) fn small_and_full_frames(&self, flow: &Flow, vlan: Option<VlanId>) -> [Frame; 2] {
-        let ports = [&flow.from, &flow.to].map(|(node, port)| (node, port.as_str()));
-        [SMALL_BYTES, flow.bytes].map(|bytes| self.frame(ports, vlan, bytes))
+        [SMALL_BYTES, flow.bytes].map(|bytes| self.frame(ports_of(flow), vlan, bytes))
+    }
+
+    /// Returns one of the flow's [`BURSTS`]. The frames take the VLANs in turn. Each has its own
+    /// size and therefore its own token, so a copy of one cannot stand in for another.
+    pub(super) fn burst(&self, flow: &Flow, number: usize) -> Vec<Frame> {
+        let sizes = SMALL_BYTES + 1..flow.bytes;
+        sizes
+            .zip(flow.vlans.iter().cycle())
+            .skip(number * BURST_FRAMES)
+            .take(BURST_FRAMES)
+            .map(|(bytes, vlan)| self.frame(ports_of(flow), *vlan, bytes))
+            .collect()
     }
 
     /// Sorts the VLANs of each flow by what became of their frames.
@@ -129,21 +159,52 @@ impl<'a> FrameMaker<'a> {
                 };
                 sorted.entry(delivery).or_default().push(*vlan);
             }
-
             room = room.saturating_sub(flow.vlans.len());
-            arrivals.extend(sorted.into_iter().map(|(delivery, vlans)| Arrival {
-                flow: Flow {
-                    from: flow.from.clone(),
-                    to: flow.to.clone(),
-                    bytes: flow.bytes,
-                    vlans,
-                },
-                delivery,
-                is_recent: true,
-            }));
+
+            for (mut delivery, vlans) in sorted {
+                let loss = self.burst_loss(flow, &vlans, &has_arrived);
+                if loss.lossy_bursts >= LOSSY_BURSTS {
+                    delivery = delivery.min(Delivery::Lossy);
+                }
+
+                arrivals.push(Arrival {
+                    flow: Flow {
+                        vlans,
+                        ..Flow::clone(flow)
+                    },
+                    delivery,
+                    loss_permille: loss.permille(),
+                    is_recent: true,
+                });
+            }
         }
         arrivals
     }
+
+    /// Counts the frames of the flow's bursts in these VLANs, and those that did not arrive.
+    fn burst_loss(
+        &self,
+        flow: &Flow,
+        vlans: &[Option<VlanId>],
+        has_arrived: impl Fn(&IfaceName, &Frame) -> bool,
+    ) -> BurstLoss {
+        let mut loss = BurstLoss::default();
+        for number in 0..BURSTS {
+            let lost_before = loss.lost;
+            for frame in self.burst(flow, number) {
+                if vlans.contains(&frame.vlan) {
+                    loss.sent += 1;
+                    loss.lost += u32::from(!has_arrived(&flow.to.1, &frame));
+                }
+            }
+            loss.lossy_bursts += usize::from(loss.lost > lost_before);
+        }
+        loss
+    }
+}
+
+fn ports_of(flow: &Flow) -> [(&NodeName, &str); 2] {
+    [&flow.from, &flow.to].map(|(node, port)| (node, port.as_str()))
 }
 
 /// Adds to a run's results the earlier ones that `was_missed` selects, so that skipping a port does not
@@ -297,6 +358,9 @@ mod tests {
                 .small_and_full_frames(&flow, vlan(30))
                 .map(|it| it.as_received()),
         );
+        for number in 0..BURSTS {
+            seen.extend(maker.burst(&flow, number).iter().map(Frame::as_received));
+        }
         // A small frame, the same one padded, and frames of another run and with another key.
         seen.extend([small.as_received(), (small.header, 9_014)]);
         for (key, run) in [([1; 32], 6), ([2; 32], 7)] {
@@ -313,6 +377,34 @@ mod tests {
         assert_eq!(results, expected);
     }
 
+    /// Returns the results of a flow in VLANs 30 and 31, the worst first.
+    fn results(is_lost: impl Fn(&Frame) -> bool) -> Vec<(Delivery, Option<u32>)> {
+        FrameMaker::new("lab", &[1; 32], 7)
+            .arrivals(&[&flow(&[30, 31])], |_, frame| !is_lost(frame))
+            .iter()
+            .map(|arrival| (arrival.delivery, arrival.loss_permille))
+            .collect()
+    }
+
+    #[test]
+    fn loss_is_a_fault_only_if_it_lasts() {
+        assert_eq!(results(|_| false), [(Delivery::Passed, Some(0))]);
+
+        let every_twentieth = results(|frame| frame.bytes % 20 == 1);
+        assert_eq!(every_twentieth, [(Delivery::Lossy, Some(50))]);
+
+        let twenty_in_a_row = results(|frame| (80..100).contains(&frame.bytes));
+        assert_eq!(twenty_in_a_row, [(Delivery::Passed, Some(200))]);
+    }
+
+    #[test]
+    fn missing_vlan_is_no_loss_in_the_others() {
+        assert_eq!(
+            results(|frame| frame.vlan == vlan(31)),
+            [(Delivery::Lost, Some(1_000)), (Delivery::Passed, Some(0))]
+        );
+    }
+
     #[test]
     fn missed_flow_keeps_its_fault_but_hides_no_new_one() {
         let arrival = |from: &str, vlans: &[u64], delivery| Arrival {
@@ -321,6 +413,7 @@ mod tests {
                 ..flow(vlans)
             },
             delivery,
+            loss_permille: None,
             is_recent: true,
         };
         let earlier = [

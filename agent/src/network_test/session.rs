@@ -15,8 +15,9 @@ use super::socket::{HEADER_BYTES, PortSocket};
 use super::{Snapshot, TestError};
 use crate::latest_facts::LatestFacts;
 
-/// The pause after each frame of a port. It limits jumbo frames to 36 Mbit/s.
-pub(super) const PACE: Duration = Duration::from_millis(2);
+/// A port sends this many frames, and then pauses. That limits jumbo frames to 36 Mbit/s.
+const BATCH_FRAMES: usize = 5;
+pub(super) const PACE: Duration = Duration::from_millis(10);
 /// The interval at which links are checked.
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
 /// The time after which a session ends although the collector has not finished it.
@@ -185,10 +186,12 @@ impl Session {
         &mut self,
         queues: &BTreeMap<&IfaceName, Vec<Frame>>,
     ) -> Result<(), TestError> {
-        for index in 0..queues.values().map(Vec::len).max().unwrap_or_default() {
+        let longest = queues.values().map(Vec::len).max().unwrap_or_default();
+        for start in (0..longest).step_by(BATCH_FRAMES) {
             self.poll()?;
-            for (name, queue) in queues {
-                if let Some((port, frame)) = self.ports.get(*name).zip(queue.get(index)) {
+            for (name, port) in &self.ports {
+                let queue = queues.get(name).into_iter().flatten();
+                for frame in queue.skip(start).take(BATCH_FRAMES) {
                     port.socket.send(&frame.to_wire())?;
                 }
             }

@@ -9,7 +9,7 @@ use facts::text::error_chain;
 use health::topology::PortId;
 use health::topology::endpoints::MAX_ENDPOINTS;
 
-use super::frames::{self, Frame, FrameMaker, SMALL_BYTES};
+use super::frames::{self, BURSTS, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};
 use super::session::{Session, carrier_changes};
 use super::setting::StateFile as _;
@@ -173,6 +173,7 @@ impl Tester {
         let flows = frames::flows(&cluster.own, &ours, &theirs, listening);
 
         let mut queues: BTreeMap<&IfaceName, Vec<Frame>> = BTreeMap::new();
+        let mut bursts = vec![queues.clone(); BURSTS];
         for (name, peer) in &peers {
             let maker = FrameMaker::new(&cluster.name, &peer.key, run);
             for flow in flows.iter().filter(|flow| flow.to.0 == **name) {
@@ -181,6 +182,11 @@ impl Tester {
                     .iter()
                     .flat_map(|vlan| maker.small_and_full_frames(flow, *vlan));
                 queues.entry(&flow.from.1).or_default().extend(pairs);
+
+                for (number, burst) in bursts.iter_mut().enumerate() {
+                    let queue = burst.entry(&flow.from.1).or_default();
+                    queue.extend(maker.burst(flow, number));
+                }
             }
         }
 
@@ -194,6 +200,10 @@ impl Tester {
             session.listening.clone_from(listening);
             for _ in 0..REPEATS {
                 session.send(&queues)?;
+                session.wait(REPEAT_PAUSE)?;
+            }
+            for burst in &bursts {
+                session.send(burst)?;
                 session.wait(REPEAT_PAUSE)?;
             }
             session.wait(AFTER_RUN)

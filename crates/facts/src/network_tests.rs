@@ -24,7 +24,7 @@ pub struct NetworkTests {
 pub enum Delivery {
     Lost,
     SmallOnly,
-    /// A part of the packets keeps getting lost. Only echo tests find this.
+    /// A part of the packets keeps getting lost.
     Lossy,
     Passed,
 }
@@ -161,6 +161,9 @@ pub struct Flow {
 pub struct Arrival {
     pub flow: Flow,
     pub delivery: Delivery,
+    /// The share of the flow's small frames that was lost. `None` if too few were counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss_permille: Option<u32>,
     /// Whether the result is from the latest run, younger than [`Self::RECENT_S`], and the receiving
     /// port has kept its link since. Any other pass proves nothing.
     pub is_recent: bool,

@@ -51,6 +51,11 @@ pub fn test_frames(
                         vlans: vec![(tag > 0).then(|| vlan(tag))],
                     },
                     delivery: delivery(from, to, tag),
+                    loss_permille: match delivery(from, to, tag) {
+                        Delivery::Lost => None,
+                        Delivery::Lossy => Some(300),
+                        Delivery::SmallOnly | Delivery::Passed => Some(0),
+                    },
                     is_recent: true,
                 }));
             }

@@ -19,7 +19,7 @@ use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
 use health::state::proof::has_carried;
-use health::topology::tested::End;
+use health::topology::tested::{End, Loss};
 use health::topology::{Failures, Graph, Host, PathState, Takeover, TakeoverKind};
 use health::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
@@ -362,7 +362,12 @@ fn untested_failover_warnings(
 
     let mut by_port: BTreeMap<(&NodeName, &IfaceName), Vec<Takeover<'_>>> = BTreeMap::new();
     for &takeover in &takeovers {
-        if is_takeover_proven(case, graph, &failures, takeover) {
+        // A port that loses packets was tested, and has a finding of its own.
+        let port = (takeover.node, takeover.port);
+        let loss = graph.tested.loss(port, takeover.need, takeover.stack);
+        if matches!(loss, Some((Loss::Some, _)))
+            || is_takeover_proven(case, graph, &failures, takeover)
+        {
             continue;
         }
 

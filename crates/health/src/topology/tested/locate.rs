@@ -84,11 +84,9 @@ impl<P: Ord + Clone> Located<P> {
         }
 
         let loss = if loss == Loss::All { Loss::Some } else { loss };
-        let mut common = Vec::from_iter(pairs.first().into_iter().flatten());
-        common.retain(|party| pairs.iter().all(|pair| pair.contains(party)));
-        if let [party] = common.as_slice() {
-            self.drops.insert(P::clone(party), loss);
-            return;
+        for party in common_parties(&pairs) {
+            self.drops.insert(party.clone(), loss);
+            pairs.retain(|pair| !pair.contains(&party));
         }
 
         for pair in pairs.into_iter().take(MAX_SPLITS) {
@@ -96,6 +94,25 @@ impl<P: Ord + Clone> Located<P> {
             self.splits.push(Split { loss, sides });
         }
     }
+}
+
+/// Returns the parties that are in several pairs, while their partners are in no other. Each network
+/// can have one.
+fn common_parties<'a, P: Ord>(pairs: &BTreeSet<[&'a P; 2]>) -> BTreeSet<&'a P> {
+    let (mut seen, mut repeated) = (BTreeSet::new(), BTreeSet::new());
+    for party in pairs.iter().flatten() {
+        if !seen.insert(*party) {
+            repeated.insert(*party);
+        }
+    }
+
+    let mut common = repeated.clone();
+    for pair in pairs {
+        if pair.iter().all(|party| repeated.contains(party)) {
+            common.retain(|party| !pair.contains(party));
+        }
+    }
+    common
 }
 
 /// The passed tests, and the groups of parties that they connect.

@@ -85,7 +85,7 @@ pub struct ServerFault {
     pub is_certain: bool,
 }
 
-/// The worst figures among some failed echo tests.
+/// The worst figures among some failed tests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Figures {
     /// The largest packet that passes, if larger ones are lost.
@@ -94,8 +94,8 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Merges in the packet size and the loss of one failed echo test.
-    fn include(&mut self, test: &Observation<Station>) {
+    /// Merges in the packet size and the loss of one failed test.
+    fn include<P>(&mut self, test: &Observation<P>) {
         self.merge(Self {
             largest_bytes: test
                 .largest_bytes
@@ -249,6 +249,7 @@ impl Tested {
         tested.add_echo_ports(&echoes);
         tested.discard_mac_filtered_frames();
         tested.working.extend(working_ports(&tested.frames));
+        tested.add_frame_losses();
 
         let by_echoes = tested.locate_echoes(&echoes);
         let by_frames = locate::locate(&tested.frames, |_| false);
@@ -371,9 +372,22 @@ impl Tested {
                 is_recent: arrival.is_recent,
                 is_certain: true,
                 largest_bytes: None,
-                loss_permille: None,
+                loss_permille: arrival.loss_permille,
                 overlay: None,
             }));
+        }
+    }
+
+    /// Records the measured loss at both ends of each lossy frame test.
+    fn add_frame_losses(&mut self) {
+        for frame in &self.frames {
+            if frame.delivery != Delivery::Lossy {
+                continue;
+            }
+            for end in frame.parties() {
+                let figures = self.figures.entry(Station::Node(end.clone()));
+                figures.or_default().include(frame);
+            }
         }
     }
 
@@ -416,11 +430,29 @@ impl Tested {
         if ends.iter().any(|end| self.drops.contains_key(end)) {
             return false;
         }
+        if split.loss == Loss::Some && ends.iter().any(|end| self.has_lossy_card(end)) {
+            return false;
+        }
         has_addresses
             || split.loss != Loss::All
             || ends
                 .iter()
                 .all(|end| end.vlan.is_some() && self.works(&end.port_id()))
+    }
+
+    /// Whether the port or bond is blamed for a partial loss, in any VLAN.
+    pub fn is_lossy(&self, port: &PortId) -> bool {
+        self.has_loss(port, Loss::Some)
+    }
+
+    /// Whether the end's port, or a member if it is a bond, is blamed for a partial loss.
+    fn has_lossy_card(&self, end: &End) -> bool {
+        let port = end.port_id();
+        self.is_lossy(&port)
+            || self
+                .members(&port)
+                .iter()
+                .any(|member| self.is_lossy(member))
     }
 
     /// Returns the end at which the frames for `end` arrive: its bond, or else itself.
@@ -438,10 +470,12 @@ impl Tested {
 
     /// Whether the port drops all frames of some VLAN.
     pub(crate) fn is_dropping(&self, port: &PortId) -> bool {
+        self.has_loss(port, Loss::All)
+    }
+
+    fn has_loss(&self, port: &PortId, kind: Loss) -> bool {
         let mut drops = self.drops.iter();
-        drops.any(|(end, loss)| {
-            *loss == Loss::All && end.scope == Scope::All && end.port_id() == *port
-        })
+        drops.any(|(end, loss)| *loss == kind && end.scope == Scope::All && end.port_id() == *port)
     }
 
     /// Whether the port has passed any test.
@@ -449,7 +483,7 @@ impl Tested {
         self.working.contains(port)
     }
 
-    /// Returns the worst figures of the failed echo tests at this end.
+    /// Returns the worst figures of the failed tests at this end.
     pub fn figures_at(&self, end: &End) -> Figures {
         let figures = self.figures.get(&Station::Node(end.clone()));
         figures.copied().unwrap_or_default()

@@ -118,6 +118,7 @@ fn pass_frame_tests(fixture: &mut ClusterFixture) {
                         vlans: vec![to.vlan],
                     },
                     delivery: Delivery::Passed,
+                    loss_permille: Some(0),
                     is_recent: true,
                 });
             }

@@ -251,13 +251,7 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
         selected_splits(&graph, selection),
     );
 
-    let mut places = Vec::new();
-    for (address, fault) in &graph.tested.server_faults {
-        if selection.is_needed && selection.matches_frame_size(fault.loss) {
-            let place = place_at_server(&graph, *address, fault);
-            places.extend(place.or_else(|| place_at_gateway(&graph, *address, fault)));
-        }
-    }
+    let mut places = places_at_servers(&graph, selection);
     if ports.is_empty() && splits.is_empty() {
         return places;
     }
@@ -273,10 +267,30 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
     let between = place_between_ports(&topology, &splits);
     let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
+    places.retain(|place| !by_subject.contains_key(&place.subject));
     for (subject, ports) in by_subject {
         places.extend(place_at_ports(scene, &topology, subject, ports));
     }
     places.extend(between);
+    places
+}
+
+/// Returns the places of the failed tests with servers and gateways. A bond that loses packets to
+/// several is one place, which names a storage if there is one.
+fn places_at_servers(graph: &Graph, selection: Selection) -> Vec<Place> {
+    let mut faults = Vec::from_iter(&graph.tested.server_faults);
+    faults.retain(|(_, fault)| selection.is_needed && selection.matches_frame_size(fault.loss));
+
+    let mut places: Vec<Place> = Vec::new();
+    for place_at in [place_at_server, place_at_gateway] {
+        for (address, fault) in &faults {
+            if let Some(place) = place_at(graph, **address, fault)
+                && places.iter().all(|known| known.subject != place.subject)
+            {
+                places.push(place);
+            }
+        }
+    }
     places
 }
 
@@ -299,7 +313,10 @@ fn lossy_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> 
         }
 
         if loss_affects_a_need(graph, end, *loss) == selection.is_needed {
-            let losses = ports.entry(end.port_id()).or_default();
+            // Chance decides in which VLANs a partial loss shows at the bond, or only at its member.
+            let is_of_bond = *loss == Loss::Some && graph.tested.is_lossy(&bond.port_id());
+            let place = if is_of_bond { &bond } else { end };
+            let losses = ports.entry(place.port_id()).or_default();
             losses.insert((*loss, end.vlan, end.scope));
         }
     }
@@ -413,8 +430,12 @@ fn place_at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Optio
         true => format!("tests with {address} fail from {nodes}"),
         false => format!("the fault is at {address}, at {nodes}, or between them"),
     };
+    let subject = match suspect_bond(graph, fault) {
+        Some(end) => Element::Iface(end.node.clone(), end.port.clone()),
+        None => Element::Storage(storage.clone()),
+    };
     Some(Place {
-        subject: Element::Storage(storage.clone()),
+        subject,
         name: format!("the way to storage {storage}"),
         detail,
         ports,
@@ -423,17 +444,25 @@ fn place_at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Optio
     })
 }
 
-/// Returns the place of loss between one node and its gateway. A bad member of an LACP bond can show
-/// only there. Loss on all nodes does not count, because a router may drop its answers.
-fn place_at_gateway(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
+/// Returns the only end that loses some packets to a server, if it is an LACP bond. A bad member
+/// loses only the partners that are hashed to it.
+fn suspect_bond<'a>(graph: &Graph, fault: &'a ServerFault) -> Option<&'a End> {
     if fault.loss != Loss::Some || fault.is_certain || fault.ends.len() > 1 {
         return None;
     }
 
     let end = fault.ends.first()?;
     let needs = graph.needs_at(end, fault.loss);
-    let need = needs.iter().find(|need| has_gateway(need, address))?;
-    if !need.stacks().any(Stack::speaks_lacp) {
+    let mut stacks = needs.into_iter().flat_map(Need::stacks);
+    stacks.any(Stack::speaks_lacp).then_some(end)
+}
+
+/// Returns the place of loss between one node's bond and its gateway. Loss on all nodes does not
+/// count, because a router may drop its answers.
+fn place_at_gateway(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Option<Place> {
+    let end = suspect_bond(graph, fault)?;
+    let needs = graph.needs_at(end, fault.loss);
+    if !needs.iter().any(|need| has_gateway(need, address)) {
         return None;
     }
 

@@ -94,6 +94,22 @@ fn lasting_loss_on_one_path_is_no_chance() {
 }
 
 #[test]
+fn bond_that_alone_loses_packets_to_servers_is_one_fault() {
+    let mut fixture = trunk(LACP);
+    set_echoes(&mut fixture, "10.", |from, to| {
+        if (from, to) == (2, SERVER) {
+            Lossy
+        } else {
+            Passed
+        }
+    });
+
+    let said = alarms(&fixture);
+    assert!(said.starts_with("critical pve-02/bond0"), "{said}");
+    assert_eq!(said.lines().count(), 1, "{said}");
+}
+
+#[test]
 fn server_is_blamed_if_the_nodes_reach_each_other() {
     let mut fixture = separate();
     set_echoes(&mut fixture, STORAGE, bad_end(SERVER, SmallOnly));

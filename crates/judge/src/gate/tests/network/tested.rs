@@ -61,6 +61,47 @@ fn failover_to_a_port_that_failed_its_test_is_refused() {
     }
 }
 
+#[test]
+fn lossy_bond_member_is_named_before_it_takes_over() {
+    for (mode, aggregate) in [(LACP, Some("bond0")), (ACTIVE_BACKUP, None)] {
+        let mut fixture = trunk(mode);
+        test_frames(
+            &mut fixture,
+            aggregate,
+            bad_port((2, 1), None, Delivery::Lossy),
+        );
+
+        let rule = crate::rule::network::path_test_failed::RULE;
+        let [found] = crate::rule::findings_of(rule, &fixture.scene())
+            .try_into()
+            .unwrap();
+        assert_eq!(found.subject, port("pve-02", aggregate.unwrap_or("nic1")));
+        assert!(found.text.detail.contains("30 %"), "{found:?}");
+
+        let mut reasons = take_down(&fixture, "sw-a").reasons;
+        reasons.retain(|reason| reason.subject.node() == found.subject.node());
+        let [reason] = reasons.try_into().unwrap();
+        assert_eq!(
+            (reason.answer, reason.kind),
+            (Answer::Warn, ReasonKind::Fault)
+        );
+    }
+}
+
+#[test]
+fn loss_that_shows_differently_in_each_vlan_is_one_fault() {
+    let mut fixture = trunk(LACP);
+    test_frames(&mut fixture, Some("bond0"), |from, to, vlan| {
+        match (from, to, vlan) {
+            ((2, 1), _, _) | (_, (2, 1), 40) | ((1, 0), (2, 1), 30) => Delivery::Lossy,
+            _ => Delivery::Passed,
+        }
+    });
+
+    let found = fixture.found(crate::rule::network::path_test_failed::RULE);
+    assert_eq!(found.len(), 1, "{found:?}");
+}
+
 /// A failed test can be out of date, so the need must not count as lost already.
 #[test]
 fn failed_test_does_not_make_the_last_port_dispensable() {
