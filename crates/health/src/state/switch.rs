@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::link::Link;
-use facts::name::{IfaceName, NodeName};
+use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
 use super::port::{self, Signal};
 use super::{Health, State, Status, lacp};
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::element::Element;
-use crate::topology::PortId;
+use crate::purpose::Purpose;
+use crate::topology::{Need, PortId};
 
 /// The time that LACP gets to negotiate after a port regains its link.
 const NEGOTIATES_MS: u64 = 60_000;
@@ -88,6 +89,32 @@ impl<'a> Health<'a> {
             switches.entry(name).or_default().push(port);
         }
         switches
+    }
+
+    /// Returns for each known switch the nodes whose corosync link runs only through it, on ports
+    /// that are up.
+    pub fn nodes_by_switch(&self, link: LinkNumber) -> BTreeMap<String, BTreeSet<&'a NodeName>> {
+        let mut nodes: BTreeMap<String, BTreeSet<&NodeName>> = BTreeMap::new();
+        for (switch, mut ports) in self.switches() {
+            let Some(switch) = switch else {
+                continue;
+            };
+            ports.retain(|port| port.signal == PortSignal::Up);
+            let up = BTreeSet::from_iter(ports.iter().map(|port| (port.node, port.iface)));
+
+            for &(node, port) in &up {
+                let need = self.graph.need(node, &Purpose::Corosync(link));
+                let Some(stack) = need.and_then(Need::only_stack) else {
+                    continue;
+                };
+
+                let mut active = stack.ports.iter().filter(|port| !port.is_standby);
+                if stack.has_port(port) && active.all(|port| up.contains(&(node, &port.name))) {
+                    nodes.entry(switch.clone()).or_default().insert(node);
+                }
+            }
+        }
+        nodes
     }
 
     /// Returns the broken storages that fell silent for a node when its port on a switch lost its

@@ -1,5 +1,5 @@
 //! Finds corosync links that are down on both sides while the rest of their network is up. Links
-//! that share a node are one finding.
+//! that share a node or a switch are one finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,8 +44,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (known, down) = known_and_down_pairs(&nodes);
-    let mut found = Vec::new();
+    let (known, mut down) = known_and_down_pairs(&nodes);
+    let mut found: Vec<Finding> = Vec::new();
+    for fault in switch_faults(scene, &known, &down) {
+        found.push(fault.finding(&nodes, &(&known - &down)));
+    }
+    down.retain(|pair| !found.iter().any(|fault| fault.is_taken(&pair.element())));
+
     for group in groups(&down, &known) {
         let fault = match group {
             // A whole network that is down has its own rule.
@@ -86,6 +91,111 @@ pub(super) fn known_and_down_pairs(
 pub(super) fn reports_links(node: &FreshNode<'_>) -> bool {
     node.corosync()
         .is_some_and(|corosync| corosync.links.is_some())
+}
+
+/// A switch whose ports are up, and that explains all lost connections of some corosync links.
+struct SwitchFault<'a> {
+    switch: String,
+    nodes: BTreeSet<&'a NodeName>,
+    /// Whether its nodes still reach each other. Then only its way to other switches has failed.
+    is_cut_off: bool,
+    lost: Vec<&'a NodePair>,
+}
+
+impl<'a> SwitchFault<'a> {
+    /// Blames the switch if its `nodes` reach no other node on `link`, and all of those reach each
+    /// other. With a single node on either side, that node's port is the smaller explanation.
+    fn on_link(
+        link: LinkNumber,
+        (switch, nodes): (String, BTreeSet<&'a NodeName>),
+        known: &BTreeSet<NodePair>,
+        down: &'a BTreeSet<NodePair>,
+    ) -> Option<Self> {
+        // Whether the pairs of each kind are down.
+        let (mut inside, mut across, mut outside) = (Vec::new(), Vec::new(), Vec::new());
+        for pair in known.iter().filter(|pair| pair.link == link) {
+            match (nodes.contains(&pair.one), nodes.contains(&pair.other)) {
+                (true, true) => inside.push(down.contains(pair)),
+                (false, false) => outside.push(down.contains(pair)),
+                _ => across.push(down.contains(pair)),
+            }
+        }
+        if inside.is_empty() || outside.is_empty() {
+            return None;
+        }
+        if across.contains(&false) || outside.contains(&true) {
+            return None;
+        }
+
+        Some(Self {
+            switch,
+            nodes,
+            is_cut_off: inside.contains(&false),
+            lost: down.iter().filter(|pair| pair.link == link).collect(),
+        })
+    }
+
+    /// Reports the switch. `working` has the connections that are left, on all links.
+    fn finding(&self, nodes: &[FreshNode<'_>], working: &BTreeSet<NodePair>) -> Finding {
+        let (state, reach) = match self.is_cut_off {
+            true => ("is cut off from the other nodes' switch", "only each other"),
+            false => ("seems to pass no traffic", "nobody"),
+        };
+        let links = listed(BTreeSet::from_iter(self.lost.iter().map(|pair| pair.link)));
+        let text = Text::new(
+            format!("switch {} {state}", self.switch),
+            format!(
+                "{} reach {reach} on corosync link {links}",
+                listed(&self.nodes)
+            ),
+        );
+
+        let subject = Element::Switch(self.switch.clone());
+        let mut found = link_down_finding(subject.clone(), text).remedy(format!(
+            "Check switch {}, its cables to other switches, and corosync's VLAN on both.",
+            self.switch
+        ));
+        for NodePair { link, one, other } in &self.lost {
+            found = found
+                .impact([
+                    Element::knet(one, other, *link),
+                    Element::knet(other, one, *link),
+                ])
+                .ends_with(Element::Network(*link));
+            if !working.iter().any(|pair| pair.has(one) && pair.has(other)) {
+                found.severity = Severity::Critical;
+            }
+        }
+
+        // The lost connections are its evidence, but only a fault of the switch can explain it.
+        let found = found.with_symptoms(self.lost.iter().map(|pair| pair.element()));
+        with_down_count_evidence(found, nodes).with_symptoms([subject])
+    }
+}
+
+/// Returns the switches that explain lost connections, at most one for each link.
+fn switch_faults<'a>(
+    scene: &Scene<'a>,
+    known: &BTreeSet<NodePair>,
+    down: &'a BTreeSet<NodePair>,
+) -> Vec<SwitchFault<'a>> {
+    let health = scene.health();
+
+    let mut faults: Vec<SwitchFault<'_>> = Vec::new();
+    for link in BTreeSet::from_iter(down.iter().map(|pair| pair.link)) {
+        let mut switches = health.nodes_by_switch(link).into_iter();
+        let Some(fault) =
+            switches.find_map(|switch| SwitchFault::on_link(link, switch, known, down))
+        else {
+            continue;
+        };
+
+        match faults.iter_mut().find(|other| other.switch == fault.switch) {
+            Some(other) => other.lost.extend(fault.lost),
+            None => faults.push(fault),
+        }
+    }
+    faults
 }
 
 fn link_count(node: &NodeName, known: &BTreeSet<NodePair>) -> usize {
@@ -166,6 +276,8 @@ mod tests {
     use super::RULE;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
+    use health::cluster::testing::declared;
+    use health::element::Element;
 
     fn cut(fixture: &mut ClusterFixture, one: u32, other: u32) {
         for (from, to) in [(one, other), (other, one)] {
@@ -206,6 +318,41 @@ mod tests {
             cut(&mut fixture, one, other);
         }
         expect!["warning corosync network 1: corosync network 1 is down between 4 of 6 pairs of nodes: pve-01 and pve-03, pve-01 and pve-04, pve-02 and pve-03 and 1 more"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    /// Four nodes whose link 1 is at sw-c for the first two, and at sw-d for the others.
+    fn halves(lost: &[(u32, u32)]) -> ClusterFixture {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        fixture.site = declared(&[
+            ("sw-c", &["pve-01/eno3", "pve-02/eno3"]),
+            ("sw-d", &["pve-03/eno3", "pve-04/eno3"]),
+        ]);
+        for (one, other) in lost {
+            cut(&mut fixture, *one, *other);
+        }
+        fixture
+    }
+
+    #[test]
+    fn blames_the_switch_that_explains_all_lost_connections() {
+        let mut fixture = halves(&[(1, 3), (1, 4), (2, 3), (2, 4)]);
+        expect!["warning switch sw-c: switch sw-c is cut off from the other nodes' switch: pve-01, pve-02 reach only each other on corosync link 1"].assert_eq(&fixture.sentences(RULE));
+
+        cut(&mut fixture, 3, 4);
+        expect!["warning switch sw-d: switch sw-d seems to pass no traffic: pve-03, pve-04 reach nobody on corosync link 1"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn blames_no_switch_for_one_node_or_another_split() {
+        for lost in [
+            &[(1, 2), (1, 3), (1, 4)][..],
+            &[(1, 2), (1, 4), (2, 3), (3, 4)],
+        ] {
+            let [found] = crate::rule::findings_of(RULE, &halves(lost).scene())
+                .try_into()
+                .unwrap();
+            assert!(!matches!(found.subject, Element::Switch(_)), "{found:?}");
+        }
     }
 
     #[test]
