@@ -178,9 +178,7 @@ impl PortPast {
         }
 
         let was_short = match (before.carrier, link.carrier) {
-            (Some(false), Some(true)) => self
-                .lost_carrier_ms
-                .is_some_and(|lost_ms| now.mono_ms.saturating_sub(lost_ms) < LONG_OUTAGE_MS),
+            (Some(false), Some(true)) => now.is_within(self.lost_carrier_ms, LONG_OUTAGE_MS),
             // Only the kernel's counter shows an outage that is over before the agent reads the link.
             (Some(true), Some(true)) => carrier_changes(before)
                 .zip(carrier_changes(link))
@@ -482,7 +480,11 @@ impl NodePast {
         {
             self.learn_bonds(bonds, now);
         }
-        self.learn_bond_modes(before, seen, now);
+        if has_new_fact(Family::Bonds, before, seen)
+            || has_new_fact(Family::Interfaces, before, seen)
+        {
+            self.learn_bond_modes(before, seen, now);
+        }
         if has_new_fact(Family::Lldp, before, seen)
             && let Some(neighbours) = seen.lldp()
         {

@@ -4,7 +4,7 @@
 mod ceph;
 
 use crate::kind::ReasonKind;
-use crate::lease::Leases;
+use crate::lease::{Lease, Leases};
 use facts::name::{IfaceName, NodeName};
 use facts::power::PowerState;
 use facts::report::Facts as _;
@@ -86,6 +86,15 @@ impl<'a> Scene<'a> {
             let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
             Some(&past.chassis.as_ref()?.id)
         })
+    }
+
+    pub(crate) fn lease_of(&self, node: &NodeName) -> Option<&'a Lease> {
+        self.leases?.lease_of(node)
+    }
+
+    /// Whether the node is in a maintenance that may take it down.
+    pub(crate) fn expects_downtime_of(&self, node: &NodeName) -> bool {
+        self.lease_of(node).is_some_and(Lease::expects_downtime)
     }
 
     /// Whether an operator's acceptance of this reason is in force.

@@ -4,7 +4,6 @@
 //! Also finds the reverse: a bond that has left LACP, and has lost its network with that.
 
 use crate::finding::{Finding, Severity};
-use crate::lease::Lease;
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
 use crate::rule::network::stack::Damage;
@@ -42,11 +41,12 @@ const FINDS_PARTNER_MS: u64 = 3 * SLOW_RATE_MS;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
+    // In a maintenance, a bond can leave LACP before its switch does.
     for node in scene.nodes() {
         for bond in node.bonds().into_iter().flatten() {
             if lacp::is_lacp(bond) {
                 found.extend(unanswered_lacp_findings(&node, bond));
-            } else if !is_worked_on(scene, node.name()) {
+            } else if !scene.expects_downtime_of(node.name()) {
                 found.extend(lost_peers_finding(scene, &node, bond));
             }
         }
@@ -55,7 +55,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     for node in scene.cluster.nodes.values() {
         if node.seen.connection == ConnectionState::Silent
             && node.past.going_down.is_none()
-            && !is_worked_on(scene, &node.name)
+            && !scene.expects_downtime_of(&node.name)
         {
             for bond in node.past.bonds.keys() {
                 found.extend(lost_agent_finding(scene, node, bond));
@@ -63,12 +63,6 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
     }
     found
-}
-
-/// Whether the node is in maintenance, in which its bond can change before the switch does.
-fn is_worked_on(scene: &Scene<'_>, node: &NodeName) -> bool {
-    let lease = scene.leases.and_then(|leases| leases.lease_of(node));
-    lease.is_some_and(Lease::expects_downtime)
 }
 
 /// Blames the bond if a corosync link over it lost its last peer when it left LACP.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
-use crate::lease::{Lease, clock};
+use crate::lease::clock;
 use crate::rule::Scene;
 use crate::rule::outage::{corosync_links_of, describe_votes_left};
 use crate::rule_spec::*;
@@ -105,7 +105,7 @@ fn shutdown_in_progress(scene: &Scene<'_>, node: &Node) -> Option<Finding> {
         .impact([Element::Node(name.clone())]);
 
     // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
-    if !lease_of(scene, node).is_some_and(Lease::expects_downtime) {
+    if !scene.expects_downtime_of(&node.name) {
         found = found.with_symptoms([]);
     }
     Some(found)
@@ -143,7 +143,9 @@ fn describe_shutdown(scene: &Scene<'_>, node: &Node) -> Option<Text> {
     let since_ms = down.map_or(scene.now.unix_ms, |down| down.since_unix_ms);
     let kind = down.map_or(ShutdownKind::Unknown, |down| down.kind);
 
-    let has_lease = lease_of(scene, node).is_some_and(|lease| lease.covers(name, kind));
+    let has_lease = scene
+        .lease_of(name)
+        .is_some_and(|lease| lease.covers(name, kind));
     // If the leases cannot be read, do not claim that the node has none.
     let is_unplanned = scene.leases.is_some() && !has_lease;
 
@@ -176,10 +178,6 @@ fn describe_shutdown(scene: &Scene<'_>, node: &Node) -> Option<Text> {
         format!("{name} was shutting down at its last report")
     };
     Some(Text::new(went, "it is not back yet"))
-}
-
-fn lease_of<'a>(scene: &Scene<'a>, node: &Node) -> Option<&'a Lease> {
-    scene.leases?.lease_of(&node.name)
 }
 
 fn last_known_power(node: &Node) -> Option<&Power> {
