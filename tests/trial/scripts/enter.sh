@@ -2,10 +2,11 @@
 # Enters the root directory and runs the worker, on this kernel or in user-mode Linux. Runs in its
 # own namespaces, so that all mounts and processes end with it.
 #
-#   enter.sh ROOT PROGRAMS OUTPUT host|user-mode
+#   enter.sh ROOT PROGRAMS OUTPUT host
+#   enter.sh ROOT PROGRAMS OUTPUT user-mode PROCESSOR
 set -eu
 
-source=$1 programs=$2 output=$3 kernel=$4
+source=$1 programs=$2 output=$3 kernel=$4 processor=${5:-}
 root=/run/root
 
 mkdir "$root"
@@ -26,7 +27,8 @@ cp "$(dirname "$0")/init.sh" "$root/trial/init"
 
 set -- /bin/sh /trial/init
 if [ "$kernel" = user-mode ]; then
-  set -- linux.uml seccomp=auto mem=4G root=/dev/root rootfstype=hostfs rw uml_dir=/tmp con=null con0=null,fd:1 \
+  # Its kernel and its processes take turns. On one processor, a system call takes half the time.
+  set -- taskset -c "$processor" linux.uml seccomp=auto mem=4G root=/dev/root rootfstype=hostfs rw uml_dir=/tmp con=null con0=null,fd:1 \
     quiet init=/bin/sh -- /trial/init user-mode
 fi
 # User-mode Linux signals its whole process group when it ends.

@@ -8,9 +8,12 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use nix::sched::{CpuSet, sched_getaffinity};
+use nix::unistd::Pid;
 use quorate_tests::{Container, agent_binary, collector_binary, terminal_binary, wait_until};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -98,10 +101,10 @@ pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path
         .command("sh")
         .arg(crate_path("scripts/enter.sh"))
         .args([&root, Path::new("/run/programs"), &output.canonicalize()?])
-        .arg(if trial.needs_user_mode() {
-            "user-mode"
+        .args(if trial.needs_user_mode() {
+            vec!["user-mode".to_owned(), next_processor()?.to_string()]
         } else {
-            "host"
+            vec!["host".to_owned()]
         })
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
@@ -114,6 +117,19 @@ pub(crate) fn run<R: DeserializeOwned>(trial: &Trial, task: &Task, output: &Path
         "the trial did not finish:\n{log}"
     );
     read_record(output)
+}
+
+/// Returns each of the usable processors in turn.
+fn next_processor() -> Result<usize> {
+    static TURN: AtomicUsize = AtomicUsize::new(0);
+
+    let usable = sched_getaffinity(Pid::this())?;
+    let processors = (0..CpuSet::count()).filter(|number| usable.is_set(*number) == Ok(true));
+    let turn = TURN.fetch_add(1, Ordering::Relaxed);
+    processors
+        .cycle()
+        .nth(turn)
+        .context("no processor is usable")
 }
 
 pub(crate) fn read_record<R: DeserializeOwned>(output: &Path) -> Result<R> {
