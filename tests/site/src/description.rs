@@ -27,6 +27,8 @@ pub struct Site {
     pub nodes: usize,
     /// Whether the site needs user-mode Linux: for bonds, VLANs, spanning tree or Open vSwitch.
     pub user_mode: bool,
+    /// The nice value of corosync in a trial. The default is the highest priority.
+    pub corosync_nice: Option<i8>,
     /// Whether the site or its mistakes use nftables, which user-mode Linux lacks.
     pub nftables: bool,
     /// Whether nodes and switches run lldpd.

@@ -19,8 +19,11 @@ pub(super) fn config(site: &Site) -> String {
         "logging {\n  debug: off\n  to_stderr: yes\n  to_syslog: no\n  timestamp: on\n}\n";
     let token = format!("  token: {TOKEN_MS}\n  token_coefficient: 125\n");
     let cluster = site.corosync_conf(CLUSTER_NAME, 1, &token);
+
     // With real-time scheduling, a corosync that spins could starve the one that it waits for.
-    let system =
-        "system {\n  allow_knet_handle_fallback: yes\n  sched_rr: no\n  priority: max\n}\n";
+    let priority = site.corosync_nice.unwrap_or(-20);
+    let system = format!(
+        "system {{\n  allow_knet_handle_fallback: yes\n  sched_rr: no\n  priority: {priority}\n}}\n"
+    );
     format!("{logging}\n{cluster}\n{system}")
 }
