@@ -120,24 +120,52 @@ fn with_guest_traffic(rig: &mut Rig) -> Result<[Figure; 3]> {
     ])
 }
 
-fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
-    let alarms_in_runs = |rig: &mut Rig, runs: u32, counts_stops: bool| -> Result<usize> {
-        let mut alarms = 0;
+/// What some runs of the network tests have reported.
+#[derive(Default)]
+struct Alarms {
+    faults: usize,
+    stops: usize,
+    /// The findings that blame a VLAN or an MTU. Random loss is neither.
+    of_vlan_or_mtu: usize,
+}
+
+impl Alarms {
+    fn in_runs(rig: &mut Rig, quorate: &Quorate, runs: u32) -> Result<Self> {
+        let mut alarms = Self::default();
         for _ in 0..runs {
             let TestResults { faults, stops, .. } = test_network(rig)?;
-            alarms += faults.len() + if counts_stops { stops.len() } else { 0 };
+            alarms.faults += faults.len();
+            alarms.stops += stops.len();
             rig.idle(MINUTE / 6)?;
         }
+
         let incidents = quorate.incidents(rig)?.into_iter();
-        let findings = incidents.flat_map(|incident| incident.findings);
-        let from_tests = findings.filter(|finding| {
-            matches!(
-                finding.rule.as_str(),
-                "path-test-failed" | "vlan-missing" | "mtu-mismatch"
-            )
-        });
-        Ok(alarms + from_tests.count())
-    };
+        for finding in incidents.flat_map(|incident| incident.findings) {
+            match finding.rule.as_str() {
+                "path-test-failed" => alarms.faults += 1,
+                "vlan-missing" | "mtu-mismatch" => alarms.of_vlan_or_mtu += 1,
+                _ => {}
+            }
+        }
+        Ok(alarms)
+    }
+
+    fn total(&self) -> usize {
+        self.faults + self.stops + self.of_vlan_or_mtu
+    }
+}
+
+fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
+    // The agent stops in the middle of the next run, once that has sent a frame.
+    rig.node(Node(2))?.start(&format!(
+        "sh -c 'tcpdump -Z root -i nic0 --immediate-mode -c 1 \"{TEST_FILTER}\" && pkill -STOP -x quorate-agent'"
+    ))?;
+    let paused = Alarms::in_runs(rig, quorate, 4)?;
+    // This fails unless the agent was stopped.
+    rig.node(Node(2))?
+        .run("pkill -CONT --runstates T -x quorate-agent")?;
+    let with_pause = paused.total() + Alarms::in_runs(rig, quorate, 2)?.total();
+
     // Loss takes corosync's links down now and then, which must stop the tests. So it spares corosync
     // at first.
     rig.on_switch_ports(|port| {
@@ -148,32 +176,22 @@ fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
             "1 ".repeat(16)
         )
     })?;
-    let with_loss = alarms_in_runs(rig, 12, true)?;
+    let with_loss = Alarms::in_runs(rig, quorate, 12)?;
     rig.on_switch_ports(|port| format!("tc qdisc del dev {port} root"))?;
 
-    // The agent stops in the middle of the next run, once that has sent a frame.
-    rig.node(Node(2))?.start(&format!(
-        "sh -c 'tcpdump -Z root -i nic0 --immediate-mode -c 1 \"{TEST_FILTER}\" && pkill -STOP -x quorate-agent'"
-    ))?;
-    let mut with_pause = alarms_in_runs(rig, 4, true)?;
-    // This fails unless the agent was stopped.
-    rig.node(Node(2))?
-        .run("pkill -CONT --runstates T -x quorate-agent")?;
-    with_pause += alarms_in_runs(rig, 2, true)?;
-
     rig.on_switch_ports(|port| format!("tc qdisc replace dev {port} root netem loss 2%"))?;
-    let with_all_lossy = alarms_in_runs(rig, 4, false)?;
+    let with_all_lossy = Alarms::in_runs(rig, quorate, 4)?;
     rig.on_switch_ports(|port| format!("tc qdisc del dev {port} root"))?;
     rig.idle(MINUTE / 2)?;
     Ok([
         Figure::exactly(
-            "false alarms and stops with 2 % loss that spares corosync",
-            with_loss,
+            "wrong causes and stops with 2 % loss that spares corosync",
+            with_loss.of_vlan_or_mtu + with_loss.stops,
             0,
         ),
         Figure::exactly(
-            "false alarms with 2 % loss of all packets",
-            with_all_lossy,
+            "wrong causes with 2 % loss of all packets",
+            with_all_lossy.of_vlan_or_mtu,
             0,
         ),
         Figure::exactly("false alarms with a paused agent", with_pause, 0),
