@@ -44,13 +44,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (known, mut down) = known_and_down_pairs(&nodes);
-    let mut found: Vec<Finding> = Vec::new();
-    for fault in switch_faults(scene, &known, &down) {
-        found.push(fault.finding(&nodes, &(&known - &down)));
+    let (known, down) = known_and_down_pairs(&nodes);
+    if let Some(fault) = switch_fault(scene, &known, &down) {
+        let found = fault.finding(&(&known - &down));
+        return vec![with_down_count_evidence(found, &nodes)];
     }
-    down.retain(|pair| !found.iter().any(|fault| fault.is_taken(&pair.element())));
 
+    let mut found = Vec::new();
     for group in groups(&down, &known) {
         let fault = match group {
             // A whole network that is down has its own rule.
@@ -93,13 +93,14 @@ pub(super) fn reports_links(node: &FreshNode<'_>) -> bool {
         .is_some_and(|corosync| corosync.links.is_some())
 }
 
-/// A switch whose ports are up, and that explains all lost connections of some corosync links.
+/// A switch whose ports are up, and that explains all lost connections of a corosync link.
 struct SwitchFault<'a> {
     switch: String,
+    link: LinkNumber,
     nodes: BTreeSet<&'a NodeName>,
     /// Whether its nodes still reach each other. Then only its way to other switches has failed.
     is_cut_off: bool,
-    lost: Vec<&'a NodePair>,
+    lost: &'a BTreeSet<NodePair>,
 }
 
 impl<'a> SwitchFault<'a> {
@@ -129,73 +130,55 @@ impl<'a> SwitchFault<'a> {
 
         Some(Self {
             switch,
+            link,
             nodes,
             is_cut_off: inside.contains(&false),
-            lost: down.iter().filter(|pair| pair.link == link).collect(),
+            lost: down,
         })
     }
 
     /// Reports the switch. `working` has the connections that are left, on all links.
-    fn finding(&self, nodes: &[FreshNode<'_>], working: &BTreeSet<NodePair>) -> Finding {
+    fn finding(&self, working: &BTreeSet<NodePair>) -> Finding {
+        let Self { switch, link, .. } = self;
         let (state, reach) = match self.is_cut_off {
             true => ("is cut off from the other nodes' switch", "only each other"),
             false => ("seems to pass no traffic", "nobody"),
         };
-        let links = listed(BTreeSet::from_iter(self.lost.iter().map(|pair| pair.link)));
+        let nodes = listed(&self.nodes);
         let text = Text::new(
-            format!("switch {} {state}", self.switch),
-            format!(
-                "{} reach {reach} on corosync link {links}",
-                listed(&self.nodes)
-            ),
+            format!("switch {switch} {state}"),
+            format!("{nodes} reach {reach} on corosync link {link}"),
         );
 
-        let subject = Element::Switch(self.switch.clone());
-        let mut found = link_down_finding(subject.clone(), text).remedy(format!(
-            "Check switch {}, its cables to other switches, and corosync's VLAN on both.",
-            self.switch
-        ));
-        for NodePair { link, one, other } in &self.lost {
-            found = found
-                .impact([
-                    Element::knet(one, other, *link),
-                    Element::knet(other, one, *link),
-                ])
-                .ends_with(Element::Network(*link));
+        let mut found = link_down_finding(Element::Switch(switch.clone()), text)
+            .with_symptoms(self.lost.iter().map(NodePair::element))
+            .impact([Element::Network(*link)])
+            .ends_with(Element::Network(*link))
+            .remedy(format!(
+                "Check switch {switch}, its cables to other switches, and corosync's VLAN on both."
+            ));
+        for NodePair { one, other, .. } in self.lost {
             if !working.iter().any(|pair| pair.has(one) && pair.has(other)) {
                 found.severity = Severity::Critical;
             }
         }
-
-        // The lost connections are its evidence, but only a fault of the switch can explain it.
-        let found = found.with_symptoms(self.lost.iter().map(|pair| pair.element()));
-        with_down_count_evidence(found, nodes).with_symptoms([subject])
+        found
     }
 }
 
-/// Returns the switches that explain lost connections, at most one for each link.
-fn switch_faults<'a>(
+/// Returns the switch that explains all lost connections, if they are on one link.
+fn switch_fault<'a>(
     scene: &Scene<'a>,
     known: &BTreeSet<NodePair>,
     down: &'a BTreeSet<NodePair>,
-) -> Vec<SwitchFault<'a>> {
-    let health = scene.health();
-
-    let mut faults: Vec<SwitchFault<'_>> = Vec::new();
-    for link in BTreeSet::from_iter(down.iter().map(|pair| pair.link)) {
-        let mut switches = health.nodes_by_switch(link).into_iter();
-        let Some(fault) =
-            switches.find_map(|switch| SwitchFault::on_link(link, switch, known, down))
-        else {
-            continue;
-        };
-
-        match faults.iter_mut().find(|other| other.switch == fault.switch) {
-            Some(other) => other.lost.extend(fault.lost),
-            None => faults.push(fault),
-        }
+) -> Option<SwitchFault<'a>> {
+    let link = down.first()?.link;
+    if down.iter().any(|pair| pair.link != link) {
+        return None;
     }
-    faults
+
+    let mut switches = scene.health().nodes_by_switch(link).into_iter();
+    switches.find_map(|switch| SwitchFault::on_link(link, switch, known, down))
 }
 
 fn link_count(node: &NodeName, known: &BTreeSet<NodePair>) -> usize {
