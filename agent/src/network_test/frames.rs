@@ -207,6 +207,18 @@ fn ports_of(flow: &Flow) -> [(&NodeName, &str); 2] {
     [&flow.from, &flow.to].map(|(node, port)| (node, port.as_str()))
 }
 
+/// Keeps a flow lossy until it has a run without any loss. A small loss reaches [`LOSSY_BURSTS`] only
+/// in some runs.
+pub(super) fn keep_lasting_losses(arrivals: &mut [Arrival], earlier: &[Arrival]) {
+    for old in earlier.iter().filter(|old| old.delivery == Delivery::Lossy) {
+        for new in arrivals.iter_mut() {
+            if ports_of(&new.flow) == ports_of(&old.flow) && new.loss_permille > Some(0) {
+                new.delivery = new.delivery.min(Delivery::Lossy);
+            }
+        }
+    }
+}
+
 /// Adds to a run's results the earlier ones that `was_missed` selects, so that skipping a port does not
 /// clear its fault. An earlier result must not outvote a port that has just done worse with everyone.
 pub(super) fn merge_earlier_arrivals(
@@ -395,6 +407,19 @@ mod tests {
 
         let twenty_in_a_row = results(|frame| (80..100).contains(&frame.bytes));
         assert_eq!(twenty_in_a_row, [(Delivery::Passed, Some(200))]);
+    }
+
+    #[test]
+    fn loss_ends_only_with_a_run_that_loses_nothing() {
+        let maker = FrameMaker::new("lab", &[1; 32], 7);
+        let flow = flow(&[30]);
+        let lossy = maker.arrivals(&[&flow], |_, frame| frame.bytes % 20 != 1);
+
+        for (lost_size, expected) in [(Some(70), Delivery::Lossy), (None, Delivery::Passed)] {
+            let mut next = maker.arrivals(&[&flow], |_, frame| Some(frame.bytes) != lost_size);
+            keep_lasting_losses(&mut next, &lossy);
+            assert_eq!(next[0].delivery, expected);
+        }
     }
 
     #[test]

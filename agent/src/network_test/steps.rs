@@ -229,7 +229,8 @@ impl Tester {
             is_ours && senders.contains(&from.0) && is_member(&from.0)
         }));
         let maker = FrameMaker::new(&cluster.name, &self.record.key, run);
-        let fresh = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
+        let mut fresh = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
+        frames::keep_lasting_losses(&mut fresh, &self.record.arrivals);
 
         self.tested.clear();
         for Flow { from, to, .. } in fresh.iter().map(|arrival| &arrival.flow) {

@@ -19,7 +19,7 @@ use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
 use health::state::proof::has_carried;
-use health::topology::tested::{End, Loss};
+use health::topology::tested::End;
 use health::topology::{Failures, Graph, Host, PathState, Takeover, TakeoverKind};
 use health::whatif::{
     Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
@@ -362,12 +362,7 @@ fn untested_failover_warnings(
 
     let mut by_port: BTreeMap<(&NodeName, &IfaceName), Vec<Takeover<'_>>> = BTreeMap::new();
     for &takeover in &takeovers {
-        // A port that loses packets was tested, and has a finding of its own.
-        let port = (takeover.node, takeover.port);
-        let loss = graph.tested.loss(port, takeover.need, takeover.stack);
-        if matches!(loss, Some((Loss::Some, _)))
-            || is_takeover_proven(case, graph, &failures, takeover)
-        {
+        if is_takeover_proven(case, graph, &failures, takeover) {
             continue;
         }
 
@@ -386,6 +381,11 @@ fn untested_failover_warnings(
 
     let mut reasons = Vec::new();
     for ((node, port), untested) in by_port {
+        if graph.tested.is_lossy(&(node.clone(), port.clone())) {
+            reasons.push(lossy_takeover_warning(node, port));
+            continue;
+        }
+
         let hashing_bond = untested.iter().find_map(|takeover| match takeover.kind {
             TakeoverKind::Hashed(bond) => Some(bond),
             TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
@@ -423,6 +423,14 @@ fn keeps_unaffected_corosync_link(
             && graph.state(name, need) == PathState::Up
             && case.health.traced_need_status(name, need).state.is_usable()
     })
+}
+
+/// The loss has a finding too, but an operator may have accepted that while the port was idle.
+fn lossy_takeover_warning(node: &NodeName, port: &IfaceName) -> Reason {
+    let text = format!("{node} would move traffic to {port}, which loses packets");
+    let subject = Element::Iface(node.clone(), port.clone());
+    Reason::warning(ReasonKind::NetworkLost, subject, text)
+        .remedy("Check its cable and its switch port. Then run `quorate network test`.")
 }
 
 fn untested_standby_warning(

@@ -253,7 +253,12 @@ impl Tested {
 
         let by_echoes = tested.locate_echoes(&echoes);
         let by_frames = locate::locate(&tested.frames, |_| false);
-        tested.drops.extend(by_frames.drops);
+        for (end, loss) in by_frames.drops {
+            // A partial loss from the last run must not hide what the echoes find now.
+            if loss != Loss::Some || !tested.drops.contains_key(&end) {
+                tested.drops.insert(end, loss);
+            }
+        }
         tested.add_splits(by_frames.splits, by_echoes);
         tested.discard_explained_overlay_faults();
         tested

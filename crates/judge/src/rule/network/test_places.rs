@@ -251,7 +251,7 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
         selected_splits(&graph, selection),
     );
 
-    let mut places = places_at_servers(&graph, selection);
+    let mut places = places_at_servers(&graph, selection, &ports);
     if ports.is_empty() && splits.is_empty() {
         return places;
     }
@@ -267,7 +267,6 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
     let between = place_between_ports(&topology, &splits);
     let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
-    places.retain(|place| !by_subject.contains_key(&place.subject));
     for (subject, ports) in by_subject {
         places.extend(place_at_ports(scene, &topology, subject, ports));
     }
@@ -275,21 +274,33 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
     places
 }
 
-/// Returns the places of the failed tests with servers and gateways. A bond that loses packets to
-/// several is one place, which names a storage if there is one.
-fn places_at_servers(graph: &Graph, selection: Selection) -> Vec<Place> {
+/// Returns the places of the failed tests with storage servers and gateways. A suspect bond becomes the
+/// subject of the first one, unless it is among the `blamed` ports already.
+fn places_at_servers(
+    graph: &Graph,
+    selection: Selection,
+    blamed: &BTreeMap<PortId, Losses>,
+) -> Vec<Place> {
     let mut faults = Vec::from_iter(&graph.tested.server_faults);
     faults.retain(|(_, fault)| selection.is_needed && selection.matches_frame_size(fault.loss));
 
-    let mut places: Vec<Place> = Vec::new();
-    for place_at in [place_at_server, place_at_gateway] {
-        for (address, fault) in &faults {
-            if let Some(place) = place_at(graph, **address, fault)
-                && places.iter().all(|known| known.subject != place.subject)
-            {
-                places.push(place);
-            }
+    let mut named = BTreeSet::from_iter(blamed.keys().cloned());
+    let mut places = Vec::new();
+    for (address, fault) in &faults {
+        let Some(mut place) = place_at_server(graph, **address, fault) else {
+            continue;
+        };
+        if let Some(bond) = suspect_bond(graph, fault)
+            && named.insert(bond.port_id())
+        {
+            place.subject = Element::Iface(bond.node.clone(), bond.port.clone());
         }
+        places.push(place);
+    }
+
+    for (address, fault) in faults {
+        let place = place_at_gateway(graph, *address, fault);
+        places.extend(place.filter(|place| !place.ports.keys().any(|port| named.contains(port))));
     }
     places
 }
@@ -430,12 +441,8 @@ fn place_at_server(graph: &Graph, address: IpAddr, fault: &ServerFault) -> Optio
         true => format!("tests with {address} fail from {nodes}"),
         false => format!("the fault is at {address}, at {nodes}, or between them"),
     };
-    let subject = match suspect_bond(graph, fault) {
-        Some(end) => Element::Iface(end.node.clone(), end.port.clone()),
-        None => Element::Storage(storage.clone()),
-    };
     Some(Place {
-        subject,
+        subject: Element::Storage(storage.clone()),
         name: format!("the way to storage {storage}"),
         detail,
         ports,

@@ -3,7 +3,7 @@
 use super::*;
 use facts::bond::HashPolicy;
 use facts::network_tests::Delivery;
-use health::cluster::tested_testing::{bad_port, test_frames};
+use health::cluster::tested_testing::{bad_end, bad_port, test_echoes, test_frames};
 
 #[test]
 fn recent_frame_tests_prove_standby_ports() {
@@ -65,6 +65,9 @@ fn failover_to_a_port_that_failed_its_test_is_refused() {
 fn lossy_bond_member_is_named_before_it_takes_over() {
     for (mode, aggregate) in [(LACP, Some("bond0")), (ACTIVE_BACKUP, None)] {
         let mut fixture = trunk(mode);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.bonds)[0].hash_policy = aggregate.and(Some(HashPolicy::Layer2));
+        });
         test_frames(
             &mut fixture,
             aggregate,
@@ -79,12 +82,10 @@ fn lossy_bond_member_is_named_before_it_takes_over() {
         assert!(found.text.detail.contains("30 %"), "{found:?}");
 
         let mut reasons = take_down(&fixture, "sw-a").reasons;
-        reasons.retain(|reason| reason.subject.node() == found.subject.node());
+        reasons.retain(|reason| reason.kind == ReasonKind::NetworkLost);
         let [reason] = reasons.try_into().unwrap();
-        assert_eq!(
-            (reason.answer, reason.kind),
-            (Answer::Warn, ReasonKind::Fault)
-        );
+        assert_eq!(reason.answer, Answer::Warn);
+        assert_eq!(reason.subject, port("pve-02", "nic1"));
     }
 }
 
@@ -99,6 +100,18 @@ fn loss_that_shows_differently_in_each_vlan_is_one_fault() {
     });
 
     let found = fixture.found(crate::rule::network::path_test_failed::RULE);
+    assert_eq!(found.len(), 1, "{found:?}");
+}
+
+#[test]
+fn earlier_loss_of_frames_hides_no_worse_echo_result() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 0), None, Delivery::Lossy));
+    test_echoes(&mut fixture, |from, to| {
+        Some(bad_end(2, Delivery::SmallOnly)(from, to))
+    });
+
+    let found = fixture.found(crate::rule::network::mtu_mismatch::RULE);
     assert_eq!(found.len(), 1, "{found:?}");
 }
 
