@@ -226,16 +226,26 @@ impl Rig {
                     .machine
                     .run(&drop_some(PortFault::JumboDropped, &ports)?)
             }
-            // The delay and the short queue keep the storm from using the whole processor.
-            SwitchFault::Loop => self.fabric.machine.run(&format!(
-                "ip link add loop0-{switch} type veth peer name loop1-{switch}
-                 for end in loop0-{switch} loop1-{switch}; do
-                   tc qdisc add dev $end root netem delay 20ms limit 5
-                   ip link set $end master {} up
-                 done",
-                self.fabric.bridge(switch)
-            )),
+            SwitchFault::Loop => self.start_loop(switch),
         }
+    }
+
+    fn start_loop(&self, switch: &str) -> Result<()> {
+        // The delay and the short queue keep the storm from using the whole processor.
+        self.fabric.machine.run(&format!(
+            "ip link add loop0-{switch} type veth peer name loop1-{switch}
+             for end in loop0-{switch} loop1-{switch}; do
+               tc qdisc add dev $end root netem delay 20ms limit 5
+               ip link set $end master {} up
+             done",
+            self.fabric.bridge(switch)
+        ))?;
+
+        // A loop does nothing until a broadcast enters it, and a site can go minutes without one.
+        for machine in self.nodes.values() {
+            machine.run("ip neighbour flush all")?;
+        }
+        Ok(())
     }
 
     fn inject_node_fault(&mut self, fault: NodeFault, node: Node) -> Result<()> {
