@@ -8,6 +8,10 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::shell;
 
+/// The files that measurements write. Neither writing nor committing them changes which commit is
+/// measured, so trials and benchmarks of one commit can run in any order.
+const RESULTS: [&str; 3] = ["docs/measured", "docs/performance.md", "docs/scoreboard.md"];
+
 pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
     let compiler = shell::output(Command::new("rustc").arg("--version"))?;
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
@@ -24,28 +28,32 @@ pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
 }
 
 pub fn commit_and_date() -> Result<String> {
-    let commit = shell::output(Command::new("git").args(["rev-parse", "--short=12", "HEAD"]))?;
-    let changed = shell::output(Command::new("git").args(["status", "--porcelain", "-uno"]))?;
+    let root = Path::new(".");
+    let commit = measured_commit(root)?;
+    let changed = git(root, "status --porcelain -uno", &RESULTS)?;
     let state = if changed.trim().is_empty() {
         ""
     } else {
         " with uncommitted changes"
     };
     let date = shell::output(Command::new("date").args(["-u", "+%Y-%m-%d"]))?;
-    Ok(format!("commit {}{state}, {}", commit.trim(), date.trim()))
+    Ok(format!("commit {commit}{state}, {}", date.trim()))
 }
 
-/// Returns the commit that the repository at `root` is a clean copy of.
-///
-/// The files in `results` are ignored, so neither writing nor committing them changes the answer.
-pub fn clean_commit(root: &Path, results: &[&str]) -> Result<String> {
-    let changed = git(root, "status --porcelain --untracked-files=normal", results)?;
+/// Returns the commit that the repository at `root` is a clean copy of, apart from [`RESULTS`].
+pub fn clean_commit(root: &Path) -> Result<String> {
+    let changed = git(root, "status --porcelain --untracked-files=all", &RESULTS)?;
     ensure!(
         changed.is_empty(),
         "cannot record with uncommitted changes; commit or remove them:\n{changed}"
     );
 
-    let commit = git(root, "log -1 --abbrev=12 --format=%h", results)?;
+    measured_commit(root)
+}
+
+/// Returns the last commit that changed more than [`RESULTS`].
+fn measured_commit(root: &Path) -> Result<String> {
+    let commit = git(root, "log -1 --abbrev=12 --format=%h", &RESULTS)?;
     Ok(commit.trim().to_owned())
 }
 
@@ -83,18 +91,21 @@ mod tests {
         git(root, "init", &[]).unwrap();
         fs::write(root.join("code"), "1").unwrap();
         commit_all(root);
-        let first = clean_commit(root, &["page"]).unwrap();
+        let first = clean_commit(root).unwrap();
 
-        fs::write(root.join("page"), "1").unwrap();
-        assert_eq!(clean_commit(root, &["page"]).unwrap(), first);
+        fs::create_dir_all(root.join("docs/measured")).unwrap();
+        for page in ["docs/performance.md", "docs/measured/trials.json"] {
+            fs::write(root.join(page), "1").unwrap();
+        }
+        assert_eq!(clean_commit(root).unwrap(), first);
         commit_all(root);
-        assert_eq!(clean_commit(root, &["page"]).unwrap(), first);
+        assert_eq!(clean_commit(root).unwrap(), first);
 
         for file in ["code", "untracked"] {
             fs::write(root.join(file), "2").unwrap();
-            assert!(clean_commit(root, &["page"]).is_err());
+            assert!(clean_commit(root).is_err());
             commit_all(root);
-            assert_ne!(clean_commit(root, &["page"]).unwrap(), first);
+            assert_ne!(clean_commit(root).unwrap(), first);
         }
     }
 }

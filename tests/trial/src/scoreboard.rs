@@ -40,7 +40,7 @@ No run of one commit is recorded yet. The [earlier results](development/trials.m
 
 /// Returns the run of the current commit. Fails if the tree has uncommitted changes.
 pub(crate) fn open(resume: bool) -> Result<Run> {
-    let commit = xtask::record::clean_commit(&root(), &[RESULTS, PAGE])?;
+    let commit = xtask::record::clean_commit(&root())?;
     Run::open(load()?, commit, resume)
 }
 
