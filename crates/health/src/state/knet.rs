@@ -124,6 +124,18 @@ pub fn pairs(nodes: &[FreshNode<'_>]) -> BTreeMap<NodePair, bool> {
     pairs
 }
 
+/// Returns the pairs whose state is known, and those of them that are down.
+pub fn known_and_down_pairs(nodes: &[FreshNode<'_>]) -> (BTreeSet<NodePair>, BTreeSet<NodePair>) {
+    let (mut known, mut down) = (BTreeSet::new(), BTreeSet::new());
+    for (pair, is_down) in pairs(nodes) {
+        if is_down {
+            down.insert(pair.clone());
+        }
+        known.insert(pair);
+    }
+    (known, down)
+}
+
 /// Whether the witnesses report all links to and from the node as disconnected. `false` if corosync
 /// reports no links.
 pub fn is_cut_off(nodes: &[FreshNode<'_>], id: u32, name: &NodeName) -> bool {

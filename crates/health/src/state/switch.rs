@@ -6,6 +6,7 @@ use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
+use super::knet::{self, NodePair};
 use super::port::{self, Signal};
 use super::{Health, State, Status, lacp};
 use crate::cluster::{FreshNode, Node, PortPast};
@@ -36,6 +37,50 @@ pub struct SwitchPort<'a> {
     pub signal: PortSignal,
     /// The port repeatedly loses its link.
     pub flaps: bool,
+}
+
+/// A switch whose ports are up, and that explains all lost connections of a corosync link.
+#[derive(Debug)]
+pub struct ForwardingFault<'a> {
+    pub switch: String,
+    pub link: LinkNumber,
+    pub nodes: BTreeSet<&'a NodeName>,
+    /// Whether its nodes still reach each other. Then only its way to other switches has failed.
+    pub is_cut_off: bool,
+}
+
+impl<'a> ForwardingFault<'a> {
+    /// Blames the switch if its `nodes` reach no other node on `link`, and all of those reach each
+    /// other. With a single node on either side, that node's port is the smaller explanation.
+    fn on_link(
+        link: LinkNumber,
+        (switch, nodes): (String, BTreeSet<&'a NodeName>),
+        known: &BTreeSet<NodePair>,
+        down: &BTreeSet<NodePair>,
+    ) -> Option<Self> {
+        // Whether the pairs of each kind are down.
+        let (mut inside, mut across, mut outside) = (Vec::new(), Vec::new(), Vec::new());
+        for pair in known.iter().filter(|pair| pair.link == link) {
+            match (nodes.contains(&pair.one), nodes.contains(&pair.other)) {
+                (true, true) => inside.push(down.contains(pair)),
+                (false, false) => outside.push(down.contains(pair)),
+                _ => across.push(down.contains(pair)),
+            }
+        }
+        if inside.is_empty() || outside.is_empty() {
+            return None;
+        }
+        if across.contains(&false) || outside.contains(&true) {
+            return None;
+        }
+
+        Some(Self {
+            switch,
+            link,
+            nodes,
+            is_cut_off: inside.contains(&false),
+        })
+    }
 }
 
 /// Ports by the name of their switch, or `None` if it is unknown.
@@ -91,9 +136,25 @@ impl<'a> Health<'a> {
         switches
     }
 
+    /// Returns the switch that explains all lost corosync connections, if they are on one link.
+    pub fn forwarding_fault(&self) -> Option<ForwardingFault<'a>> {
+        if !knet::is_any_down(&self.nodes) {
+            return None;
+        }
+
+        let (known, down) = knet::known_and_down_pairs(&self.nodes);
+        let link = down.first()?.link;
+        if down.iter().any(|pair| pair.link != link) {
+            return None;
+        }
+
+        let mut switches = self.nodes_by_switch(link).into_iter();
+        switches.find_map(|switch| ForwardingFault::on_link(link, switch, &known, &down))
+    }
+
     /// Returns for each known switch the nodes whose corosync link runs only through it, on ports
     /// that are up.
-    pub fn nodes_by_switch(&self, link: LinkNumber) -> BTreeMap<String, BTreeSet<&'a NodeName>> {
+    fn nodes_by_switch(&self, link: LinkNumber) -> BTreeMap<String, BTreeSet<&'a NodeName>> {
         let mut nodes: BTreeMap<String, BTreeSet<&NodeName>> = BTreeMap::new();
         for (switch, mut ports) in self.switches() {
             let Some(switch) = switch else {
@@ -159,7 +220,8 @@ impl<'a> Health<'a> {
             .collect()
     }
 
-    /// Judges a switch by the ports that reporting nodes have plugged into it.
+    /// Judges a switch by the ports that reporting nodes have plugged into it, and by corosync's
+    /// connections through it.
     pub(super) fn switch_status(&self, switch: &str) -> Status {
         let ports = self.switch_ports(switch);
         if ports.is_empty() && !self.nodes.is_empty() {
@@ -190,7 +252,19 @@ impl<'a> Health<'a> {
         if statuses.is_empty() {
             return Status::new(State::Unknown, "no node that is plugged into it reports");
         }
-        Status::redundant(statuses, 1)
+
+        let mut status = Status::redundant(statuses, 1);
+        // The fault has the switch's name, but `switch` can be its chassis id.
+        if let Some(fault) = self.forwarding_fault()
+            && self.ports_at(&fault.switch) == self.ports_at(switch)
+        {
+            let (state, words) = match fault.is_cut_off {
+                true => (State::Degraded, "reaches no other switch"),
+                false => (State::Broken, "does not pass"),
+            };
+            status.add(state, format!("corosync link {} {words}", fault.link));
+        }
+        status
     }
 
     /// Returns the ports that have, had or should have a link to a switch.

@@ -14,8 +14,11 @@ use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::knet::{FaultGroup, NodePair, elements_of, groups, is_any_down, pairs};
+use health::state::knet::{
+    FaultGroup, NodePair, elements_of, groups, is_any_down, known_and_down_pairs,
+};
 use health::state::membership::reforming_ms;
+use health::state::switch::ForwardingFault;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-link-down",
@@ -45,8 +48,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     let (known, down) = known_and_down_pairs(&nodes);
-    if let Some(fault) = switch_fault(scene, &known, &down) {
-        let found = fault.finding(&(&known - &down));
+    if let Some(fault) = scene.health().forwarding_fault() {
+        let found = switch_finding(&fault, &down, &(&known - &down));
         return vec![with_down_count_evidence(found, &nodes)];
     }
 
@@ -74,111 +77,42 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-/// Returns the pairs whose state is known, and those of them that are down.
-pub(super) fn known_and_down_pairs(
-    nodes: &[FreshNode<'_>],
-) -> (BTreeSet<NodePair>, BTreeSet<NodePair>) {
-    let (mut known, mut down) = (BTreeSet::new(), BTreeSet::new());
-    for (pair, is_down) in pairs(nodes) {
-        if is_down {
-            down.insert(pair.clone());
-        }
-        known.insert(pair);
-    }
-    (known, down)
-}
-
 pub(super) fn reports_links(node: &FreshNode<'_>) -> bool {
     node.corosync()
         .is_some_and(|corosync| corosync.links.is_some())
 }
 
-/// A switch whose ports are up, and that explains all lost connections of a corosync link.
-struct SwitchFault<'a> {
-    switch: String,
-    link: LinkNumber,
-    nodes: BTreeSet<&'a NodeName>,
-    /// Whether its nodes still reach each other. Then only its way to other switches has failed.
-    is_cut_off: bool,
-    lost: &'a BTreeSet<NodePair>,
-}
+/// Reports the switch that explains the `lost` connections. `working` has those that are left, on
+/// all links.
+fn switch_finding(
+    fault: &ForwardingFault<'_>,
+    lost: &BTreeSet<NodePair>,
+    working: &BTreeSet<NodePair>,
+) -> Finding {
+    let ForwardingFault { switch, link, .. } = fault;
+    let (state, reach) = match fault.is_cut_off {
+        true => ("is cut off from the other nodes' switch", "only each other"),
+        false => ("seems to pass no traffic", "nobody"),
+    };
+    let nodes = listed(&fault.nodes);
+    let text = Text::new(
+        format!("switch {switch} {state}"),
+        format!("{nodes} reach {reach} on corosync link {link}"),
+    );
 
-impl<'a> SwitchFault<'a> {
-    /// Blames the switch if its `nodes` reach no other node on `link`, and all of those reach each
-    /// other. With a single node on either side, that node's port is the smaller explanation.
-    fn on_link(
-        link: LinkNumber,
-        (switch, nodes): (String, BTreeSet<&'a NodeName>),
-        known: &BTreeSet<NodePair>,
-        down: &'a BTreeSet<NodePair>,
-    ) -> Option<Self> {
-        // Whether the pairs of each kind are down.
-        let (mut inside, mut across, mut outside) = (Vec::new(), Vec::new(), Vec::new());
-        for pair in known.iter().filter(|pair| pair.link == link) {
-            match (nodes.contains(&pair.one), nodes.contains(&pair.other)) {
-                (true, true) => inside.push(down.contains(pair)),
-                (false, false) => outside.push(down.contains(pair)),
-                _ => across.push(down.contains(pair)),
-            }
+    let mut found = link_down_finding(Element::Switch(switch.clone()), text)
+        .with_symptoms(lost.iter().map(NodePair::element))
+        .impact([Element::Network(*link)])
+        .ends_with(Element::Network(*link))
+        .remedy(format!(
+            "Check switch {switch}, its cables to other switches, and corosync's VLAN on both."
+        ));
+    for NodePair { one, other, .. } in lost {
+        if !working.iter().any(|pair| pair.has(one) && pair.has(other)) {
+            found.severity = Severity::Critical;
         }
-        if inside.is_empty() || outside.is_empty() {
-            return None;
-        }
-        if across.contains(&false) || outside.contains(&true) {
-            return None;
-        }
-
-        Some(Self {
-            switch,
-            link,
-            nodes,
-            is_cut_off: inside.contains(&false),
-            lost: down,
-        })
     }
-
-    /// Reports the switch. `working` has the connections that are left, on all links.
-    fn finding(&self, working: &BTreeSet<NodePair>) -> Finding {
-        let Self { switch, link, .. } = self;
-        let (state, reach) = match self.is_cut_off {
-            true => ("is cut off from the other nodes' switch", "only each other"),
-            false => ("seems to pass no traffic", "nobody"),
-        };
-        let nodes = listed(&self.nodes);
-        let text = Text::new(
-            format!("switch {switch} {state}"),
-            format!("{nodes} reach {reach} on corosync link {link}"),
-        );
-
-        let mut found = link_down_finding(Element::Switch(switch.clone()), text)
-            .with_symptoms(self.lost.iter().map(NodePair::element))
-            .impact([Element::Network(*link)])
-            .ends_with(Element::Network(*link))
-            .remedy(format!(
-                "Check switch {switch}, its cables to other switches, and corosync's VLAN on both."
-            ));
-        for NodePair { one, other, .. } in self.lost {
-            if !working.iter().any(|pair| pair.has(one) && pair.has(other)) {
-                found.severity = Severity::Critical;
-            }
-        }
-        found
-    }
-}
-
-/// Returns the switch that explains all lost connections, if they are on one link.
-fn switch_fault<'a>(
-    scene: &Scene<'a>,
-    known: &BTreeSet<NodePair>,
-    down: &'a BTreeSet<NodePair>,
-) -> Option<SwitchFault<'a>> {
-    let link = down.first()?.link;
-    if down.iter().any(|pair| pair.link != link) {
-        return None;
-    }
-
-    let mut switches = scene.health().nodes_by_switch(link).into_iter();
-    switches.find_map(|switch| SwitchFault::on_link(link, switch, known, down))
+    found
 }
 
 fn link_count(node: &NodeName, known: &BTreeSet<NodePair>) -> usize {

@@ -5,16 +5,14 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::corosync::corosync_link_down::{
-    PINGS_NOTICE, known_and_down_pairs, reports_links,
-};
+use crate::rule::corosync::corosync_link_down::{PINGS_NOTICE, reports_links};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::LinkNumber;
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::knet::{FaultGroup, NodePair, groups, is_any_down};
+use health::state::knet::{FaultGroup, NodePair, groups, is_any_down, known_and_down_pairs};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-network-down",
