@@ -83,6 +83,9 @@ pub struct Finding {
     pub recovery: String,
     #[serde(rename = "delay_ms")]
     pub delay: Delay,
+    /// Replaces the minute for which a warning's incident must be open before it is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warns_after: Option<Delay>,
     /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -128,6 +131,7 @@ impl Finding {
             undo: String::new(),
             recovery: String::new(),
             delay: Delay::CONFIRM,
+            warns_after: None,
             is_over_by_any: false,
             ends_with: None,
             prediction: None,

@@ -25,7 +25,7 @@ pub(super) fn has_outlasted_delay(
     let waits_ms = match (open.rule.urgency, open.said.severity) {
         (Urgency::AtOnce, _) => 0,
         (Urgency::IfItLasts, Severity::Critical) => critical_wait_ms(open.finding(findings)),
-        (Urgency::IfItLasts, _) => WARNING_LASTS_MS,
+        (Urgency::IfItLasts, _) => warning_wait_ms(open.finding(findings)),
         (Urgency::WeakPoint, _) => return false,
     };
 
@@ -33,6 +33,13 @@ pub(super) fn has_outlasted_delay(
         || incidents.faults().any(|earlier| {
             is_continuation(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
         })
+}
+
+fn warning_wait_ms(finding: Option<&Finding>) -> i64 {
+    match finding.and_then(|finding| finding.warns_after) {
+        Some(delay) => delay.ms().cast_signed(),
+        None => WARNING_LASTS_MS,
+    }
 }
 
 /// Returns how long a critical fault must be open. Guests that only may be offline do not shorten the

@@ -36,7 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     // The evidence that is reported soonest comes first, because it decides a finding's subject.
     let mut faults = Faults::default();
-    settings::check_stacks(scene, &mut faults);
+    settings::check_stacks(scene, &graph, &mut faults);
     settings::check_peers(scene, &graph, &mut faults);
     settings::check_guests(&graph, &mut faults);
     measured::check_measurements(scene, &graph, &mut faults);
@@ -63,6 +63,7 @@ impl Faults {
         };
 
         known.text = std::mem::take(&mut known.text).and(&new.text.detail);
+        known.warns_after = known.warns_after.or(new.warns_after);
         known.nodes.extend(new.nodes);
         known.impact.extend(new.impact);
         for evidence in new.evidence {
@@ -210,6 +211,17 @@ mod tests {
         let mut fixture = trunk(LACP);
         set_mtu(&mut fixture, "pve-03", &["bond0.40"], 1_500);
         expect!["warning pve-03/bond0.40: pve-03 bond0.40 drops jumbo frames: MTU 1500, others 9000 for storage nas"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn only_the_storage_of_guests_warns_early() {
+        for (interface, is_early) in [("bond0.40", true), ("nic1", true), ("vmbr0", false)] {
+            let mut fixture = trunk(LACP);
+            set_mtu(&mut fixture, "pve-03", &[interface], 1_400);
+
+            let findings = findings_of(RULE, &fixture.scene());
+            assert_eq!(findings[0].warns_after.is_some(), is_early, "{interface}");
+        }
     }
 
     #[test]

@@ -197,6 +197,9 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         found = found.impact(impact_of_dead_ports(scene, graph, place));
     }
 
+    // Measuring a loss has already taken several rounds of tests.
+    found.warns_after = Some(Delay::LASTING);
+
     // A port's own errors or flaps are the cause, if it has any.
     let troubled = degraded_ports(scene, &needs);
     if place.is_at_ports && !troubled.is_empty() {

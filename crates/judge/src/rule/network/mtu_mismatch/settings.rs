@@ -29,7 +29,7 @@ pub(super) const PING_HEADERS_BYTES: u32 = 28;
 ///
 /// The reverse is harmless and common: a bridge at 1500 on a bond at 9000 whose VLAN carries the
 /// storage traffic.
-pub(super) fn check_stacks(scene: &Scene<'_>, faults: &mut Faults) {
+pub(super) fn check_stacks(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults) {
     for node in scene.nodes() {
         let mut reported = BTreeSet::new();
         for link in node.links().into_iter().flatten() {
@@ -37,13 +37,28 @@ pub(super) fn check_stacks(scene: &Scene<'_>, faults: &mut Faults) {
                 // Each interface is named once: a bond with all its ports, or under all its VLANs.
                 let is_new = !reported.contains(&(Some(&upper.name), None))
                     && !reported.contains(&(None, Some(&lower.name)));
-                if is_new && let Some(found) = narrower_than_above(node.name(), upper, lower) {
+                if is_new && let Some(mut found) = narrower_than_above(node.name(), upper, lower) {
+                    found.warns_after = early_warning(graph, node.name(), &upper.name);
                     reported.extend([(Some(&upper.name), None), (None, Some(&lower.name))]);
                     faults.add(found);
                 }
             }
         }
     }
+}
+
+/// Returns a short wait if the interface carries the storage of running guests. Open connections
+/// hang when an MTU falls. New ones adapt to it, so the fault is not critical.
+fn early_warning(graph: &Graph, node: &NodeName, interface: &IfaceName) -> Option<Delay> {
+    for need in &graph.nodes.get(node)?.needs {
+        if need.purpose.is_storage()
+            && !need.guests.is_empty()
+            && need.stacks().any(|stack| stack.uses(interface))
+        {
+            return Some(Delay::SPREAD);
+        }
+    }
+    None
 }
 
 /// Returns the link with its master, and with its parent. The upper one of each pair comes first.
@@ -178,12 +193,16 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
             for ((node, top), peer) in &segment.peers {
                 if peer.is_live && peer.mtu != usual {
                     let found = odd_mtu_finding(scene, (node, top), peer, segment.purpose, usual);
-                    let found = segment.with_peer_evidence(found);
+                    let mut found = segment.with_peer_evidence(found);
+                    found.warns_after = early_warning(graph, node, top);
                     faults.add_or_merge(found, |known| is_on_stack(known, node, peer.stack));
                 }
             }
         } else if agreeing.len() + awaited <= half {
-            faults.add(segment.with_peer_evidence(no_majority_finding(&segment)));
+            let mut found = segment.with_peer_evidence(no_majority_finding(&segment));
+            let mut peers = segment.peers.keys();
+            found.warns_after = peers.find_map(|(node, top)| early_warning(graph, node, top));
+            faults.add(found);
         }
     }
 }
