@@ -60,6 +60,17 @@ impl Place {
         self.ports.values().flatten().copied().collect()
     }
 
+    /// Adds the losses of the same bond to another server.
+    fn add_server(&mut self, other: Self) {
+        self.name = list_ports(self.ports.keys());
+        self.detail = "tests with several servers fail".to_owned();
+        self.server = None;
+
+        for (port, losses) in other.ports {
+            self.ports.entry(port).or_default().extend(losses);
+        }
+    }
+
     /// Names the VLANs in which tests fail, and counts them.
     pub(super) fn describe_failed_vlans(&self) -> (String, usize) {
         let mut tagged = VlanSet::EMPTY;
@@ -274,8 +285,8 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
     places
 }
 
-/// Returns the places of the failed tests with storage servers and gateways. A suspect bond becomes the
-/// subject of the first one, unless it is among the `blamed` ports already.
+/// Returns the places of the failed tests with storage servers and gateways. A suspect bond is one
+/// place for all its servers, unless it is among the `blamed` ports already.
 fn places_at_servers(
     graph: &Graph,
     selection: Selection,
@@ -285,17 +296,26 @@ fn places_at_servers(
     faults.retain(|(_, fault)| selection.is_needed && selection.matches_frame_size(fault.loss));
 
     let mut named = BTreeSet::from_iter(blamed.keys().cloned());
-    let mut places = Vec::new();
+    let mut places: Vec<Place> = Vec::new();
     for (address, fault) in &faults {
         let Some(mut place) = place_at_server(graph, **address, fault) else {
             continue;
         };
-        if let Some(bond) = suspect_bond(graph, fault)
-            && named.insert(bond.port_id())
+        let bond = suspect_bond(graph, fault).map(End::port_id);
+        let Some(bond) = bond.filter(|bond| !blamed.contains_key(bond)) else {
+            places.push(place);
+            continue;
+        };
+
+        place.subject = Element::Iface(bond.0.clone(), bond.1.clone());
+        named.insert(bond);
+        match places
+            .iter_mut()
+            .find(|known| known.subject == place.subject)
         {
-            place.subject = Element::Iface(bond.node.clone(), bond.port.clone());
+            Some(known) => known.add_server(place),
+            None => places.push(place),
         }
-        places.push(place);
     }
 
     for (address, fault) in faults {

@@ -104,9 +104,12 @@ fn bond_that_alone_loses_packets_to_servers_is_one_fault() {
         }
     });
 
-    let said = alarms(&fixture);
-    assert!(said.starts_with("critical pve-02/bond0"), "{said}");
-    assert_eq!(said.lines().count(), 1, "{said}");
+    expect!["critical pve-02/bond0: the way to storage nas loses packets: about 30 % of the test packets; the fault is at 10.40.0.200, at pve-02 bond0, or between them; it carries storage nas"].assert_eq(&alarms(&fixture));
+
+    fixture.edit_all(|_, report| {
+        storage_config(report, "nas").server = Some(format!("{NAS} 10.10.0.252"));
+    });
+    expect!["critical pve-02/bond0: pve-02 bond0 loses packets: about 30 % of the test packets; tests with several servers fail; it carries storage nas, storage pbs, the gateway and 2 more"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
