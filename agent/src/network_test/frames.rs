@@ -67,7 +67,7 @@ impl Frame {
     }
 }
 
-/// What became of the bursts of one flow.
+/// The frames that were lost in the bursts of one flow.
 #[derive(Debug, Default)]
 struct BurstLoss {
     sent: u32,

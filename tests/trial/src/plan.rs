@@ -90,7 +90,7 @@ impl fmt::Display for Trial {
 
 impl Trial {
     /// Looks up events and an action by their names.
-    pub(crate) fn from_words(site: Site, events: &[String], action: &str) -> Result<Self> {
+    pub(crate) fn from_words(mut site: Site, events: &[String], action: &str) -> Result<Self> {
         let mut replay = format!("--site {}", site.name);
         let mut found = Vec::new();
         for event in events {
@@ -100,6 +100,10 @@ impl Trial {
                 found.is_empty() || !matches!(event, Event::FromStart(_)),
                 "'{event}' must be the first event"
             );
+            // In a loop corosync spins, and would take the one processor of user-mode Linux.
+            if matches!(event, Event::Switch(SwitchFault::Loop, _)) {
+                site.corosync_nice = Some(0);
+            }
             found.push(event);
         }
         let id = [&site.name, &events.join(" "), action].join(" ");

@@ -120,7 +120,7 @@ fn with_guest_traffic(rig: &mut Rig) -> Result<[Figure; 3]> {
     ])
 }
 
-/// What some runs of the network tests have reported.
+/// The alarms that some runs of the network tests have raised.
 #[derive(Default)]
 struct Alarms {
     faults: usize,
