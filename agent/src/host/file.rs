@@ -245,8 +245,10 @@ pub(super) fn read(path: &Path) -> Result<Option<Vec<u8>>, HostError> {
         return Ok(None);
     };
 
+    // Without a buffer, the first reads get 32 bytes each. In /etc/pve, each is a request to pmxcfs.
     let mut bytes = Vec::new();
-    file.take(MAX_TEXT_BYTES + 1)
+    io::BufReader::new(file)
+        .take(MAX_TEXT_BYTES + 1)
         .read_to_end(&mut bytes)
         .map_err(|error| read_error(path, error))?;
     if bytes.len() as u64 > MAX_TEXT_BYTES {

@@ -324,6 +324,7 @@ fn read_text(path: &Path) -> Result<String, EnrolledError> {
     };
     let mut text = String::new();
     File::open(path)
+        .map(std::io::BufReader::new)
         .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_string(&mut text))
         .map_err(failed)?;
 
