@@ -38,12 +38,13 @@ struct Flood {
 
 impl Surplus {
     /// Updates the usual surplus and the flood state from two readings of the port's counters that
-    /// are `seconds` apart.
+    /// are `seconds` apart. `uptime_s` is the node's uptime at the second.
     pub(super) fn learn(
         &mut self,
         was: &PortTraffic,
         is: &PortTraffic,
         seconds: NonZeroU64,
+        uptime_s: u64,
         now: Now,
     ) {
         let received = is.rx_packets.saturating_sub(was.rx_packets);
@@ -56,7 +57,10 @@ impl Surplus {
             false => 0,
         };
 
-        let usual = *self.usual.get_or_insert(frames_per_s);
+        // The collector can start during a loop. The mean since the node's boot shows that.
+        let since_boot = is.rx_packets.saturating_sub(is.tx_packets) / uptime_s.max(1);
+        let usual = *self.usual.get_or_insert(frames_per_s.min(since_boot));
+
         let earlier = self.flood.take();
         if frames_per_s < MIN_FRAMES_PER_S || frames_per_s / TIMES_USUAL < usual {
             self.usual = Some(usual - usual / 4 + frames_per_s / 4);
@@ -116,7 +120,7 @@ mod tests {
         for minute in minutes {
             now.mono_ms += 60_000;
             let seconds = NonZeroU64::new(60).unwrap();
-            surplus.learn(&counters((0, 0, 0)), &counters(*minute), seconds, now);
+            surplus.learn(&counters((0, 0, 0)), &counters(*minute), seconds, 60, now);
         }
         surplus.flood(now)
     }

@@ -238,7 +238,6 @@ impl PortPast {
         let sent = is.tx_bytes.saturating_sub(was.tx_bytes);
         let count = received.max(sent) / seconds / 125_000;
         self.load_mbps = Some(Sample { at_ms, count });
-        self.surplus.learn(was, is, seconds, now);
 
         let missed = is.rx_missed.saturating_sub(was.rx_missed);
         let frames = is.rx_packets.saturating_sub(was.rx_packets);
@@ -707,6 +706,7 @@ impl NodePast {
             if let Some(before) = was.traffic.iter().find(|before| before.name == port.name)
                 && let Some(past) = self.ports.get_mut(&port.name)
             {
+                past.surplus.learn(before, port, seconds, is.uptime_s, now);
                 past.learn_traffic(before, port, seconds, now);
             }
         }

@@ -450,6 +450,14 @@ mod tests {
     }
 
     #[test]
+    fn flood_from_the_first_reading_counts() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        flood(&mut fixture, &["pve-01", "pve-02", "pve-03"]);
+        cut(&mut fixture, 1);
+        assert_eq!(fixture.found(RULE), ["critical switch sw-b"]);
+    }
+
+    #[test]
     fn node_that_dies_during_a_flood_is_no_loop() {
         let mut fixture = ClusterFixture::with_nodes(3);
         flood(&mut fixture, &[]);
