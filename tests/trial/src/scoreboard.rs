@@ -35,7 +35,7 @@ field rates.
 only answers pings and accepts connections. There is no journal and no watchdog.
 ";
 const NO_RUN: &str = "
-No run of one commit is recorded yet. The [earlier results](development/trials.md#earlier-results) mix many commits.
+No run of one commit is recorded yet.
 ";
 
 /// Returns the run of the current commit. Fails if the tree has uncommitted changes.

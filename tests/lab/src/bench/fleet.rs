@@ -1,5 +1,5 @@
 //! The collector's cost for 808 agents, and how soon they reconnect after it is killed. The agents
-//! are simulated on the same machine. docs/performance.md derives the limits.
+//! are simulated on the same machine. docs/performance.md lists the limits.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
