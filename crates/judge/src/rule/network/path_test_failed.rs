@@ -195,6 +195,8 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         Finding::new(severity, place.subject.clone(), text).impact(place.impact(scene, graph));
     if place.is_at_ports {
         found = found.impact(impact_of_dead_ports(scene, graph, place));
+    } else {
+        found = found.impact(corosync_links_between(&needs));
     }
 
     // Measuring a loss has already taken several rounds of tests.
@@ -206,6 +208,23 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         found = found.with_symptoms(troubled);
     }
     place.complete_finding(found, remedy)
+}
+
+/// Returns the corosync connections that have both ends among these needs.
+fn corosync_links_between(needs: &[(&PortId, &Need)]) -> Vec<Element> {
+    let mut links = Vec::new();
+    for ((from, _), need) in needs {
+        let Purpose::Corosync(link) = need.purpose else {
+            continue;
+        };
+
+        for ((to, _), other) in needs {
+            if to != from && other.purpose == need.purpose {
+                links.push(Element::knet(from, to, link));
+            }
+        }
+    }
+    links
 }
 
 fn degraded_ports(scene: &Scene<'_>, needs: &[(&PortId, &Need)]) -> BTreeSet<Element> {

@@ -569,6 +569,14 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
                 format!("switch {switch}"),
             )
         }
+        _ if is_direct_cable(&topology.graph, &ports) => {
+            let (node, port) = ports.keys().next()?.clone();
+            let nodes = enumerated(ports.keys().map(|(node, _)| node));
+            (
+                Element::Iface(node, port),
+                format!("the cable between {nodes}"),
+            )
+        }
         _ => (Element::Cluster, "the network between nodes".to_owned()),
     };
 
@@ -580,6 +588,18 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
         is_at_ports: false,
         server: None,
     })
+}
+
+/// Whether these are the two ends of one cable, as in a mesh.
+fn is_direct_cable(graph: &Graph, ports: &BTreeMap<PortId, Losses>) -> bool {
+    let [first, second] = Vec::from_iter(ports.keys())[..] else {
+        return false;
+    };
+    far_node(graph, first) == Some(&second.0) && far_node(graph, second) == Some(&first.0)
+}
+
+fn far_node<'a>(graph: &'a Graph, (node, port): &PortId) -> Option<&'a NodeName> {
+    graph.nodes.get(node)?.ports.get(port)?.far_end.node()
 }
 
 fn ports_of(ends: &BTreeSet<End>) -> BTreeSet<PortId> {

@@ -2,7 +2,10 @@
 //! previous one.
 
 use super::*;
+use crate::testing::node_name;
+use facts::network_tests::Delivery;
 use facts::routes::{Route, RouteOrigin};
+use health::cluster::tested_testing::set_echoes;
 
 const ROUTED: &str = "
 auto nic1
@@ -130,6 +133,23 @@ fn cut_cable_is_one_incident_and_blocks_the_third_node() {
             "{text} {has_lldp}"
         );
     }
+}
+
+#[test]
+fn lossy_cable_is_named_and_explains_only_its_corosync_link() {
+    let mut fixture = mesh(ROUTED, true);
+    set_echoes(&mut fixture, "10.15.0", |from, to| match (from, to) {
+        (1, 2) | (2, 1) => Delivery::Lossy,
+        _ => Delivery::Passed,
+    });
+
+    let rule = crate::rule::network::path_test_failed::RULE;
+    let findings = crate::rule::findings_of(rule, &fixture.scene());
+    let [found] = findings.try_into().unwrap();
+    assert_eq!(found.subject, port("pve-01", "nic1"));
+
+    let link = |from, to| Element::knet(&node_name(from), &node_name(to), "0".parse().unwrap());
+    assert_eq!(found.impact, [link(1, 2), link(2, 1)].into());
 }
 
 #[test]
