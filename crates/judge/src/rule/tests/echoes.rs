@@ -302,6 +302,20 @@ fn underlay_must_pass_the_headers_of_the_tunnel_too() {
 }
 
 #[test]
+fn switch_that_drops_the_large_frames_of_guests_warns_early() {
+    let mut fixture = overlay(|_, _| false);
+    set_echoes(&mut fixture, STORAGE, |_, _| SmallOnly);
+    edit_echoes(&mut fixture, |_, echoes| {
+        echoes.retain(|echo| echo.peer.is_some())
+    });
+
+    let rule = crate::rule::network::mtu_mismatch::RULE;
+    let findings = crate::rule::findings_of(rule, &fixture.scene());
+    let [found] = findings.try_into().unwrap();
+    assert!(found.warns_after.is_some());
+}
+
+#[test]
 fn jumbo_frames_without_any_answer_are_not_proven() {
     let mut fixture = separate();
     let unproven = |fixture: &ClusterFixture| network_test::summary(&fixture.scene()).unproven;

@@ -120,7 +120,12 @@ fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Findi
     } else {
         "Check the frame size of these switch ports, and of the links between the switches."
     };
-    let found = Finding::new(place.severity(graph), place.subject.clone(), text);
+
+    let mut found = Finding::new(place.severity(graph), place.subject.clone(), text);
+    let needs = place.needs(graph);
+    if needs.iter().any(|(_, need)| !need.guests.is_empty()) {
+        found.warns_after = Some(Delay::SPREAD);
+    }
     place.complete_finding(found.impact(place.impact(scene, graph)), remedy)
 }
 
