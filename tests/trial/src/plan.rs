@@ -100,8 +100,8 @@ impl Trial {
                 found.is_empty() || !matches!(event, Event::FromStart(_)),
                 "'{event}' must be the first event"
             );
-            // In a loop corosync spins, and would take the one processor of user-mode Linux.
-            if matches!(event, Event::Switch(SwitchFault::Loop, _)) {
+            // At the highest priority, corosync would take the one processor of user-mode Linux.
+            if makes_corosync_spin(&event) {
                 site.corosync_nice = Some(0);
             }
             found.push(event);
@@ -183,6 +183,16 @@ impl Trial {
 
     pub(crate) fn needs_user_mode(&self) -> bool {
         self.site.user_mode || self.events.iter().any(Event::needs_user_mode)
+    }
+}
+
+/// Whether the event can make corosync lose so many packets that it keeps a processor busy.
+fn makes_corosync_spin(event: &Event) -> bool {
+    match event {
+        Event::Switch(fault, _) => *fault == SwitchFault::Loop,
+        Event::Port(fault, _) => fault.is_loss(),
+        Event::FromStart(fault) => makes_corosync_spin(fault),
+        _ => false,
     }
 }
 
