@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, MiiStatus, is_passing, is_timed_out};
+use facts::bond::{Bond, BondMode, BondPort, Churn, Duplex, MiiStatus, is_passing};
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -13,6 +13,9 @@ use facts::report::Family;
 use super::{State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
+use crate::topology::signal::{has_churn, lacks_partner};
+
+pub use crate::topology::signal::is_unanswered;
 
 pub fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)
@@ -37,22 +40,9 @@ pub fn has_partner(bond: &Bond) -> Option<bool> {
     bond.partner_mac.as_ref().map(|mac| !mac.is_zero())
 }
 
-/// Whether the port has no partner now, which is normal just after its link came up.
-pub(super) fn lacks_partner(port: &BondPort) -> bool {
-    port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
-}
-
 /// Whether the port's LACP state could be read, which needs `CAP_NET_ADMIN`.
 pub fn is_state_known(port: &BondPort) -> bool {
     port.actor_port_state.is_some()
-}
-
-/// Whether the port or its partner receives no LACP frames. Without the port states, that is known
-/// only after a minute, when LACP has given up looking for a partner.
-pub fn is_unanswered(port: &BondPort) -> bool {
-    port.actor_port_state.is_some_and(is_timed_out)
-        || port.partner_port_state.is_some_and(is_timed_out)
-        || (lacks_partner(port) && !has_churn(port, &Churn::Monitoring))
 }
 
 /// Whether the switch asks for an LACP frame every second. `None` for a port without a partner, which
@@ -158,11 +148,6 @@ pub fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Chu
         (_, Some(state)) if !is_passing(state) => Some(Churned::Partner(state)),
         _ => None,
     }
-}
-
-/// Whether either side of the port is in this LACP churn state.
-fn has_churn(port: &BondPort, churn: &Churn) -> bool {
-    port.actor_churn.as_ref() == Some(churn) || port.partner_churn.as_ref() == Some(churn)
 }
 
 /// Returns the LACP or speed fault of a bond port that is up, if it has one.

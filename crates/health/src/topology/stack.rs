@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::PathState;
-use super::signal::Signal;
+use super::signal::{Signal, is_dropped_by_lacp};
 use super::view::NodeView;
 use facts::bond::{BondMode, LacpRate};
 use facts::bridge::VlanRange;
@@ -417,10 +417,15 @@ impl<'v, 'a> Search<'v, 'a> {
             return;
         }
 
+        let state = match is_dropped_by_lacp(self.view.bonds, &link.name) {
+            true => PathState::Down,
+            false => port_state(self.view, link),
+        };
+
         self.record_mtu(link);
         self.stack.ports.push(StackPort {
             name: link.name.clone(),
-            state: port_state(self.view, link),
+            state,
             is_standby: is_standby || link.bridge_port == Some(BridgePortState::Blocking),
             peer: None,
         });

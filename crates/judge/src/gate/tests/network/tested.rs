@@ -147,3 +147,22 @@ fn guest_does_not_move_to_a_port_that_failed_its_test() {
         assert!(!is_stranded((1, 0)), "{vlan}: the node that it leaves");
     }
 }
+
+#[test]
+fn member_without_lacp_cannot_take_over() {
+    const PASSING: u32 = 63;
+    const DEFAULTED: u32 = 71;
+    const OUT_OF_SYNC: u32 = 7;
+
+    for (own, partner) in [(DEFAULTED, 0), (PASSING, DEFAULTED), (PASSING, OUT_OF_SYNC)] {
+        let mut fixture = trunk(LACP);
+        assert_ne!(take_down(&fixture, "sw-b").answer, Answer::NoGo);
+
+        fixture.edit("pve-02", |report| {
+            let member = &mut value(&mut report.bonds)[0].slaves[0];
+            (member.actor_port_state, member.partner_port_state) = (Some(own), Some(partner));
+        });
+        assert_eq!(take_down(&fixture, "sw-b").answer, Answer::NoGo);
+        assert_ne!(take_down(&fixture, "sw-a").answer, Answer::NoGo);
+    }
+}
