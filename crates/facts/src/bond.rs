@@ -69,6 +69,24 @@ impl BondPort {
     pub fn is_up(&self) -> bool {
         self.mii_status == Some(MiiStatus::Up)
     }
+
+    /// Whether the port has no LACP partner now, which is normal just after its link came up.
+    pub fn lacks_partner(&self) -> bool {
+        self.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
+    }
+
+    /// Whether the port or its partner receives no LACP frames. Without the port states, that is
+    /// known only after a minute, when LACP has given up looking for a partner.
+    pub fn is_unanswered(&self) -> bool {
+        self.actor_port_state.is_some_and(is_timed_out)
+            || self.partner_port_state.is_some_and(is_timed_out)
+            || (self.lacks_partner() && !self.has_churn(&Churn::Monitoring))
+    }
+
+    /// Whether either side of the port is in this LACP churn state.
+    pub fn has_churn(&self, churn: &Churn) -> bool {
+        self.actor_churn.as_ref() == Some(churn) || self.partner_churn.as_ref() == Some(churn)
+    }
 }
 
 /// Whether an LACP port state means aggregated and passing frames, typically 63, or 61 with the

@@ -13,9 +13,7 @@ use facts::report::Family;
 use super::{State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::topology::signal::{has_churn, lacks_partner};
-
-pub use crate::topology::signal::is_unanswered;
+use crate::topology::signal::lacp_states;
 
 pub fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)
@@ -64,7 +62,7 @@ pub fn unanswered(bond: &Bond) -> Vec<&BondPort> {
     if has_partner(bond) == Some(false) && up(bond).all(|port| port.partner_mac.is_none()) {
         return up(bond).collect();
     }
-    up(bond).filter(|port| is_unanswered(port)).collect()
+    up(bond).filter(|port| port.is_unanswered()).collect()
 }
 
 /// Groups the ports that are up by their LACP partner.
@@ -82,7 +80,7 @@ pub fn partners(bond: &Bond) -> BTreeMap<&HardwareAddress, Vec<&BondPort>> {
 /// left out: each is expected to have its own aggregator.
 pub fn outside_aggregator(bond: &Bond) -> Vec<&BondPort> {
     let mut aggregators: BTreeMap<u32, Vec<&BondPort>> = BTreeMap::new();
-    for port in up(bond).filter(|port| !lacks_partner(port)) {
+    for port in up(bond).filter(|port| !port.lacks_partner()) {
         if let Some(id) = port.aggregator_id {
             aggregators.entry(id).or_default().push(port);
         }
@@ -129,23 +127,16 @@ pub enum Churned {
 /// Returns why a port cannot agree with its partner. The churned state alone proves nothing,
 /// because the kernel keeps it after both sides have agreed.
 pub fn churned(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Option<Churned> {
-    if !is_lacp(bond) || !has_churn(port, &Churn::Churned) {
+    if !is_lacp(bond) || !port.has_churn(&Churn::Churned) {
         return None;
     }
-    if lacks_partner(port) || is_unanswered(port) || outside_aggregator(bond).contains(&port) {
+    if port.lacks_partner() || port.is_unanswered() || outside_aggregator(bond).contains(&port) {
         return None;
     }
 
-    let link = node.link(&port.name);
-    let details = link.and_then(|link| link.bond_port.as_ref());
-    let own = port.actor_port_state.or_else(|| details?.actor_port_state);
-    let partner = port
-        .partner_port_state
-        .or_else(|| details?.partner_port_state);
-
-    match (own, partner) {
-        (Some(state), _) if !is_passing(state) => Some(Churned::Own(state)),
-        (_, Some(state)) if !is_passing(state) => Some(Churned::Partner(state)),
+    match lacp_states(port, node.link(&port.name)) {
+        [Some(state), _] if !is_passing(state) => Some(Churned::Own(state)),
+        [_, Some(state)] if !is_passing(state) => Some(Churned::Partner(state)),
         _ => None,
     }
 }

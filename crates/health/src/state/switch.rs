@@ -12,7 +12,6 @@ use super::{Health, State, Status, lacp};
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::element::Element;
 use crate::purpose::Purpose;
-use crate::topology::signal::lacks_partner;
 use crate::topology::{Need, PortId};
 
 /// The time that LACP gets to negotiate after a port regains its link.
@@ -352,7 +351,7 @@ fn has_lost_partner(node: &FreshNode<'_>, name: &IfaceName, past: &PortPast) -> 
     }
 
     match node.bonds().and_then(|bonds| port::bond_of(bonds, name)) {
-        Some((bond, port)) => lacp::is_lacp(bond) && port.is_up() && lacks_partner(port),
+        Some((bond, port)) => lacp::is_lacp(bond) && port.is_up() && port.lacks_partner(),
         None => false,
     }
 }

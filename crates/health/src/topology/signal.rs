@@ -1,6 +1,7 @@
 //! The link of a port, as the kernel and the port's bond report it.
 
-use facts::bond::{Bond, BondMode, BondPort, Churn, MiiStatus, is_passing, is_timed_out};
+use super::view::NodeView;
+use facts::bond::{Bond, BondMode, BondPort, MiiStatus, is_passing};
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::ovs::Ovs;
@@ -79,48 +80,38 @@ impl Signal {
     }
 }
 
-/// Whether the port has no partner now, which is normal just after its link came up.
-pub(crate) fn lacks_partner(port: &BondPort) -> bool {
-    port.partner_mac.as_ref().is_some_and(|mac| mac.is_zero())
-}
-
-/// Whether the port or its partner receives no LACP frames. Without the port states, that is known
-/// only after a minute, when LACP has given up looking for a partner.
-pub fn is_unanswered(port: &BondPort) -> bool {
-    port.actor_port_state.is_some_and(is_timed_out)
-        || port.partner_port_state.is_some_and(is_timed_out)
-        || (lacks_partner(port) && !has_churn(port, &Churn::Monitoring))
-}
-
-/// Whether either side of the port is in this LACP churn state.
-pub(crate) fn has_churn(port: &BondPort, churn: &Churn) -> bool {
-    port.actor_churn.as_ref() == Some(churn) || port.partner_churn.as_ref() == Some(churn)
-}
-
 /// Whether LACP has failed on this port, but not on all of its bond. Then it has a link, but cannot
 /// take over. A bond without any partner still uses one of its ports.
-pub(super) fn is_dropped_by_lacp(bonds: &[Bond], name: &IfaceName) -> bool {
-    let Some((bond, port)) = bond_of(bonds, name) else {
+pub(super) fn is_dropped_by_lacp(view: &NodeView<'_>, name: &IfaceName) -> bool {
+    let Some((bond, port)) = bond_of(view.bonds, name) else {
         return false;
     };
-    if bond.mode != Some(BondMode::Ieee8023ad) || !has_lacp_fault(bond, port) {
+    if bond.mode != Some(BondMode::Ieee8023ad) || !has_lacp_fault(view, bond, port) {
         return false;
     }
 
     let mut ports = bond.slaves.iter();
-    ports.any(|other| other.is_up() && !has_lacp_fault(bond, other))
+    ports.any(|other| other.is_up() && !has_lacp_fault(view, bond, other))
 }
 
 /// Whether the port gets no answer, or is in the active aggregator without passing frames. A port in
 /// another aggregator is a standby.
-fn has_lacp_fault(bond: &Bond, port: &BondPort) -> bool {
+fn has_lacp_fault(view: &NodeView<'_>, bond: &Bond, port: &BondPort) -> bool {
     let active = bond.lacp.as_ref().and_then(|lacp| lacp.active_aggregator);
     let is_selected = active.is_some() && port.aggregator_id == active;
-    let mut states = [port.actor_port_state, port.partner_port_state]
-        .into_iter()
-        .flatten();
+    let states = lacp_states(port, view.link(port.name.as_str()));
 
-    is_unanswered(port) || (is_selected && !states.all(is_passing))
+    port.is_unanswered() || (is_selected && !states.into_iter().flatten().all(is_passing))
+}
+
+/// Returns the LACP states of a port and of its partner. Netlink fills in what the bond does not show.
+pub(crate) fn lacp_states(port: &BondPort, link: Option<&Link>) -> [Option<u32>; 2] {
+    let details = link.and_then(|link| link.bond_port.as_ref());
+    [
+        port.actor_port_state.or_else(|| details?.actor_port_state),
+        port.partner_port_state
+            .or_else(|| details?.partner_port_state),
+    ]
 }
 
 /// Returns the Linux bond that has this port, and its entry there.

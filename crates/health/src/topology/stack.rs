@@ -417,7 +417,7 @@ impl<'v, 'a> Search<'v, 'a> {
             return;
         }
 
-        let state = match is_dropped_by_lacp(self.view.bonds, &link.name) {
+        let state = match is_dropped_by_lacp(self.view, &link.name) {
             true => PathState::Down,
             false => port_state(self.view, link),
         };
