@@ -8,9 +8,15 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::shell;
 
-/// The files that measurements write. Neither writing nor committing them changes which commit is
+/// The files that hold or quote results. Neither writing nor committing them changes which commit is
 /// measured, so trials and benchmarks of one commit can run in any order.
-const RESULTS: [&str; 3] = ["docs/measured", "docs/performance.md", "docs/scoreboard.md"];
+const RESULTS: [&str; 5] = [
+    "README.md",
+    "docs/limits.md",
+    "docs/measured",
+    "docs/performance.md",
+    "docs/scoreboard.md",
+];
 
 pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
     let compiler = shell::output(Command::new("rustc").arg("--version"))?;
