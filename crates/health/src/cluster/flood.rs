@@ -57,8 +57,9 @@ impl Surplus {
             false => 0,
         };
 
-        // The collector can start during a loop. The mean since the node's boot shows that.
-        let since_boot = is.rx_packets.saturating_sub(is.tx_packets) / uptime_s.max(1);
+        // The collector can start during a loop. The usual surplus cannot exceed the mean of all
+        // frames that have arrived since the node's boot.
+        let since_boot = is.rx_packets / uptime_s.max(1);
         let usual = *self.usual.get_or_insert(frames_per_s.min(since_boot));
 
         let earlier = self.flood.take();

@@ -9,7 +9,7 @@ use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
 use super::{State, Status, lacp};
-use crate::cluster::FreshNode;
+use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::purpose::Purpose;
 use crate::thresholds::NodeThresholds;
 pub use crate::topology::signal::{Signal, bond_of};
@@ -122,41 +122,48 @@ fn overflow_drops_per_minute(node: &FreshNode<'_>, port: &IfaceName) -> Option<u
 }
 
 /// Returns the node's ports that receive a flood, each with its frames per second.
-fn flooded_ports<'a>(node: &'a FreshNode<'_>) -> BTreeMap<&'a IfaceName, u64> {
+fn flooded_ports(node: &Node, now: Now) -> BTreeMap<&IfaceName, u64> {
     let mut flooded = BTreeMap::new();
-    for (port, past) in &node.node.past.ports {
-        flooded.extend(past.surplus.flood(node.now).map(|rate| (port, rate)));
+    for (port, past) in &node.past.ports {
+        flooded.extend(past.surplus.flood(now).map(|rate| (port, rate)));
     }
     flooded
 }
 
 /// Returns the frames per second at each port of a flooded network. A broadcast reaches everybody, so
 /// a network is flooded only if all its nodes are, and two at least.
-pub fn floods(nodes: &[FreshNode<'_>]) -> BTreeMap<PortId, u64> {
+///
+/// A flood can cut agents off. A silent node counts if its last report showed the flood, and is left
+/// out otherwise. If several are left out, one flooded node is enough.
+pub fn floods(cluster: &Cluster, now: Now) -> BTreeMap<PortId, u64> {
     let mut floods = BTreeMap::new();
-    let Some(first) = nodes.first() else {
-        return floods;
-    };
-    let flooded_by_node = Vec::from_iter(nodes.iter().map(flooded_ports));
-    if flooded_by_node.iter().all(BTreeMap::is_empty) {
+    let mut nodes = cluster.nodes.values();
+    if nodes.all(|node| flooded_ports(node, now).is_empty()) {
         return floods;
     }
 
-    let graph = first.cluster.graph(first.now);
+    let graph = cluster.graph(now);
     let mut networks: BTreeMap<&Purpose, Vec<Option<(PortId, u64)>>> = BTreeMap::new();
-    for (node, flooded) in nodes.iter().zip(&flooded_by_node) {
-        let traced = graph.nodes.get(node.name());
-        for need in traced.into_iter().flat_map(|traced| &traced.needs) {
+    let mut left_out: BTreeMap<&Purpose, usize> = BTreeMap::new();
+    for (name, node) in &cluster.nodes {
+        let flooded = flooded_ports(node, now);
+        for need in graph.needs_of(name) {
             let mut ports = need.stacks().flat_map(|stack| &stack.ports);
             let flood = ports.find_map(|port| flooded.get_key_value(&port.name));
-            let flood = flood.map(|(port, rate)| ((node.name().clone(), (*port).clone()), *rate));
-            networks.entry(&need.purpose).or_default().push(flood);
+            let flood = flood.map(|(port, rate)| ((name.clone(), (*port).clone()), *rate));
+
+            if flood.is_some() || node.is_reporting(now) {
+                networks.entry(&need.purpose).or_default().push(flood);
+            } else {
+                *left_out.entry(&need.purpose).or_default() += 1;
+            }
         }
     }
 
-    for members in networks.into_values() {
+    for (purpose, members) in networks {
         let names = BTreeSet::from_iter(members.iter().flatten().map(|((node, _), _)| node));
-        if names.len() > 1 && members.iter().all(Option::is_some) {
+        let is_shared = names.len() > 1 || left_out.get(purpose) > Some(&1);
+        if is_shared && members.iter().all(Option::is_some) {
             floods.extend(members.into_iter().flatten());
         }
     }

@@ -18,11 +18,13 @@ use crate::rule_spec::*;
 use crate::text::Text;
 use facts::journal::{JournalEvent, ReturnedFrame};
 use facts::link::Link;
-use facts::name::{IfaceName, LinkNumber, guest_of_interface, is_guest_interface};
+use facts::name::{IfaceName, LinkNumber, NodeName, guest_of_interface, is_guest_interface};
 use facts::name_list::listed;
+use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
-use health::cluster::FreshNode;
+use health::cluster::{ConnectionState, FreshNode, Node};
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::switch::SwitchPort;
 use health::state::{impact, port};
 use health::topology::{Need, PortId};
@@ -50,7 +52,7 @@ const ENDED_MS: u64 = 2 * JOURNAL_REPORTS_MS;
 
 /// A node that sees a loop.
 struct Sighting<'a> {
-    node: FreshNode<'a>,
+    node: &'a Node,
     ports: Vec<IfaceName>,
     family: Family,
     evidence: String,
@@ -121,8 +123,7 @@ fn guest_loop_finding(node: &FreshNode<'_>, port: &IfaceName, line: String) -> O
 /// Whether corosync has a fault on something that the loop floods.
 fn hurts_corosync(scene: &Scene<'_>, seen: &[Sighting<'_>], flooded: &Finding) -> bool {
     for sighting in seen {
-        if sighting.node.node.past.lost_quorum_ms.is_some() && !sighting.corosync_links().is_empty()
-        {
+        if sighting.node.past.lost_quorum_ms.is_some() && !sighting.corosync_links().is_empty() {
             return true;
         }
     }
@@ -144,37 +145,105 @@ fn corosync_faults(scene: &Scene<'_>) -> Vec<Finding> {
     .concat()
 }
 
-/// Whether packets get lost between flooded nodes. Other faults do not count: a switch also floods the
-/// frames for a machine that has just died.
+/// Whether packets get lost between flooded nodes that report. Other faults do not count: a switch
+/// also floods the frames for a machine that has just died.
 fn loses_packets(scene: &Scene<'_>, flood: &Finding) -> bool {
     let mut faults = corosync_faults(scene);
     faults.extend(path_test_failed::evaluate(scene));
 
+    let is_witness = |node| flood.nodes.contains(node) && scene.node(node).is_some();
     for symptom in faults.iter().flat_map(|fault| &fault.symptoms) {
-        let mut nodes = symptom.nodes().into_iter();
-        if flood.is_taken(symptom) && nodes.all(|node| flood.nodes.contains(node)) {
+        if flood.is_taken(symptom) && symptom.nodes().into_iter().all(is_witness) {
             return true;
         }
     }
     false
 }
 
-/// Reports a probable loop if several nodes receive a flood of frames and lose packets between
-/// them.
+/// Reports a probable loop if nodes receive a flood of frames, and lose packets between them
+/// or their connections to the collector.
 fn flood_finding(scene: &Scene<'_>) -> Option<Finding> {
-    let floods = port::floods(&Vec::from_iter(scene.nodes()));
+    let floods = port::floods(scene.cluster, scene.now);
     let frames_per_s = floods.values().min()?;
 
     let mut seen = Vec::new();
-    for node in scene.nodes() {
-        seen.extend(Sighting::from_flood(node, &floods));
+    for node in scene.cluster.nodes.values() {
+        seen.extend(Sighting::from_flood(scene, node, &floods));
     }
 
-    let symptom = format!("each receive a flood of {frames_per_s} small frames a second");
+    let verb = if seen.len() == 1 {
+        "receives"
+    } else {
+        "each receive"
+    };
+    let symptom = format!("{verb} a flood of {frames_per_s} small frames a second");
     let found = shared_loop_finding(scene, &seen, "probable network loop", &symptom);
-    let mut found = with_sightings(found, &seen);
+    let mut found = with_sightings(found, &seen).impact(impact_on_silent_nodes(scene, &seen));
     found.severity = Severity::Critical;
-    loses_packets(scene, &found).then_some(found)
+
+    // A single node may have failed for a reason of its own.
+    let cut_off = agents_cut_off(scene, &seen, &found);
+    if cut_off.len() < 2 {
+        return (seen.len() > 1 && loses_packets(scene, &found)).then_some(found);
+    }
+
+    // The silence came after the flood, so it must not count as its cause.
+    found.symptoms.clear();
+    let silence = format!("{} no longer reach the collector", listed(&cut_off));
+    found.text = found.text.and(&silence);
+    Some(found)
+}
+
+/// Returns the nodes whose agents the flood has silenced. Each must have reported the flood itself, or
+/// still answer some tests. Otherwise it may have died, and the flood is the frames for it.
+fn agents_cut_off<'a>(
+    scene: &Scene<'a>,
+    seen: &[Sighting<'_>],
+    flood: &Finding,
+) -> Vec<&'a NodeName> {
+    let mut cut_off = Vec::new();
+    for (name, node) in &scene.cluster.nodes {
+        let is_planned = node.going_down().is_some() || scene.expects_downtime_of(name);
+        if node.seen.connection != ConnectionState::Silent || is_planned {
+            continue;
+        }
+
+        let is_flooded = flood.nodes.contains(name)
+            || seen
+                .iter()
+                .any(|sighting| sighting.has_partial_loss_to(name));
+        if is_flooded && flood.is_taken(&Element::Need(name.clone(), Purpose::Collector)) {
+            cut_off.push(name);
+        }
+    }
+    cut_off
+}
+
+/// Returns what the silent nodes have in the flooded networks. A loop can cut an agent off before it
+/// reports the flood.
+fn impact_on_silent_nodes(scene: &Scene<'_>, seen: &[Sighting<'_>]) -> Vec<Element> {
+    let graph = scene.cluster.graph(scene.now);
+
+    let mut elements = Vec::new();
+    for (name, node) in graph.nodes.iter().filter(|(_, node)| !node.is_current) {
+        for need in &node.needs {
+            if seen.iter().all(|sighting| sighting.floods(&need.purpose)) {
+                elements.extend(need_and_cards(name, need));
+            }
+        }
+    }
+    elements
+}
+
+fn need_and_cards(node: &NodeName, need: &Need) -> Vec<Element> {
+    let mut elements = vec![Element::Need(node.clone(), need.purpose.clone())];
+    for stack in need.stacks() {
+        let ports = stack.ports.iter().map(|port| &port.name);
+        for card in ports.chain(stack.card()) {
+            elements.push(Element::Iface(node.clone(), card.clone()));
+        }
+    }
+    elements
 }
 
 /// Reports a loop if nodes receive their own frames on an uplink. It is critical if corosync
@@ -212,7 +281,7 @@ fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
     for sighting in seen {
         found = found
             .impact(sighting.flooded.iter().cloned())
-            .with_evidence(sighting.node.name(), sighting.family, &sighting.evidence);
+            .with_evidence(&sighting.node.name, sighting.family, &sighting.evidence);
     }
     found
 }
@@ -220,7 +289,7 @@ fn with_sightings(found: Finding, seen: &[Sighting<'_>]) -> Finding {
 fn one_node_loop_finding(sighting: &Sighting<'_>) -> Option<Finding> {
     let ports = listed(&sighting.ports);
     let text = Text::new(
-        format!("network loop at {ports} of {}", sighting.node.name()),
+        format!("network loop at {ports} of {}", sighting.node.name),
         "the node keeps receiving its own frames",
     );
 
@@ -254,7 +323,7 @@ fn shared_loop_finding(
         (None, None) => (Element::Cluster, diagnosis.to_owned()),
     };
 
-    let nodes = Vec::from_iter(seen.iter().map(|sighting| sighting.node.name()));
+    let nodes = Vec::from_iter(seen.iter().map(|sighting| &sighting.node.name));
     let ports = BTreeSet::from_iter(seen.iter().flat_map(|sighting| &sighting.ports));
     let detail = format!("{} {symptom} on {}", listed(&nodes), listed(ports));
 
@@ -297,7 +366,7 @@ impl<'a> Sighting<'a> {
             .filter_map(|link| link.master.as_ref());
         let flooded = impact::of_interfaces(&node, ports.iter().chain(bridges));
         Some(Self {
-            node,
+            node: node.node,
             ports,
             family: Family::Journal,
             evidence: line,
@@ -306,22 +375,34 @@ impl<'a> Sighting<'a> {
     }
 
     /// Returns the node's flooded ports, if any. `floods` has the frames per second of each port.
-    fn from_flood(node: FreshNode<'a>, floods: &BTreeMap<PortId, u64>) -> Option<Self> {
-        let graph = node.cluster.graph(node.now);
-        let traced = graph.nodes.get(node.name())?;
+    fn from_flood(
+        scene: &Scene<'_>,
+        node: &'a Node,
+        floods: &BTreeMap<PortId, u64>,
+    ) -> Option<Self> {
+        let graph = scene.cluster.graph(scene.now);
+        let traced = graph.nodes.get(&node.name)?;
 
         let (mut ports, mut rates, mut flooded) = (Vec::new(), Vec::new(), BTreeSet::new());
         for ((owner, port), frames_per_s) in floods {
-            if owner != node.name() {
+            if *owner != node.name {
                 continue;
             }
 
             ports.push(port.clone());
             rates.push(format!("{port}: {frames_per_s} small frames a second"));
+
+            let Some(fresh) = scene.node(owner) else {
+                for need in traced.needs_on(port) {
+                    flooded.extend(need_and_cards(owner, need));
+                }
+                continue;
+            };
+
             // A flood fills the other ports of a bond too.
             for stack in traced.needs_on(port).flat_map(Need::stacks) {
                 let cards = stack.ports.iter().map(|card| &card.name);
-                flooded.extend(impact::of_interfaces(&node, cards.chain(&stack.tunnel)));
+                flooded.extend(impact::of_interfaces(&fresh, cards.chain(&stack.tunnel)));
             }
         }
 
@@ -335,14 +416,30 @@ impl<'a> Sighting<'a> {
         })
     }
 
+    fn floods(&self, purpose: &Purpose) -> bool {
+        let need = Element::Need(self.node.name.clone(), purpose.clone());
+        self.flooded.contains(&need)
+    }
+
+    /// Whether the node's echo tests with `peer` lose some packets, but not all.
+    fn has_partial_loss_to(&self, peer: &NodeName) -> bool {
+        let Some(tests) = self.node.seen.tests() else {
+            return false;
+        };
+
+        let mut echoes = tests.echoes.iter();
+        echoes
+            .any(|echo| echo.peer.as_ref() == Some(peer) && echo.delivery == Some(Delivery::Lossy))
+    }
+
     fn port_elements(&self) -> impl Iterator<Item = Element> {
         let ports = self.ports.iter();
-        ports.map(|port| Element::Iface(self.node.name().clone(), port.clone()))
+        ports.map(|port| Element::Iface(self.node.name.clone(), port.clone()))
     }
 
     fn corosync_links(&self) -> BTreeSet<LinkNumber> {
         let links = self.flooded.iter().filter_map(|element| match element {
-            Element::Knet { link, .. } => Some(*link),
+            Element::Need(_, Purpose::Corosync(link)) => Some(*link),
             _ => None,
         });
         links.collect()
@@ -350,19 +447,18 @@ impl<'a> Sighting<'a> {
 
     /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
     fn is_on_nic(&self, nic: &SwitchPort<'_>) -> bool {
-        if nic.node != self.node.name() {
+        if *nic.node != self.node.name {
             return false;
         }
 
+        let links = self.node.seen.links();
+        let link_of = |name: &IfaceName| links?.iter().find(|link| link.name == *name);
+
         let mut carriers = vec![nic.iface];
-        carriers.extend(
-            self.node
-                .link(nic.iface)
-                .and_then(|link| link.master.as_ref()),
-        );
+        carriers.extend(link_of(nic.iface).and_then(|link| link.master.as_ref()));
 
         self.ports.iter().any(|port| {
-            let vlan = self.node.link(port).filter(|link| link.vlan.is_some());
+            let vlan = link_of(port).filter(|link| link.vlan.is_some());
             let parent = vlan.and_then(|vlan| vlan.link.as_ref());
             carriers.contains(&port) || parent.is_some_and(|parent| carriers.contains(&parent))
         })
@@ -373,11 +469,13 @@ impl<'a> Sighting<'a> {
 mod tests {
     use expect_test::expect;
     use facts::journal::{Journal, Meaning};
-    use health::cluster::ConnectionState;
     use jiff::Timestamp;
 
     use super::*;
+    use crate::cause::Causes;
     use crate::network_testing::link;
+    use crate::rule::findings_of;
+    use crate::rule::node::cluster_out_of_sight;
     use crate::testing::{ClusterFixture, iface, known, mac, value};
 
     const BRIDGE_MAC: &str = "02:00:00:00:99:01";
@@ -421,11 +519,15 @@ mod tests {
 
     /// Lets a minute pass, in which eno3 of these nodes receives a flood.
     fn flood(fixture: &mut ClusterFixture, nodes: &[&str]) {
+        flood_port(fixture, nodes, "eno3");
+    }
+
+    fn flood_port(fixture: &mut ClusterFixture, nodes: &[&str], name: &str) {
         fixture.advance_s(60).edit_all(|node, report| {
             let host = value(&mut report.host);
             host.uptime_s += 60;
             for port in &mut host.traffic {
-                if port.name == iface("eno3") && nodes.contains(&node.as_str()) {
+                if port.name == iface(name) && nodes.contains(&node.as_str()) {
                     port.rx_packets += 60 * 5_000;
                     port.rx_bytes += 60 * 5_000 * 64;
                 }
@@ -450,11 +552,21 @@ mod tests {
     }
 
     #[test]
-    fn flood_from_the_first_reading_counts() {
-        let mut fixture = ClusterFixture::with_nodes(3);
-        flood(&mut fixture, &["pve-01", "pve-02", "pve-03"]);
-        cut(&mut fixture, 1);
-        assert_eq!(fixture.found(RULE), ["critical switch sw-b"]);
+    fn first_reading_is_a_flood_only_far_above_the_mean_since_boot() {
+        for (mean_per_s, expected) in [(500, vec!["critical switch sw-b"]), (5_000, vec![])] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            fixture.edit_all(|_, report| {
+                let host = value(&mut report.host);
+                for port in &mut host.traffic {
+                    port.rx_packets = host.uptime_s * mean_per_s;
+                    port.tx_packets = 2 * port.rx_packets;
+                }
+            });
+
+            flood(&mut fixture, &["pve-01", "pve-02", "pve-03"]);
+            cut(&mut fixture, 1);
+            assert_eq!(fixture.found(RULE), expected);
+        }
     }
 
     #[test]
@@ -465,6 +577,55 @@ mod tests {
         cut(&mut fixture, 1);
         fixture.connection("pve-03", ConnectionState::Silent);
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn one_silent_node_does_not_make_a_flood_harmful() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        flood(&mut fixture, &[]);
+        flood_port(&mut fixture, &["pve-01", "pve-02", "pve-03"], "eno1");
+        cut(&mut fixture, 0);
+        fixture.connection("pve-03", ConnectionState::Silent);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
+    fn flood_explains_silence_only_on_the_path_to_the_collector() {
+        for (port, expected) in [("eno1", Some(RULE)), ("eno3", None)] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            flood(&mut fixture, &[]);
+            flood_port(&mut fixture, &["pve-01", "pve-02"], port);
+            for node in ["pve-01", "pve-02", "pve-03"] {
+                fixture.connection(node, ConnectionState::Silent);
+            }
+
+            let loops = findings_of(RULE, &fixture.scene());
+            let silence = findings_of(cluster_out_of_sight::RULE, &fixture.scene());
+            let cause = Causes::among(loops.iter().chain(&silence)).cause_of(&silence[0]);
+            assert_eq!(cause.map(|cause| cause.rule), expected, "{port}");
+        }
+    }
+
+    #[test]
+    fn last_reporting_node_shows_a_loop_only_if_its_peers_answer_some_tests() {
+        let sentences = |delivery: Delivery| {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            flood(&mut fixture, &[]);
+            flood_port(&mut fixture, &["pve-01"], "eno1");
+            fixture.edit("pve-01", |report| {
+                for echo in &mut value(&mut report.tests).echoes {
+                    echo.delivery = Some(delivery);
+                }
+            });
+
+            fixture.connection("pve-02", ConnectionState::Silent);
+            fixture.connection("pve-03", ConnectionState::Silent);
+            fixture.sentences(RULE)
+        };
+
+        expect!["critical switch sw-a: probable network loop at switch sw-a: pve-01 receives a flood of 5000 small frames a second on eno1; pve-02, pve-03 no longer reach the collector"].assert_eq(&sentences(Delivery::Lossy));
+        assert_eq!(sentences(Delivery::Lost), "");
+        assert_eq!(sentences(Delivery::Passed), "");
     }
 
     #[test]
@@ -533,7 +694,7 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         log(&mut fixture, "pve-03", "bond0", 60);
         cut(&mut fixture, 0);
-        let found = crate::rule::findings_of(RULE, &fixture.scene());
+        let found = findings_of(RULE, &fixture.scene());
         let explains = |link: u8| {
             let [from, to] = ["pve-01", "pve-03"].map(crate::testing::name);
             let link = link.to_string().parse().unwrap();

@@ -9,6 +9,7 @@ use crate::text::Text;
 use facts::report::Family;
 use health::cluster::{ConnectionState, Node};
 use health::element::Element;
+use health::purpose::Purpose;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "cluster-out-of-sight",
@@ -37,12 +38,14 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         "Quorate sees no node",
         format!("none of {} agents reaches the collector", expected.len()),
     );
+    let names = expected.iter().map(|node| node.name.clone());
     let mut found = Finding::new(Severity::Critical, Element::Cluster, text)
+        .with_symptoms(names.clone().map(|name| Element::Need(name, Purpose::Collector)))
         .recovers_as("the cluster is watched again")
         .delay(Delay::SPREAD)
         // The incident ends as soon as any agent reports again.
         .closes_on_any_evidence()
-        .impact(expected.iter().map(|node| Element::Node(node.name.clone())))
+        .impact(names.map(Element::Node))
         .remedy(
             "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
              does not need the collector.",
