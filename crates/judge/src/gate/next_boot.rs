@@ -26,9 +26,9 @@ const MAX_QUOTED_OPTIONS: usize = 5;
 pub(super) struct ComesBack(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
-    // A node that is already out needs no report of its own, and has no vote to lose.
-    let (out, silent): (Vec<&NodeName>, Vec<&NodeName>) =
-        case.silent_targets().partition(|name| case.is_out(name));
+    let (out, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
+        .silent_targets()
+        .partition(|name| has_nothing_to_lose(case, name));
     for name in &out {
         reasons.push(already_out_warning(name));
     }
@@ -57,6 +57,20 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
     (has_target && is_clear).then_some(ComesBack(()))
 }
 
+/// Whether a silent target can be judged without its report: it has no vote, and nothing shows that it
+/// runs. A node that is only cut off keeps its guests, and its files can have changed unseen.
+fn has_nothing_to_lose(case: &Case<'_>, name: &NodeName) -> bool {
+    // Only a running node can change its network.
+    case.request.action != Action::Network && case.is_out(name) && !answers_tests(case, name)
+}
+
+/// Whether the node has answered the latest echo tests of any other node.
+fn answers_tests(case: &Case<'_>, name: &NodeName) -> bool {
+    let tests = case.fresh_nodes.iter().filter_map(FreshNode::tests);
+    let mut echoes = tests.flat_map(|tests| &tests.echoes);
+    echoes.any(|echo| echo.peer.as_ref() == Some(name) && echo.latency_us.is_some())
+}
+
 fn already_out_warning(name: &NodeName) -> Reason {
     let text = Text::new(
         format!("{name} is already out of the cluster"),
@@ -68,6 +82,15 @@ fn already_out_warning(name: &NodeName) -> Reason {
 fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (text, remedy) = match case.cause_of_silence(name) {
         Some(port) => (port.text, port.remedy.join(" ")),
+        None if case.is_out(name) => (
+            Text::new(
+                format!("{name} is out of the cluster and does not report"),
+                "its guests may still run, and its network files cannot be checked",
+            ),
+            format!(
+                "Check its cables, and then its guests and network files on the console of {name}."
+            ),
+        ),
         None => (
             format!("the agent on {name} does not report").into(),
             format!("Run `systemctl status quorate-agent` on {name}."),

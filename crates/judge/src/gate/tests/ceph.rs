@@ -294,6 +294,7 @@ fn verdict_is_unknown_if_a_node_with_daemons_reports_no_ceph() {
         ReasonKind::CephNotAsked,
     );
     let mut fixture = with_ceph();
+    stop_answering_tests(&mut fixture, &name("pve-05"));
     fixture.leave(5);
     fixture.connection("pve-05", ConnectionState::Silent);
     expect(
