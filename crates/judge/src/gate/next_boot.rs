@@ -26,15 +26,8 @@ const MAX_QUOTED_OPTIONS: usize = 5;
 pub(super) struct ComesBack(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<ComesBack> {
-    let (out, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
-        .silent_targets()
-        .partition(|name| has_nothing_to_lose(case, name));
-    for name in &out {
-        reasons.push(already_out_warning(name));
-    }
-
     let before = reasons.len();
-    for name in silent {
+    for name in case.silent_targets() {
         reasons.push(silent_target_reason(case, name));
     }
     for node in case.targets() {
@@ -52,43 +45,22 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
 
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
     // will come back.
-    let has_target =
-        !case.request.elements.is_empty() || !out.is_empty() || case.targets().next().is_some();
+    let has_target = !case.request.elements.is_empty() || case.targets().next().is_some();
     (has_target && is_clear).then_some(ComesBack(()))
 }
 
-/// Whether a silent target can be judged without its report: it has no vote, and nothing shows that it
-/// runs. A node that is only cut off keeps its guests, and its files can have changed unseen.
-fn has_nothing_to_lose(case: &Case<'_>, name: &NodeName) -> bool {
-    // Only a running node can change its network.
-    case.request.action != Action::Network && case.is_out(name) && !answers_tests(case, name)
-}
-
-/// Whether the node has answered the latest echo tests of any other node.
-fn answers_tests(case: &Case<'_>, name: &NodeName) -> bool {
-    let tests = case.fresh_nodes.iter().filter_map(FreshNode::tests);
-    let mut echoes = tests.flat_map(|tests| &tests.echoes);
-    echoes.any(|echo| echo.peer.as_ref() == Some(name) && echo.latency_us.is_some())
-}
-
-fn already_out_warning(name: &NodeName) -> Reason {
-    let text = Text::new(
-        format!("{name} is already out of the cluster"),
-        "it does not report if it would come back",
-    );
-    Reason::warning(ReasonKind::TargetSilent, Element::Node(name.clone()), text)
-}
-
+/// A silent target is unknown even if it has no vote. It may only be cut off, and then still runs its
+/// guests, and its files can have changed unseen.
 fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (text, remedy) = match case.cause_of_silence(name) {
         Some(port) => (port.text, port.remedy.join(" ")),
         None if case.is_out(name) => (
             Text::new(
                 format!("{name} is out of the cluster and does not report"),
-                "its guests may still run, and its network files cannot be checked",
+                "its guests may still run, and its files cannot be checked",
             ),
             format!(
-                "Check its cables, and then its guests and network files on the console of {name}."
+                "Look at the console of {name}. If it is off or hangs, `quorate maintenance begin` accepts `--override {name}`."
             ),
         ),
         None => (

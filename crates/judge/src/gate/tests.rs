@@ -217,37 +217,6 @@ fn without(fixture: &mut ClusterFixture, id: u32) {
     });
 }
 
-fn stop_answering_tests(fixture: &mut ClusterFixture, node: &NodeName) {
-    fixture.edit_all(|_, report| {
-        let Reading::Known { value: tests, .. } = &mut report.tests else {
-            return;
-        };
-        for echo in &mut tests.echoes {
-            if echo.peer.as_ref() == Some(node) {
-                (echo.delivery, echo.latency_us) = (None, None);
-            }
-        }
-    });
-}
-
-#[test]
-fn silent_target_that_is_out_gets_a_warning_only_if_it_seems_down() {
-    let mut fixture = ordinary(8);
-    without(&mut fixture, 5);
-    fixture.connection("pve-05", ConnectionState::Silent);
-
-    // It still answers tests.
-    let verdict = reboot(&fixture, "pve-05");
-    expect(&verdict, Answer::Unknown, ReasonKind::TargetSilent);
-
-    stop_answering_tests(&mut fixture, &name("pve-05"));
-    let verdict = reboot(&fixture, "pve-05");
-    expect(&verdict, Answer::Warn, ReasonKind::TargetSilent);
-
-    let verdict = judged(&fixture, &["pve-05"], Action::Network);
-    expect(&verdict, Answer::Unknown, ReasonKind::TargetSilent);
-}
-
 #[test]
 fn second_node_cannot_go_down_while_one_is_out() {
     let mut fixture = ordinary(8);
@@ -272,6 +241,11 @@ fn second_node_cannot_go_down_while_one_is_out() {
         Answer::NoGo,
         ReasonKind::NodeDown,
     );
+    // The node itself may only be cut off, with its guests running.
+    for action in [Action::Reboot, Action::Network] {
+        let verdict = judged(&fixture, &["pve-05"], action);
+        expect(&verdict, Answer::Unknown, ReasonKind::TargetSilent);
+    }
 
     let going = [
         (PowerState::ShuttingDown, ReasonKind::NodeGoing),

@@ -294,7 +294,6 @@ fn verdict_is_unknown_if_a_node_with_daemons_reports_no_ceph() {
         ReasonKind::CephNotAsked,
     );
     let mut fixture = with_ceph();
-    stop_answering_tests(&mut fixture, &name("pve-05"));
     fixture.leave(5);
     fixture.connection("pve-05", ConnectionState::Silent);
     expect(
@@ -303,9 +302,10 @@ fn verdict_is_unknown_if_a_node_with_daemons_reports_no_ceph() {
         ReasonKind::CephNotAsked,
     );
     yes(&mut fixture, CephDaemons::Osd, &["8", "9"]);
+    // Ceph's answer counts, but the silent node itself stays unknown.
     expect(
         &reboot(&fixture, "pve-05"),
-        Answer::Warn,
+        Answer::Unknown,
         ReasonKind::CephOk,
     );
 }

@@ -203,8 +203,7 @@ const NEEDED: &[Family] = &[
 /// The evidence that is missing for a verdict, or `None` if it is complete.
 pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static str> {
     let target = *question.nodes.first().unwrap();
-    let is_down = situation.away.contains(&target) && question.action != Action::Network;
-    if situation.silent.contains(&target) && !is_down {
+    if situation.silent.contains(&target) {
         return Some("the node itself is silent");
     }
     if situation.silent.iter().filter(|id| **id != target).count() > 1 {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::Timestamp;
 
-use super::super::{ordinary, stop_answering_tests};
+use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use crate::gate::{Action, ReasonKind};
@@ -145,9 +145,6 @@ impl Situation {
                 fault.apply_to(self, id, report);
             }
         });
-        for id in self.away.intersection(&self.silent) {
-            stop_answering_tests(&mut fixture, &node_name(*id));
-        }
         for id in 1..=self.nodes {
             if !self.is_reporting(id) {
                 fixture.connection(node_name(id).as_str(), ConnectionState::Silent);
