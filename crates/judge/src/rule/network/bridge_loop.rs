@@ -445,10 +445,18 @@ impl<'a> Sighting<'a> {
         links.collect()
     }
 
-    /// Returns whether a looped port is this NIC, its bond, or a VLAN on one of the two.
+    /// Returns whether this NIC is flooded, or a looped port is its bond, or a VLAN on one of the two.
     fn is_on_nic(&self, nic: &SwitchPort<'_>) -> bool {
         if *nic.node != self.node.name {
             return false;
+        }
+
+        // The switches choose the member of a bond at which a flood arrives, so that says nothing.
+        if self
+            .flooded
+            .contains(&Element::Iface(nic.node.clone(), nic.iface.clone()))
+        {
+            return true;
         }
 
         let links = self.node.seen.links();
@@ -623,7 +631,7 @@ mod tests {
             fixture.sentences(RULE)
         };
 
-        expect!["critical switch sw-a: probable network loop at switch sw-a: pve-01 receives a flood of 5000 small frames a second on eno1; pve-02, pve-03 no longer reach the collector"].assert_eq(&sentences(Delivery::Lossy));
+        expect!["critical corosync network 0: probable network loop on corosync network 0: pve-01 receives a flood of 5000 small frames a second on eno1; pve-02, pve-03 no longer reach the collector"].assert_eq(&sentences(Delivery::Lossy));
         assert_eq!(sentences(Delivery::Lost), "");
         assert_eq!(sentences(Delivery::Passed), "");
     }
