@@ -79,6 +79,9 @@ pub fn may_persist(
     if rule == storage::replication_failing::RULE {
         return storage::replication_failing::may_persist(scene, subject);
     }
+    if rule == network::path_test_failed::RULE {
+        return network::path_test_failed::may_persist(scene, subject);
+    }
 
     let is_certain = rule == corosync::corosync_would_not_rejoin::RULE;
     (is_certain || rule == corosync::corosync_rejoin_risk::RULE)

@@ -56,6 +56,23 @@ pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
     )
 }
 
+/// Whether tests still fail at a port that is no longer blamed, because other ports fail too.
+pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
+    let Element::Iface(node, port) = subject else {
+        return false;
+    };
+
+    let selection = Selection {
+        is_large: false,
+        is_needed: true,
+    };
+    let id = (node.clone(), port.clone());
+    let places = test_places::find_lossy_places(scene, selection);
+    places
+        .iter()
+        .any(|place| place.server.is_none() && place.ports.contains_key(&id))
+}
+
 /// Picks the finding that fits the loss at this place: a wrong route, partial loss, VXLAN, a
 /// server, or else the switch.
 fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
@@ -328,13 +345,15 @@ fn nodes_behind_switch(scene: &Scene<'_>, place: &Place) -> Vec<Element> {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use facts::network_tests::Delivery::{Lost, Passed};
+    use facts::network_tests::Delivery::{Lossy, Lost, Passed};
     use facts::report::Facts as _;
 
     use super::*;
     use crate::network_testing::*;
     use health::cluster::ConnectionState;
-    use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
+    use health::cluster::tested_testing::{
+        bad_end, bad_port, set_echoes, test_echoes, test_frames,
+    };
 
     #[test]
     fn port_that_loses_more_than_vlans_is_reported_here() {
@@ -346,6 +365,24 @@ mod tests {
         expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) does not carry untagged traffic: a failover would break that traffic"].assert_eq(&alarms(&fixture));
         test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
         expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) passes no test packets: a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    }
+
+    #[test]
+    fn loss_at_a_port_is_not_over_when_it_spreads() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        set_echoes(&mut fixture, "10.40.", bad_end(2, Lossy));
+        let port = evaluate(&fixture.scene()).remove(0).subject;
+
+        set_echoes(&mut fixture, "10.40.", |_, _| Lossy);
+        assert!(
+            evaluate(&fixture.scene())
+                .iter()
+                .all(|found| found.subject != port)
+        );
+        assert!(may_persist(&fixture.scene(), &port));
+
+        set_echoes(&mut fixture, "10.40.", |_, _| Passed);
+        assert!(!may_persist(&fixture.scene(), &port));
     }
 
     #[test]
