@@ -7,6 +7,7 @@
 mod echo;
 mod frames;
 mod profile;
+mod returned;
 mod session;
 pub(crate) mod setting;
 mod socket;
@@ -186,6 +187,7 @@ pub(crate) struct Tester {
     profiles: Profiles,
     profiles_read: Option<Instant>,
     echoes: Echoes,
+    returned_guests: Vec<(u32, IfaceName)>,
     /// The last known storage servers and gateways.
     servers: Vec<Server>,
     last_round: Option<Instant>,
@@ -208,6 +210,7 @@ impl Tester {
             profiles: Profiles::new(),
             profiles_read: None,
             echoes: Echoes::default(),
+            returned_guests: Vec::new(),
             servers: Vec::new(),
             last_round: None,
             traffic_read: None,
@@ -261,7 +264,7 @@ impl Tester {
                 Err(RecvTimeoutError::Timeout) => {
                     self.run_echoes();
                     // The ports' counters show whether a flood is the reason.
-                    if self.echoes.is_undecided() || self.echoes.has_failure() {
+                    if self.sees_trouble() {
                         self.reread_sources(&[Family::Host], &publish);
                     }
                     publish(self.fact());
@@ -269,6 +272,10 @@ impl Tester {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         }
+    }
+
+    fn sees_trouble(&self) -> bool {
+        self.echoes.is_undecided() || self.echoes.has_failure() || !self.returned_guests.is_empty()
     }
 
     fn round_interval(&self, started: Instant) -> Duration {
@@ -444,6 +451,12 @@ impl Tester {
 
         let plan = self.plan().unwrap_or_default();
         self.echoes.run(plan);
+
+        self.returned_guests.clear();
+        match returned::returned_guests(&self.snapshot()) {
+            Ok(guests) => self.returned_guests = guests,
+            Err(error) => tracing::debug!("cannot look up the guests' addresses: {error}"),
+        }
     }
 
     /// Chooses the targets of the next round of echo tests. Returns `None` if echo tests are off,
@@ -471,9 +484,15 @@ impl Tester {
             }
         }
 
-        let mut peers = profile::peers(&self.profiles, &cluster.own);
-        peers.retain(|(name, _)| cluster.members.get(*name) == Some(&true));
-        Some(Plan::new(&own, &peers))
+        let all = profile::peers(&self.profiles, &cluster.own);
+        let mut online = all.clone();
+        online.retain(|(name, _)| cluster.members.get(*name) == Some(&true));
+
+        let mut plan = Plan::new(&own, &online);
+        if online.len() < all.len() {
+            plan.keep_while_answered(Plan::new(&own, &all));
+        }
+        Some(plan)
     }
 
     fn test_ports(&self, setting: &Setting) -> Vec<TestPort> {
@@ -525,9 +544,12 @@ impl Tester {
             stopped: self.record.stopped.clone(),
             arrivals: self.arrivals(),
         });
-        let echoes = self.echoes.results();
         Fact::Tests(Reading::Known {
-            value: NetworkTests { echoes, frames },
+            value: NetworkTests {
+                echoes: self.echoes.results(),
+                frames,
+                returned_guests: self.returned_guests.clone(),
+            },
             at: Timestamp::now(),
             problems: Vec::new(),
         })

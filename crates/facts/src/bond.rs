@@ -98,7 +98,7 @@ pub fn is_passing(port_state: u32) -> bool {
 }
 
 /// Whether an LACP port state is expired or defaulted: that side receives no LACP frames.
-pub fn is_timed_out(port_state: u32) -> bool {
+fn is_timed_out(port_state: u32) -> bool {
     port_state & (64 | 128) != 0
 }
 

@@ -16,6 +16,9 @@ pub struct NetworkTests {
     pub echoes: Vec<Echo>,
     /// `None` unless root has enabled frame tests on this node.
     pub frames: Option<FrameTests>,
+    /// The running guests whose own frames come back, each with the bridge port at which they arrive.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub returned_guests: Vec<(u32, IfaceName)>,
 }
 
 /// The result for the small and the full-size packets on one path, after several attempts.

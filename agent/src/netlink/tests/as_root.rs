@@ -1,35 +1,14 @@
 //! Tests against the real kernel. Each test's thread has its own network namespace, so the tests do
 //! not interfere with each other.
 
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Instant;
 
 use facts::link::BridgePortState;
-use nix::sched::{CloneFlags, unshare};
 
 use super::*;
-use crate::testing::wait_until;
-
-/// Runs `work` in a new network namespace.
-fn in_namespace(work: impl FnOnce() + Send + 'static) {
-    let done = thread::spawn(|| {
-        unshare(CloneFlags::CLONE_NEWNET).unwrap();
-        work();
-    });
-    done.join().unwrap();
-}
-
-/// Runs an `ip` or `bridge` command line in this thread's namespace.
-#[track_caller]
-fn run(line: &str) {
-    let mut words = line.split_whitespace();
-    let done = Command::new(words.next().unwrap()).args(words).output();
-    let done = done.unwrap();
-    let errors = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "{line}: {errors}");
-}
+use crate::testing::{in_namespace, run, wait_until};
 
 #[test]
 #[ignore = "needs root"]

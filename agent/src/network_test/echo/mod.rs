@@ -18,7 +18,6 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use path::Path;
 use responder::Responder;
-use target::Target;
 pub(super) use target::{Own, Plan};
 
 /// The number of steps in a round that measures loss. A round without any has only the first.
@@ -61,7 +60,7 @@ impl Echoes {
     /// Runs one round. It takes milliseconds if all packets are answered, and a second at most.
     pub(super) fn run(&mut self, plan: Plan) {
         self.update_responder(&plan);
-        self.update_paths(plan.targets);
+        self.update_paths(plan);
 
         for path in &mut self.paths {
             path.begin();
@@ -119,10 +118,14 @@ impl Echoes {
         }
     }
 
-    /// Keeps the paths to these targets, and adds the new ones.
-    fn update_paths(&mut self, targets: BTreeSet<Target>) {
-        self.paths.retain(|path| targets.contains(&path.target));
-        for target in targets {
+    /// Keeps the paths to the plan's targets, and adds the new ones.
+    fn update_paths(&mut self, plan: Plan) {
+        self.paths.retain(|path| {
+            let is_kept = plan.kept.contains(&path.target) && path.is_answered();
+            is_kept || plan.targets.contains(&path.target)
+        });
+
+        for target in plan.targets {
             if self.paths.iter().all(|path| path.target != target) {
                 self.paths.push(Path::new(target));
             }

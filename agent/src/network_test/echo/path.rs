@@ -91,6 +91,11 @@ impl Path {
         !self.is_gateway() && self.history.has_recent_loss()
     }
 
+    /// Whether the latest round got any answer.
+    pub(super) fn is_answered(&self) -> bool {
+        self.history.latency().is_some()
+    }
+
     pub(super) fn has_just_fallen_silent(&self) -> bool {
         self.history.silent_rounds() == SILENT_ROUNDS
     }

@@ -59,6 +59,8 @@ pub(in crate::network_test) struct Own {
 #[derive(Debug, Default)]
 pub(in crate::network_test) struct Plan {
     pub(super) targets: BTreeSet<Target>,
+    /// Further targets, whose running tests go on for as long as they answer.
+    pub(super) kept: BTreeSet<Target>,
     /// The nodes that test with this one.
     pub(super) callers: BTreeSet<Pair>,
 }
@@ -77,8 +79,16 @@ impl Plan {
         let servers = own.servers.iter().take(MAX_TARGETS).copied();
         Self {
             targets: nodes.chain(servers.map(Target::Server)).collect(),
+            kept: BTreeSet::new(),
             callers: previous.into_iter().take(MAX_TARGETS).collect(),
         }
+    }
+
+    /// Lets the tests of the `whole` cluster go on although nodes have left it. Packet loss can be
+    /// the reason why they left, and only these tests show where it is.
+    pub(in crate::network_test) fn keep_while_answered(&mut self, whole: Self) {
+        self.kept = whole.targets;
+        self.callers.extend(whole.callers);
     }
 }
 

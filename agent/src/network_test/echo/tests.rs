@@ -6,7 +6,7 @@ use health::topology::endpoints::Server;
 use ipnet::IpNet;
 
 use super::history::{History, Packet};
-use super::target::Pair;
+use super::target::{Pair, Target};
 use super::*;
 use crate::network_test::profile::Profile;
 use crate::network_test::socket::TcpAttempt;
@@ -288,6 +288,28 @@ fn agent_answers_and_its_end_is_no_loss() {
     drop(responder);
     run_until(&mut echoes, &target, None);
     assert!(!echoes.has_failure());
+}
+
+#[test]
+fn node_outside_the_cluster_is_tested_only_while_it_answers() {
+    let responder = Responder::start(&[pair(7, 6)].into()).unwrap();
+    let (mut echoes, target) = (Echoes::default(), Target::Node(pair(6, 7)));
+    run_until(&mut echoes, &target, Some(Delivery::Passed));
+    while !echoes.paths[0].is_answered() {
+        run_until(&mut echoes, &target, Some(Delivery::Passed));
+    }
+
+    let plan = || Plan {
+        kept: [target.clone()].into(),
+        ..Plan::default()
+    };
+    echoes.run(plan());
+    assert_eq!(echoes.results().len(), 1);
+
+    drop(responder);
+    echoes.run(plan());
+    echoes.run(plan());
+    assert!(echoes.results().is_empty());
 }
 
 #[test]

@@ -79,6 +79,9 @@ pub fn may_persist(
     if rule == storage::replication_failing::RULE {
         return storage::replication_failing::may_persist(scene, subject);
     }
+    if rule == network::bridge_loop::RULE {
+        return network::bridge_loop::may_persist(scene);
+    }
     if rule == network::path_test_failed::RULE {
         return network::path_test_failed::may_persist(scene, subject);
     }

@@ -70,6 +70,11 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
+/// Whether a flood goes on. Its harm comes and goes with the addresses that bridges learn.
+pub(crate) fn may_persist(scene: &Scene<'_>) -> bool {
+    !port::floods(scene.cluster, scene.now).is_empty()
+}
+
 /// Returns the ports of the node's own bridges that show a loop now, each with its newest line.
 fn current_loops(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
     let (Some(journal), Some(links)) = (node.journal(), node.links()) else {
@@ -160,8 +165,8 @@ fn loses_packets(scene: &Scene<'_>, flood: &Finding) -> bool {
     false
 }
 
-/// Reports a probable loop if nodes receive a flood of frames, and lose packets between them
-/// or their connections to the collector.
+/// Reports a probable loop if nodes receive a flood of frames that does harm: it brings back the frames
+/// of their guests, or they lose packets between them or their connections to the collector.
 fn flood_finding(scene: &Scene<'_>) -> Option<Finding> {
     let floods = port::floods(scene.cluster, scene.now);
     let frames_per_s = floods.values().min()?;
@@ -181,10 +186,20 @@ fn flood_finding(scene: &Scene<'_>) -> Option<Finding> {
     let mut found = with_sightings(found, &seen).impact(impact_on_silent_nodes(scene, &seen));
     found.severity = Severity::Critical;
 
+    let mut hurts_guests = false;
+    for sighting in &seen {
+        if let Some((guest, port)) = sighting.returned_guest(scene) {
+            let words = format!("the frames of guest {guest} come back at {port}");
+            found = found.with_evidence(&sighting.node.name, Family::Tests, words);
+            hurts_guests = true;
+        }
+    }
+
     // A single node may have failed for a reason of its own.
     let cut_off = agents_cut_off(scene, &seen, &found);
     if cut_off.len() < 2 {
-        return (seen.len() > 1 && loses_packets(scene, &found)).then_some(found);
+        let does_harm = hurts_guests || (seen.len() > 1 && loses_packets(scene, &found));
+        return does_harm.then_some(found);
     }
 
     // The silence came after the flood, so it must not count as its cause.
@@ -421,6 +436,22 @@ impl<'a> Sighting<'a> {
         self.flooded.contains(&need)
     }
 
+    /// Returns a guest whose own frames come back through a flooded port, and their bridge port.
+    fn returned_guest(&self, scene: &Scene<'_>) -> Option<&'a (u32, IfaceName)> {
+        let graph = scene.cluster.graph(scene.now);
+        let traced = graph.nodes.get(&self.node.name)?;
+
+        let mut flooded = BTreeSet::from_iter(&self.ports);
+        for port in &self.ports {
+            for stack in traced.needs_on(port).flat_map(Need::stacks) {
+                flooded.extend(&stack.through);
+            }
+        }
+
+        let returned = &self.node.seen.tests()?.returned_guests;
+        returned.iter().find(|(_, port)| flooded.contains(port))
+    }
+
     /// Whether the node's echo tests with `peer` lose some packets, but not all.
     fn has_partial_loss_to(&self, peer: &NodeName) -> bool {
         let Some(tests) = self.node.seen.tests() else {
@@ -557,6 +588,29 @@ mod tests {
         expect!["critical switch sw-b: probable network loop at switch sw-b: pve-01..03 each receive a flood of 5000 small frames a second on eno3"].assert_eq(&sentences(&all, 1));
         assert_eq!(sentences(&all, 0), "");
         assert_eq!(sentences(&["pve-01", "pve-03"], 1), "");
+    }
+
+    #[test]
+    fn flood_that_brings_back_the_frames_of_a_guest_is_a_loop_until_it_ends() {
+        let all = ["pve-01", "pve-02", "pve-03"];
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.tests).returned_guests = vec![(102, iface("bond0"))];
+        });
+        flood(&mut fixture, &[]);
+        assert!(fixture.found(RULE).is_empty());
+
+        flood_port(&mut fixture, &all, "eno3");
+        assert!(fixture.found(RULE).is_empty(), "that is another network");
+        flood_port(&mut fixture, &all, "eno1");
+        assert_eq!(fixture.found(RULE), ["critical corosync network 0"]);
+
+        fixture.edit("pve-02", |report| {
+            value(&mut report.tests).returned_guests.clear();
+        });
+        assert!(fixture.found(RULE).is_empty() && may_persist(&fixture.scene()));
+        flood(&mut fixture, &[]);
+        assert!(!may_persist(&fixture.scene()));
     }
 
     #[test]

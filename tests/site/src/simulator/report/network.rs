@@ -346,7 +346,7 @@ impl Sources<'_> {
         }
         Ok(NetworkTests {
             echoes: echoes.into_values().collect(),
-            frames: None,
+            ..NetworkTests::default()
         })
     }
 
