@@ -71,6 +71,10 @@ pub struct Finding {
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
     /// as its cause if that finding's `impact` covers all of them.
     pub symptoms: BTreeSet<Element>,
+    /// The places at one of which the fault is, if the rule cannot tell yet. Its later finding about
+    /// one of them counts as the cause of this one.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub suspects: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
     #[serde(rename = "takes")]
     pub impact: BTreeSet<Element>,
@@ -126,6 +130,7 @@ impl Finding {
             text: text.into(),
             evidence: Vec::new(),
             other_inputs: Vec::new(),
+            suspects: BTreeSet::new(),
             impact: BTreeSet::new(),
             remedy: Vec::new(),
             undo: String::new(),
@@ -296,10 +301,13 @@ impl Finding {
     }
 
     /// Whether this finding is a cause of `other`: its impact covers everything that `other`
-    /// reports as lost, and more.
+    /// reports as lost, and more. Or it tells which of the suspects of `other` is at fault.
     pub fn explains(&self, other: &Self) -> bool {
-        !other.symptoms.is_empty()
-            && other.symptoms.iter().all(|element| self.is_taken(element))
+        let takes_all = !other.symptoms.is_empty()
+            && other.symptoms.iter().all(|element| self.is_taken(element));
+        let locates = other.suspects.contains(&self.subject) && self.rule == other.rule;
+
+        (takes_all || locates)
             && self.key() != other.key()
             && !other.impact_covers_symptoms_of(self)
             && (!self.is_plan() || self.plan_predicts(other))

@@ -108,15 +108,15 @@ impl FindingPast {
             .filter(move |(_, last)| self.are_symptoms_reported(last))
     }
 
-    /// Whether the finding's rule still reports each of its symptoms, in any finding.
+    /// Whether the finding's rule still reports each of its symptoms or one of its suspects, in any
+    /// finding.
     fn are_symptoms_reported(&self, finding: &Finding) -> bool {
         let Some(losses) = self.lost.get(&finding.rule) else {
             return false;
         };
-        finding
-            .symptoms
-            .iter()
-            .all(|element| losses.contains_key(element))
+
+        let is_reported = |element| losses.contains_key(element);
+        finding.symptoms.iter().all(is_reported) || finding.suspects.iter().any(is_reported)
     }
 
     /// The open faults that have no cause and no current finding.

@@ -37,7 +37,10 @@ impl Placer<'_> {
         let cause = cause.and_then(|cause| self.incidents.get(cause));
         let host = match cause {
             Some(cause) => Some(cause.place.incident),
-            None => self.cluster_wide_incident_for(finding, self.now_unix_ms),
+            // The cause of a cluster-wide fault is no bystander, and keeps the incident after it.
+            None => self
+                .cluster_wide_incident_for(finding, self.now_unix_ms)
+                .filter(|number| self.incident_explained_by(finding) != Some(*number)),
         };
         let own = earlier.filter(|fault| !fault.is_attached());
 

@@ -5,7 +5,7 @@ use super::mute::hurt;
 use super::*;
 use health::state::Harm;
 use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
-use judge::testing::{ClusterFixture, finding_of};
+use judge::testing::{ClusterFixture, finding_of, iface};
 
 fn pipeline() -> AlertPipeline {
     AlertPipeline::new(&ClusterFixture::with_nodes(2), route(&["chat"]))
@@ -58,6 +58,26 @@ fn any_finding_on_eight_nodes_notifies_once() {
             assert!(sent[1].summary().contains("pve-01..08"), "{:?}", sent[1]);
         }
     }
+}
+
+#[test]
+fn fault_that_is_located_later_notifies_once() {
+    let rule = rule::network::path_test_failed::RULE;
+    let [first, second] =
+        ["pve-01", "pve-02"].map(|name| Element::Iface(node(name), iface("eno3")));
+    let mut between = of_cluster(rule);
+    between.suspects = [first, second.clone()].into();
+    let mut located = finding_of(rule, Severity::Critical, second.clone(), "the port");
+    located.impact.insert(second);
+
+    let mut pipeline = pipeline();
+    let mut sent = pipeline.run(&[between], &[0, 4, 20]);
+    sent.extend(pipeline.run(&[located], &[0, 4, 20, 31, 61]));
+    sent.extend(pipeline.run(&[], &[0, 31]));
+
+    sent.retain(|message| message.kind != MessageKind::Changed);
+    let expected = [(MessageKind::Opened, 1), (MessageKind::Over, 1)];
+    assert_eq!(kinds(&sent), expected);
 }
 
 #[test]

@@ -300,6 +300,15 @@ fn trace_exit(
 
     let mut live = Vec::from_iter(&stack.ports);
     live.retain(|port| port.state == PathState::Up && !port.is_standby);
+
+    // A bridge with several uplinks, as in a mesh, has learnt which one leads to the other end.
+    if let Some(entry) = stack.top().and_then(|top| view.neighbour(other, top))
+        && let Some(learnt) = &entry.bridge_port
+        && live.iter().any(|port| port.name == *learnt)
+    {
+        live.retain(|port| port.name == *learnt);
+    }
+
     let port = match live.as_slice() {
         // The ports below a tunnel over a routed fabric are unknown.
         [] if scope == Scope::Overlay && stack.is_untraced() => stack.card()?,

@@ -68,7 +68,8 @@ pub(super) fn locate<P: Ord + Clone>(
 
 impl<P: Ord + Clone> Located<P> {
     /// Explains failed tests between parties that both work with others. That can be chance, unless
-    /// the loss has lasted or a bond takes part: one bad member loses only the partners hashed to it.
+    /// the loss has lasted or the pair has its own way: one bad member of a bond loses only the partners
+    /// hashed to it, and an overlay has a tunnel for each pair.
     fn add_bad_members(
         &mut self,
         failed: &[&Observation<P>],
@@ -78,7 +79,8 @@ impl<P: Ord + Clone> Located<P> {
         let mut pairs = BTreeSet::new();
         for test in failed {
             let [from, to] = test.parties();
-            if loss == Loss::Some || is_spread(from) || is_spread(to) {
+            let has_own_way = is_spread(from) || is_spread(to) || test.overlay.is_some();
+            if loss == Loss::Some || has_own_way {
                 pairs.insert([from.min(to), from.max(to)]);
             }
         }

@@ -2,7 +2,7 @@
 
 pub(super) mod configured;
 pub(super) mod stack;
-mod test_places;
+pub(crate) mod test_places;
 pub(super) mod vlans;
 
 pub mod address_duplicate;

@@ -9,6 +9,7 @@ use crate::rule::network::stack::Damage;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::name_list::listed;
 use facts::shell;
 use health::element::Element;
 use health::purpose::{self, Purpose};
@@ -33,6 +34,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 /// From this share of lost packets, TCP hardly gets anything through.
 const CRITICAL_PERMILLE: u32 = 100;
+
+const VXLAN_REMEDY: &str = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the \
+                            zone's peers on all nodes.";
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     faults(scene, true)
@@ -90,7 +94,7 @@ fn failed_test_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Findi
     {
         return partial_loss_finding(scene, graph, place);
     }
-    if losses.iter().all(|(.., scope)| *scope == Scope::Overlay) {
+    if place.loses_only_vxlan() {
         return vxlan_loss_finding(scene, graph, place);
     }
     if let Some(server) = place.server {
@@ -171,9 +175,7 @@ fn vxlan_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Findin
         found = found.about(Element::Iface(node.clone(), tunnel));
     }
 
-    let remedy = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's \
-                  peers on all nodes.";
-    place.complete_finding(found.impact(place.impact(scene, graph)), remedy)
+    place.complete_finding(found.impact(place.impact(scene, graph)), VXLAN_REMEDY)
 }
 
 fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
@@ -191,6 +193,10 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
             "This bond does not negotiate with the switch. Check that its mode fits the switch \
              ports, and that each member passes traffic. 802.3ad and active-backup are safer.",
         ),
+        None if permille == 0 && place.loses_only_vxlan() => {
+            let nodes = BTreeSet::from_iter(place.ports.keys().map(|(node, _)| node));
+            (format!("VXLAN on {}", listed(nodes)), VXLAN_REMEDY)
+        }
         None => (
             place.name.clone(),
             "Check the cables and the error counters at both ends, and look for traffic that fills \
@@ -216,15 +222,31 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         found = found.impact(corosync_links_between(&needs));
     }
 
-    // Measuring a loss has already taken several rounds of tests.
-    found.warns_after = Some(Delay::LASTING);
+    // Measuring a loss has already taken several rounds of tests, and many more with a server.
+    found.warns_after = Some(match place.is_at_storage() {
+        true => Delay::SPREAD,
+        false => Delay::LASTING,
+    });
 
     // A port's own errors or flaps are the cause, if it has any.
     let troubled = degraded_ports(scene, &needs);
     if place.is_at_ports && !troubled.is_empty() {
         found = found.with_symptoms(troubled);
     }
-    place.complete_finding(found, remedy)
+
+    let mut found = place.complete_finding(found, remedy);
+    if let Some(link) = only_corosync_connection(&needs)
+        && found.subject == Element::Cluster
+    {
+        found.subject = link;
+    }
+    found
+}
+
+/// Returns the corosync connection whose two ends are these needs, if there are no others.
+fn only_corosync_connection(needs: &[(&PortId, &Need)]) -> Option<Element> {
+    let first = corosync_links_between(needs).into_iter().next()?;
+    (needs.len() == 2).then_some(first)
 }
 
 /// Returns the corosync connections that have both ends among these needs.

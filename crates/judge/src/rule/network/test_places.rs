@@ -89,6 +89,15 @@ impl Place {
         (words.join(" and "), count)
     }
 
+    pub(super) fn loses_only_vxlan(&self) -> bool {
+        let losses = self.losses();
+        losses.iter().all(|(.., scope)| *scope == Scope::Overlay)
+    }
+
+    pub(super) fn is_at_storage(&self) -> bool {
+        matches!(self.subject, Element::Storage(_))
+    }
+
     /// Whether nothing is broken until the next failover.
     pub(super) fn is_standby(&self, graph: &Graph) -> bool {
         self.is_at_ports && self.ports.keys().all(|port| graph.is_standby_port(port))
@@ -230,9 +239,13 @@ impl Place {
         }
 
         // A fault that takes all these ports explains a loss at an unknown place between them.
+        let ids = self.ports.keys().cloned();
+        let ports = BTreeSet::from_iter(ids.map(|(node, port)| Element::Iface(node, port)));
         if found.subject == Element::Cluster {
-            let ports = self.ports.keys().cloned();
-            found = found.with_symptoms(ports.map(|(node, port)| Element::Iface(node, port)));
+            found = found.with_symptoms(ports.clone());
+        }
+        if ports.len() == 2 && !self.is_at_ports && self.server.is_none() {
+            found.suspects = ports;
         }
 
         let mut values = Vec::new();
@@ -244,8 +257,8 @@ impl Place {
         }
 
         // The next round of a third node often tells which of two ports it is.
-        let is_pair =
-            !self.is_at_ports && self.ports.len() <= 2 && found.severity < Severity::Critical;
+        let is_located = self.is_at_ports || self.is_at_storage();
+        let is_pair = !is_located && self.ports.len() <= 2 && found.severity < Severity::Critical;
         found
             .identified_by(values)
             .delay(if is_pair { Delay::LASTING } else { CONFIRMED })
@@ -569,15 +582,13 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
                 format!("switch {switch}"),
             )
         }
-        _ if is_direct_cable(&topology.graph, &ports) => {
-            let (node, port) = ports.keys().next()?.clone();
-            let nodes = enumerated(ports.keys().map(|(node, _)| node));
-            (
-                Element::Iface(node, port),
-                format!("the cable between {nodes}"),
-            )
-        }
-        _ => (Element::Cluster, "the network between nodes".to_owned()),
+        _ => match direct_cable(&topology.graph, &ports) {
+            Some(end) => {
+                let nodes = enumerated(ports.keys().map(|(node, _)| node));
+                (end, format!("the cable between {nodes}"))
+            }
+            None => (Element::Cluster, "the network between nodes".to_owned()),
+        },
     };
 
     Some(Place {
@@ -590,12 +601,26 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
     })
 }
 
-/// Whether these are the two ends of one cable, as in a mesh.
-fn is_direct_cable(graph: &Graph, ports: &BTreeMap<PortId, Losses>) -> bool {
+/// Returns the first end of the cable that joins these two ports or bonds, as in a mesh.
+fn direct_cable(graph: &Graph, ports: &BTreeMap<PortId, Losses>) -> Option<Element> {
     let [first, second] = Vec::from_iter(ports.keys())[..] else {
-        return false;
+        return None;
     };
-    far_node(graph, first) == Some(&second.0) && far_node(graph, second) == Some(&first.0)
+    port_cabled_to(graph, second, &first.0)?;
+    port_cabled_to(graph, first, &second.0)
+}
+
+/// Returns this port, or a member of this bond, if its cable leads straight to `peer`.
+fn port_cabled_to(graph: &Graph, (node, name): &PortId, peer: &NodeName) -> Option<Element> {
+    for stack in graph.nodes.get(node)?.needs.iter().flat_map(Need::stacks) {
+        for port in &stack.ports {
+            let is_named = port.name == *name || stack.card() == Some(name);
+            if is_named && port.peer.as_ref() == Some(peer) {
+                return Some(Element::Iface(node.clone(), port.name.clone()));
+            }
+        }
+    }
+    None
 }
 
 fn far_node<'a>(graph: &'a Graph, (node, port): &PortId) -> Option<&'a NodeName> {
@@ -606,14 +631,14 @@ fn ports_of(ends: &BTreeSet<End>) -> BTreeSet<PortId> {
     ends.iter().map(End::port_id).collect()
 }
 
-pub(super) fn switch_of<'a>(topology: &'a Topology, (node, port): &PortId) -> Option<&'a SwitchId> {
+pub(crate) fn switch_of<'a>(topology: &'a Topology, (node, port): &PortId) -> Option<&'a SwitchId> {
     match topology.switch_of(node, port) {
         SwitchOf::Known(switch) => Some(switch),
         _ => None,
     }
 }
 
-fn switch_label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
+pub(crate) fn switch_label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
     let known = topology.switches.get(id);
     known.map_or(id.0.as_str(), |switch| switch.label.as_str())
 }
@@ -621,6 +646,10 @@ fn switch_label<'a>(topology: &'a Topology, id: &'a SwitchId) -> &'a str {
 /// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
 fn describe_port(scene: &Scene<'_>, topology: &Topology, id: &PortId) -> String {
     let (node, port) = id;
+    if let Some(peer) = far_node(&topology.graph, id) {
+        return format!("the cable from {node} {port} to {peer}");
+    }
+
     let is_standby = topology.graph.is_standby_port(id);
     let Some(switch) = switch_of(topology, id) else {
         let role = if is_standby { " (standby)" } else { "" };
@@ -647,7 +676,7 @@ fn switch_port_name(scene: &Scene<'_>, (node, port): &PortId) -> Option<String> 
 }
 
 /// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
-fn list_ports<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
+pub(crate) fn list_ports<'a>(ports: impl ExactSizeIterator<Item = &'a PortId>) -> String {
     let more = ports.len().saturating_sub(MAX_NAMED);
     let mut names = Vec::new();
     for (node, port) in ports.take(MAX_NAMED) {

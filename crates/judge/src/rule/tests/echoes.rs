@@ -12,6 +12,8 @@ use health::topology::{Failures, PathState};
 
 use crate::network_test;
 use crate::network_testing::*;
+use crate::rule::findings_of;
+use crate::rule::network::path_test_failed;
 use crate::testing::node_name;
 
 const STORAGE: &str = "10.40.0";
@@ -161,6 +163,27 @@ fn two_nodes_name_the_alternatives_unless_a_server_decides() {
 }
 
 #[test]
+fn located_port_explains_the_earlier_loss_between_two_nodes() {
+    let mut fixture = layout(2, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
+    set_echoes(&mut fixture, STORAGE, |_, to| {
+        if to == SERVER { Passed } else { Lossy }
+    });
+    let between = findings_of(path_test_failed::RULE, &fixture.scene()).remove(0);
+
+    set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
+    let at_port = findings_of(path_test_failed::RULE, &fixture.scene()).remove(0);
+    assert!(at_port.explains(&between) && !between.explains(&at_port));
+}
+
+#[test]
+fn loss_in_the_corosync_network_of_two_nodes_is_about_their_link() {
+    let mut fixture = layout(2, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
+    set_echoes(&mut fixture, STORAGE, |_, _| Passed);
+    set_echoes(&mut fixture, "10.20.0", bad_end(2, Lossy));
+    expect!["warning pve-01 to pve-02 over link 0: the network between nodes loses packets: about 30 % of the test packets; the fault is at pve-01 nic1, at pve-02 nic1, or between them; it carries corosync link 0"].assert_eq(&alarms(&fixture));
+}
+
+#[test]
 fn server_without_jumbo_frames_keeps_working_behind_a_narrow_port() {
     let mut fixture = separate();
     set_echoes(&mut fixture, STORAGE, bad_end(2, SmallOnly));
@@ -242,6 +265,12 @@ fn tunnel_that_fails_above_a_working_underlay_points_to_the_firewall() {
     let fixture = overlay(|from, to| from == 2 || to == 2);
     expect![[r#"critical pve-02/vxlan_net: VM 102 "web-2" has no network: the VXLAN tunnels of pve-02 pass no packets: no path to guest network net"#]].assert_eq(&alarms(&fixture));
     assert_eq!(storage_states(&fixture), [State::Working; 3]);
+}
+
+#[test]
+fn missing_tunnel_between_two_nodes_is_reported() {
+    let fixture = overlay(|from, to| from != 2 && to != 2);
+    expect!["warning the cluster: VXLAN on pve-01, pve-03 loses packets: the packets of some nodes; the fault is at pve-01 nic2, at pve-03 nic2, or between them; it carries guest network net"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
