@@ -25,9 +25,11 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::knet::{is_connected, links_across};
+use health::purpose::Purpose;
+use health::state::knet::{is_connected, known_and_down_pairs, links_across};
 use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 use health::state::votes::{VoteCount, forced_quorum};
+use health::topology::tested::Loss;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-quorum-lost",
@@ -168,7 +170,11 @@ fn partition_finding(
         .delay(delay)
         .affects(reporters.iter().copied())
         .affects(silent.iter().flat_map(Element::nodes));
-    Some(as_symptom_of(found, &links).impact(links).impact(silent))
+    Some(
+        as_symptom_of(found, &links, scene, nodes)
+            .impact(links)
+            .impact(silent),
+    )
 }
 
 /// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
@@ -266,7 +272,7 @@ fn cluster_finding(
 
     let resets = Resets::among(scene, nodes);
     let found = quorum_lost_finding(Element::Cluster, text, resets, &reporters, nodes);
-    let found = as_symptom_of(found, &links).delay(delay);
+    let found = as_symptom_of(found, &links, scene, nodes).delay(delay);
     found.impact(links).impact(silent_nodes(nodes))
 }
 
@@ -361,12 +367,48 @@ fn votes_of(nodes: &[FreshNode<'_>], name: &NodeName) -> u64 {
 }
 
 /// Marks the finding as a symptom of whatever took down all links between the partitions.
-fn as_symptom_of(found: Finding, links: &BTreeSet<Element>) -> Finding {
+///
+/// One port that loses packets can break the ring for everybody, so that nodes part although their
+/// links are up. If no other link is down, that port is the cause.
+fn as_symptom_of(
+    found: Finding,
+    links: &BTreeSet<Element>,
+    scene: &Scene<'_>,
+    nodes: &[FreshNode<'_>],
+) -> Finding {
     if links.is_empty() {
-        found
-    } else {
-        found.with_symptoms(links.iter().cloned())
+        return found;
     }
+
+    let lossy = lossy_corosync_needs(scene);
+    let is_lossy = |node, link| lossy.contains(&Element::Need(node, Purpose::Corosync(link)));
+    let (_, down) = known_and_down_pairs(nodes);
+    let has_other_fault = down
+        .into_iter()
+        .any(|pair| !is_lossy(pair.one, pair.link) && !is_lossy(pair.other, pair.link));
+
+    if lossy.is_empty() || has_other_fault {
+        return found.with_symptoms(links.iter().cloned());
+    }
+    found.with_symptoms(lossy)
+}
+
+/// Returns the corosync links of the ports in use that lose some test packets.
+fn lossy_corosync_needs(scene: &Scene<'_>) -> BTreeSet<Element> {
+    let graph = scene.cluster.graph(scene.now);
+
+    let mut needs = BTreeSet::new();
+    for (end, loss) in &graph.tested.drops {
+        if *loss != Loss::Some || graph.is_standby_port(&end.port_id()) {
+            continue;
+        }
+        for need in graph.needs_at(end, *loss) {
+            if let Purpose::Corosync(_) = need.purpose {
+                needs.insert(Element::Need(end.node.clone(), need.purpose.clone()));
+            }
+        }
+    }
+    needs
 }
 
 fn reported_partition(node: &FreshNode<'_>) -> Option<ReportedPartition> {
@@ -480,9 +522,13 @@ fn quorum_lost_finding(
 mod tests {
     use super::RULE;
     use crate::delay::Delay;
+    use crate::rule::findings_of;
+    use crate::rule::network::path_test_failed;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
+    use facts::network_tests::Delivery;
     use health::cluster::ConnectionState;
+    use health::cluster::tested_testing::{bad_end, set_echoes};
 
     fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
         for id in nodes {
@@ -521,6 +567,26 @@ mod tests {
     }
 
     #[test]
+    fn lossy_port_explains_the_lost_quorum_of_a_node_whose_links_are_up() {
+        let mut fixture = crate::network_testing::stock(3);
+        set_echoes(&mut fixture, "10.10.", bad_end(1, Delivery::Lossy));
+        without_quorum(&mut fixture, &[3]);
+        let is_explained = |fixture: &ClusterFixture| {
+            let loss = findings_of(path_test_failed::RULE, &fixture.scene());
+            loss[0].explains(&findings_of(RULE, &fixture.scene())[0])
+        };
+        assert!(is_explained(&fixture));
+
+        fixture.edit_all(|_, report| {
+            let links = value(&mut report.corosync).links.as_mut().unwrap();
+            for peer in links[0].peers.as_mut().unwrap() {
+                peer.connected = peer.connected.map(|_| false);
+            }
+        });
+        assert!(!is_explained(&fixture));
+    }
+
+    #[test]
     fn reports_that_the_last_corosync_has_ended() {
         use facts::read_error::{ReadError, ReadErrorKind};
         let mut fixture = ClusterFixture::with_nodes(2);
@@ -544,8 +610,7 @@ mod tests {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.reboot("pve-03");
         without_quorum(&mut fixture, &[3]);
-        let delay =
-            |fixture: &ClusterFixture| crate::rule::findings_of(RULE, &fixture.scene())[0].delay;
+        let delay = |fixture: &ClusterFixture| findings_of(RULE, &fixture.scene())[0].delay;
         assert_eq!(delay(&fixture), Delay::timer(super::BOOT_JOINS_MS));
         fixture.advance_s(121);
         assert_eq!(delay(&fixture), Delay::SPREAD);
@@ -587,7 +652,7 @@ mod tests {
         let all = ["pve-01", "pve-02", "pve-03"];
         let delay = |fixture: &mut ClusterFixture| {
             without_quorum(fixture, &[1]);
-            crate::rule::findings_of(RULE, &fixture.scene())[0].delay
+            findings_of(RULE, &fixture.scene())[0].delay
         };
         let mut rebooted_switch = after_silence(&all, 45);
         assert_eq!(
