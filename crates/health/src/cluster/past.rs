@@ -38,6 +38,8 @@ pub(super) const SAMPLE_EVERY_MS: u64 = 60_000;
 const LONG_OUTAGE_MS: u64 = 60_000;
 /// Short outages within this time count as one. A link can bounce while it negotiates.
 const ONE_OUTAGE_MS: u64 = 120_000;
+/// A port is busy if it sends more often than this. An idle one still sends LLDP every 30 s.
+const BUSY_FRAME_EVERY_S: u64 = 5;
 /// A port overflows if it drops this many frames a minute, and one in this many of all frames.
 const OVERFLOW_FRAMES: u64 = 1_000;
 
@@ -163,6 +165,9 @@ pub struct PortPast {
     pub load_mbps: Option<Sample>,
     #[serde(default, skip_serializing_if = "Surplus::is_unknown")]
     pub surplus: Surplus,
+    /// The time in which the port was busy sending, since it last received a frame.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unanswered_s: Option<u64>,
 }
 
 impl PortPast {
@@ -222,6 +227,21 @@ impl PortPast {
         }
         if let Some(count) = statistics.carrier_changes {
             self.carrier_changes.record(count, now);
+        }
+    }
+
+    /// Adds the `seconds` between two readings to the unanswered time, if the port only sent.
+    fn learn_unanswered(&mut self, was: &PortTraffic, is: &PortTraffic, seconds: u64, now: Now) {
+        // A switch port blocks for a while after its link has come up.
+        let has_new_link = now.is_within(self.got_carrier_ms, seconds.saturating_mul(1_000));
+        if is.rx_packets != was.rx_packets || is.rx_packets == 0 || has_new_link {
+            self.unanswered_s = None;
+            return;
+        }
+
+        let sent = is.tx_packets.saturating_sub(was.tx_packets);
+        if sent > seconds / BUSY_FRAME_EVERY_S {
+            self.unanswered_s = Some(self.unanswered_s.unwrap_or(0).saturating_add(seconds));
         }
     }
 
@@ -708,6 +728,7 @@ impl NodePast {
             {
                 past.surplus.learn(before, port, seconds, is.uptime_s, now);
                 past.learn_traffic(before, port, seconds, now);
+                past.learn_unanswered(before, port, seconds.get(), now);
             }
         }
     }

@@ -28,6 +28,7 @@ pub mod switch;
 #[cfg(test)]
 mod tests;
 pub mod transfer;
+mod uplink;
 pub mod vlan;
 pub mod votes;
 

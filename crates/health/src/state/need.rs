@@ -84,6 +84,9 @@ impl Health<'_> {
         if status.state != State::Broken && self.graph.state(node.name(), need) == PathState::Down {
             status.add(State::Broken, "no working path is left");
         }
+        if !self.deaf_uplinks(node, need).is_empty() {
+            status.add(State::Broken, "its uplink sends, but receives nothing");
+        }
         if node.bridges().is_none() && filters_vlans(node, need) {
             status.add(State::Unknown, "the VLANs of the uplink are unknown");
         }

@@ -179,6 +179,7 @@ registry! {
     Node(link::port_changed),
     Cluster(link::port_down),
     Cluster(link::port_unreachable),
+    Cluster(link::port_hears_nothing),
     Node(bond::bond_no_active_port),
     Node(bond::bond_ports_missing),
     Node(bond::bond_flapping),

@@ -8,4 +8,5 @@ pub mod link_slower_than_before;
 pub mod link_slower_than_peers;
 pub mod port_changed;
 pub mod port_down;
+pub mod port_hears_nothing;
 pub mod port_unreachable;
