@@ -2,7 +2,7 @@
 //!
 //! Each site is a TOML file in `tests/site/sites`. `extends = "NAME"` starts from another site;
 //! tables are merged and other values replaced. In text that describes a node, `{n}` is its number,
-//! and `{next}` and `{previous}` are those of its neighbours in a ring.
+//! and `{previous}`, `{next}` and `{after_next}` are those of its neighbours in a ring.
 //!
 //! Trials build the sites at the top of that directory. Those in `simulated` are too large for a
 //! trial, or use a key that is marked "simulator only".
@@ -152,6 +152,8 @@ pub struct GuestGroup {
     pub storage: Option<String>,
     pub ha: bool,
     pub stopped: bool,
+    /// Whether the guests keep pinging their gateway in a trial. Others send only while they are measured.
+    pub busy: bool,
     /// Whether the guests are virtual machines instead of containers. Simulator only.
     pub vm: bool,
 }
@@ -299,6 +301,7 @@ impl Site {
     pub fn fill(&self, text: &str, node: Node) -> String {
         text.replace("{n}", &node.0.to_string())
             .replace("{next}", &self.next(node).0.to_string())
+            .replace("{after_next}", &self.next(self.next(node)).0.to_string())
             .replace("{previous}", &self.previous(node).0.to_string())
     }
 

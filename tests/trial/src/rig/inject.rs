@@ -243,7 +243,7 @@ impl Rig {
 
         // A loop does nothing until a broadcast enters it, and a site can go minutes without one.
         for machine in self.nodes.values() {
-            machine.run("ip neighbour flush all")?;
+            machine.run("ip neighbour flush all\nip -all netns exec ip neighbour flush all")?;
         }
         Ok(())
     }

@@ -173,6 +173,11 @@ impl Rig {
         }
         self.plug_guest(&guest)?;
 
+        if let Some(gateway) = guest.group.gateway.as_ref().filter(|_| guest.group.busy) {
+            machine.start(&format!(
+                "nsenter --net=/run/netns/ct{id} ping -q {gateway}"
+            ))?;
+        }
         for server in storage_servers(&self.site, address) {
             machine.start(&format!("nsenter --net=/run/netns/ct{id} {server}"))?;
         }
@@ -213,6 +218,7 @@ impl Rig {
         self.guest_sockets.remove(&id);
         self.node(node)?.run(&format!(
             "[ ! -e /run/openvswitch/db.sock ] || ovs-vsctl --if-exists del-port veth{id}i0
+             ip netns pids ct{id} | xargs -r kill
              ip link del veth{id}i0
              ip netns del ct{id}"
         ))
