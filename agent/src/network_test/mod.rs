@@ -6,6 +6,7 @@
 
 mod echo;
 mod frames;
+mod guest_bridge;
 mod profile;
 mod returned;
 mod session;
@@ -27,7 +28,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
 use health::topology::PortId;
-use health::topology::endpoints::{self, Endpoint, Server};
+use health::topology::endpoints::{self, Endpoint, LinkLocal, Server};
 use ipnet::IpNet;
 use jiff::Timestamp;
 use proto::fact::ReadFact;
@@ -190,6 +191,7 @@ pub(crate) struct Tester {
     returned_guests: Vec<(u32, IfaceName)>,
     /// The last known storage servers and gateways.
     servers: Vec<Server>,
+    started: Instant,
     last_round: Option<Instant>,
     traffic_read: Option<Instant>,
     setting: Option<Setting>,
@@ -212,6 +214,7 @@ impl Tester {
             echoes: Echoes::default(),
             returned_guests: Vec::new(),
             servers: Vec::new(),
+            started: Instant::now(),
             last_round: None,
             traffic_read: None,
             setting: None,
@@ -232,15 +235,14 @@ impl Tester {
     /// The thread's main loop: runs the echo tests that are due, and the steps that the collector
     /// requests.
     fn run(mut self, publish: impl Fn(Fact)) {
-        let started = Instant::now();
         self.load_setting();
         publish(self.fact());
 
         loop {
-            let interval = self.round_interval(started);
+            let interval = self.round_interval();
             let due = self
                 .last_round
-                .map_or(started + FIRST_ROUND, |at| at + interval);
+                .map_or(self.started + FIRST_ROUND, |at| at + interval);
             let wait = match self.session {
                 Some(_) => session::PACE,
                 None => due.saturating_duration_since(Instant::now()),
@@ -278,10 +280,10 @@ impl Tester {
         self.echoes.is_undecided() || self.echoes.has_failure() || !self.returned_guests.is_empty()
     }
 
-    fn round_interval(&self, started: Instant) -> Duration {
+    fn round_interval(&self) -> Duration {
         if self.echoes.is_undecided() {
             MIN_INTERVAL
-        } else if self.echoes.has_failure() || started.elapsed() < START_UP {
+        } else if self.echoes.has_failure() || self.started.elapsed() < START_UP {
             SHORT_INTERVAL
         } else {
             INTERVAL
@@ -417,8 +419,9 @@ impl Tester {
         if self.options.has_echo_tests {
             profile.addresses = addresses.iter().map(IpNet::addr).collect();
             for overlay in endpoints::overlays(facts) {
-                profile.overlays.insert(overlay.bridge, overlay.address);
+                profile.bridges.insert(overlay.bridge, overlay.address);
             }
+            guest_bridge::add_to(&mut profile, facts, own, &self.profiles);
             profile.tolerates_failed_logins = !profile::bans_failed_logins(&self.host());
         }
 
@@ -445,7 +448,8 @@ impl Tester {
     fn run_echoes(&mut self) {
         self.last_round = Some(Instant::now());
         // A node that has stopped answering may have another address.
-        if let Err(error) = self.refresh_profiles(self.echoes.has_new_silence()) {
+        let is_urgent = self.echoes.has_new_silence() || self.started.elapsed() < START_UP;
+        if let Err(error) = self.refresh_profiles(is_urgent) {
             tracing::debug!("network tests: {}", error_chain(&error));
         }
 
@@ -475,9 +479,16 @@ impl Tester {
         let mut own = Own {
             addresses: endpoints::addresses(&facts)?,
             routed: BTreeSet::new(),
-            overlays: endpoints::overlays(&facts),
+            bridges: Vec::new(),
             servers: self.servers.clone(),
         };
+        if let Some(profile) = self.profiles.get(&cluster.own) {
+            for link in facts.links()? {
+                if profile.bridges.contains_key(&link.name) {
+                    own.bridges.extend(LinkLocal::of(link));
+                }
+            }
+        }
         if let Some(routes) = facts.routes() {
             for lookup in &routes.lookups {
                 own.routed.extend(&lookup.destinations);

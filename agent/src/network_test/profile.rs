@@ -10,6 +10,7 @@ use facts::name::{IfaceName, NodeName};
 use health::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
+use super::guest_bridge::Cards;
 use super::setting::Key;
 use crate::host::{Host, HostError};
 
@@ -30,8 +31,10 @@ const BANNING_PROGRAMS: &[&str] = &[
 pub(super) struct Profile {
     /// Empty if echo tests are off.
     pub(super) addresses: BTreeSet<IpAddr>,
-    /// The link-local address of each bridge through whose tunnel the node tests.
-    pub(super) overlays: BTreeMap<IfaceName, IpAddr>,
+    /// The link-local address of each bridge on which the node tests with one.
+    pub(super) bridges: BTreeMap<IfaceName, IpAddr>,
+    /// Some cards of the node's running guests, on each bridge that only guests use.
+    pub(super) guest_cards: BTreeMap<IfaceName, Cards>,
     pub(super) frames: Option<FrameProfile>,
     /// Whether nothing on the node bans an address for failed ssh logins. False if echo tests are off.
     pub(super) tolerates_failed_logins: bool,

@@ -6,6 +6,7 @@
 use std::io;
 
 use facts::guests::GuestNet;
+use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::name::{IfaceName, VlanId};
 use facts::report::Facts;
@@ -20,32 +21,43 @@ const DEFAULT_VLAN: u16 = 1;
 /// Returns the running guests that their bridge has learnt on an uplink, each with that uplink.
 pub(super) fn returned_guests(facts: &impl Facts) -> io::Result<Vec<(u32, IfaceName)>> {
     let mut returned = Vec::new();
-    let (Some(guests), Some(links)) = (facts.guests(), facts.links()) else {
+    let Some(links) = facts.links() else {
         return Ok(returned);
     };
 
-    let mut cards = Vec::new();
-    for guest in &guests.here {
-        if let (Some(config), Some(true)) = (&guest.config, guest.running) {
-            cards.extend(config.nets.iter().map(|card| (guest.id, card)));
-        }
-    }
-
     let mut kernel = Kernel::open()?;
-    for (id, card) in cards.into_iter().take(MAX_CARDS) {
-        if let Some(uplink) = uplink_with_address_of(card, links, &mut kernel)? {
+    for (id, card) in running_cards(facts).into_iter().take(MAX_CARDS) {
+        if let (Some(mac), Some(bridge)) = (&card.hardware_address, &card.bridge)
+            && let Some(uplink) = uplink_with(mac, bridge, card.vlan, links, &mut kernel)?
+        {
             returned.push((id, uplink));
         }
     }
     Ok(returned)
 }
 
-fn uplink_with_address_of(
-    card: &GuestNet,
+/// Returns the connected cards of the node's running guests, each with its guest.
+pub(super) fn running_cards(facts: &impl Facts) -> Vec<(u32, &GuestNet)> {
+    let mut cards = Vec::new();
+    for guest in facts.guests().into_iter().flat_map(|guests| &guests.here) {
+        if let (Some(config), Some(true)) = (&guest.config, guest.running) {
+            cards.extend(config.nets.iter().map(|card| (guest.id, card)));
+        }
+    }
+
+    cards.retain(|(_, card)| !card.is_unplugged);
+    cards
+}
+
+/// Returns the uplink on which a guest network has learnt this address.
+pub(super) fn uplink_with(
+    mac: &HardwareAddress,
+    bridge: &str,
+    tag: Option<VlanId>,
     links: &[Link],
     kernel: &mut Kernel,
 ) -> io::Result<Option<IfaceName>> {
-    let (Some(mac), Some((bridge, vlan))) = (&card.hardware_address, bridge_of(card, links)) else {
+    let Some((bridge, vlan)) = learning_bridge(bridge, tag, links) else {
         return Ok(None);
     };
     let Some(port) = kernel.bridge_port(bridge, vlan, mac)? else {
@@ -57,16 +69,15 @@ fn uplink_with_address_of(
     Ok(uplink.map(|link| link.name.clone()))
 }
 
-/// Returns the index of the Linux bridge that learns the card's address, and the VLAN in which it does.
-fn bridge_of(card: &GuestNet, links: &[Link]) -> Option<(u32, Option<u16>)> {
+/// Returns the index of the Linux bridge that learns a guest network's addresses, and its VLAN for them.
+fn learning_bridge(name: &str, tag: Option<VlanId>, links: &[Link]) -> Option<(u32, Option<u16>)> {
     let find_bridge = |name: &str| {
         let link = links.iter().find(|link| link.name.as_str() == name)?;
         (link.kind.as_deref() == Some("bridge")).then_some(link)
     };
 
-    let name = card.bridge.as_ref().filter(|_| !card.is_unplugged)?;
     let bridge = find_bridge(name)?;
-    let tag = card.vlan.map(VlanId::get);
+    let tag = tag.map(VlanId::get);
     if bridge.vlan_filtering == Some(true) {
         return Some((bridge.ifindex?, Some(tag.unwrap_or(DEFAULT_VLAN))));
     }
@@ -97,10 +108,8 @@ mod tests {
             run("ip link add eno2 master vmbr0v30 type veth");
             run("ip link add veth100i0 master vmbr0v30 type veth");
 
-            let mac = "02:00:00:00:01:00";
-            let card =
-                json!({ "slot": "net0", "hardware_address": mac, "bridge": "vmbr0", "vlan": 30 });
-            let card: GuestNet = serde_json::from_value(card).unwrap();
+            let mac = serde_json::from_value(json!("02:00:00:00:01:00")).unwrap();
+            let tag = serde_json::from_value(json!(30)).unwrap();
             let links = netlink::links().unwrap().value;
             let mut kernel = Kernel::open().unwrap();
 
@@ -108,7 +117,7 @@ mod tests {
                 run(&format!(
                     "bridge fdb replace {mac} dev {port} master static"
                 ));
-                let uplink = uplink_with_address_of(&card, &links, &mut kernel).unwrap();
+                let uplink = uplink_with(&mac, "vmbr0", tag, &links, &mut kernel).unwrap();
                 assert_eq!(uplink.as_ref().map(IfaceName::as_str), expected, "{port}");
             }
         });

@@ -7,6 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::hardware_address::HardwareAddress;
+use crate::link::Link;
 use crate::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,10 +51,9 @@ pub struct Echo {
     /// `None` for a storage server or a gateway.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peer: Option<NodeName>,
-    /// The bridge of an overlay, if the packets pass through its tunnel. Both addresses are link-local
-    /// then.
+    /// The bridge, if both addresses are link-local: that of an overlay, or one that only guests use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub overlay: Option<IfaceName>,
+    pub bridge: Option<IfaceName>,
     pub source: IpAddr,
     pub destination: IpAddr,
     /// The size that `delivery` is about, with the IP header. That is the MTU, unless a server has a smaller one.
@@ -82,7 +82,7 @@ impl Echo {
     pub fn new(peer: Option<NodeName>, source: IpAddr, destination: IpAddr, bytes: u32) -> Self {
         Self {
             peer,
-            overlay: None,
+            bridge: None,
             source,
             destination,
             bytes,
@@ -93,6 +93,13 @@ impl Echo {
             loss_permille: None,
             latency_us: None,
         }
+    }
+
+    /// Returns the test's bridge, if it has a tunnel among the sender's `links`.
+    pub fn overlay(&self, links: &[Link]) -> Option<&IfaceName> {
+        let bridge = self.bridge.as_ref()?;
+        let mut ports = links.iter().filter(|link| link.master == self.bridge);
+        ports.any(Link::is_tunnel).then_some(bridge)
     }
 
     pub fn is_answered(&self) -> bool {

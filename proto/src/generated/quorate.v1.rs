@@ -662,14 +662,14 @@ pub struct GetNetworkResponse {
     #[prost(message, repeated, tag = "5")]
     pub measured: ::prost::alloc::vec::Vec<MeasuredNetwork>,
 }
-/// The echo tests in one subnet or overlay.
+/// The echo tests in one subnet or guest network.
 #[derive(serde::Serialize, schemars::JsonSchema)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct MeasuredNetwork {
     /// For people: `corosync link 0 and management`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// Not set for an overlay, and for addresses that reach each other only by routes.
+    /// Not set for a guest network, and for addresses that reach each other only by routes.
     #[prost(string, optional, tag = "2")]
     pub subnet: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "3")]

@@ -159,7 +159,7 @@ impl Path {
 
         if let Target::Node(pair) = &self.target {
             route.peer = Some(pair.peer.clone());
-            route.overlay = pair.overlay.as_ref().map(|(bridge, _)| bridge.clone());
+            route.bridge = pair.bridge.as_ref().map(|(bridge, _)| bridge.clone());
             route.source = pair.own;
 
             let other = pair.socket_address(pair.other, RESPONDER_PORT);

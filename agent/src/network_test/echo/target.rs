@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
 use facts::name::{IfaceName, NodeName};
-use health::topology::endpoints::{Overlay, Server};
+use health::topology::endpoints::{LinkLocal, Server};
 use ipnet::IpNet;
 
 use crate::network_test::profile::{PARTNERS, Profile};
@@ -25,12 +25,12 @@ pub(super) struct Pair {
     pub(super) other: IpAddr,
     pub(super) own: IpAddr,
     /// The bridge that has link-local addresses, and its index.
-    pub(super) overlay: Option<(IfaceName, u32)>,
+    pub(super) bridge: Option<(IfaceName, u32)>,
 }
 
 impl Pair {
     pub(super) fn socket_address(&self, address: IpAddr, port: u16) -> SocketAddr {
-        match (address, &self.overlay) {
+        match (address, &self.bridge) {
             (IpAddr::V6(address), Some((_, index))) => {
                 SocketAddrV6::new(address, port, 0, *index).into()
             }
@@ -51,7 +51,7 @@ pub(in crate::network_test) struct Own {
     pub(in crate::network_test) addresses: BTreeSet<IpNet>,
     /// The destinations that the node needs. Those outside its networks count as one more network.
     pub(in crate::network_test) routed: BTreeSet<IpAddr>,
-    pub(in crate::network_test) overlays: Vec<Overlay>,
+    pub(in crate::network_test) bridges: Vec<LinkLocal>,
     pub(in crate::network_test) servers: Vec<Server>,
 }
 
@@ -104,10 +104,10 @@ impl Own {
                 .filter_map(|(name, profile)| self.pair_in(network, name, profile));
             rings.push(pairs.collect());
         }
-        for overlay in &self.overlays {
+        for own in &self.bridges {
             let pairs = peers
                 .iter()
-                .filter_map(|(name, profile)| pair_on_overlay(overlay, name, profile));
+                .filter_map(|(name, profile)| pair_on_bridge(own, name, profile));
             rings.push(pairs.collect());
         }
         rings
@@ -137,7 +137,7 @@ impl Own {
             peer: peer.clone(),
             other,
             own,
-            overlay: None,
+            bridge: None,
         })
     }
 
@@ -158,14 +158,14 @@ impl Own {
     }
 }
 
-/// Returns the link-local addresses of this node and `peer` on an overlay's bridge. The bridges of
+/// Returns the link-local addresses of this node and `peer` on a bridge. The bridges of
 /// an anycast gateway have the same address on all nodes, and cannot be tested.
-fn pair_on_overlay(overlay: &Overlay, peer: &NodeName, profile: &Profile) -> Option<Pair> {
-    let other = *profile.overlays.get(&overlay.bridge)?;
-    (other != overlay.address).then(|| Pair {
+fn pair_on_bridge(own: &LinkLocal, peer: &NodeName, profile: &Profile) -> Option<Pair> {
+    let other = *profile.bridges.get(&own.bridge)?;
+    (other != own.address).then(|| Pair {
         peer: peer.clone(),
         other,
-        own: overlay.address,
-        overlay: Some((overlay.bridge.clone(), overlay.ifindex)),
+        own: own.address,
+        bridge: Some((own.bridge.clone(), own.ifindex)),
     })
 }

@@ -259,7 +259,7 @@ fn pair(own: u8, other: u8) -> Pair {
         peer: NodeName::new("b").unwrap(),
         own: IpAddr::from([127, own, high, low]),
         other: IpAddr::from([127, other, high, low]),
-        overlay: None,
+        bridge: None,
     }
 }
 

@@ -364,9 +364,10 @@ fn is_same_network(one: &Stack, other: &Stack) -> bool {
 fn tunnel_proof(node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
     stack.tunnel.as_ref()?;
 
+    let links = node.links()?;
     let mut proof = None;
-    for echo in echoes(node).filter(|echo| echo.overlay.is_some()) {
-        if echo.overlay.as_ref() == stack.top() || stack.is_evpn {
+    for echo in echoes(node).filter(|echo| echo.overlay(links).is_some()) {
+        if echo.bridge.as_ref() == stack.top() || stack.is_evpn {
             if echo.is_answered() {
                 return Some(Proof::Test);
             }

@@ -1,6 +1,6 @@
 //! Uplinks of guests that keep sending, but receive no frame at all.
 //!
-//! A node has no address in a network that only guests use, so no echo test shows that its switch hangs.
+//! This shows a hung switch where no echo test can run, as on a trunk of tagged guest networks.
 
 use facts::name::IfaceName;
 
@@ -54,14 +54,23 @@ impl Health<'_> {
         ports
     }
 
-    /// Whether the port carries the node's own traffic or a tunnel.
+    /// Whether the port carries the node's own traffic, a tunnel, or tests on a bridge of guests.
     fn has_echo_tests(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
         let Some(traced) = self.graph.nodes.get(node.name()) else {
             return false;
         };
 
-        traced.needs_on(port).any(|need| {
-            !need.purpose.is_guest_network() || need.stacks().any(|stack| stack.tunnel.is_some())
-        })
+        let measured = &self.graph.tested.worst;
+        let is_measured =
+            |name: &IfaceName| measured.contains_key(&(node.name().clone(), name.clone()));
+        for need in traced.needs_on(port) {
+            for stack in need.stacks() {
+                let is_nodes_own = !need.purpose.is_guest_network() || stack.tunnel.is_some();
+                if is_nodes_own || stack.card().is_some_and(is_measured) {
+                    return true;
+                }
+            }
+        }
+        is_measured(port)
     }
 }

@@ -24,12 +24,28 @@ pub const MAX_ENDPOINTS: usize = 512;
 /// The maximum number of overlays that one node tests.
 const MAX_OVERLAYS: usize = 4;
 
-/// A bridge with a VXLAN tunnel. Packets to another node's link-local address pass through it.
+/// A bridge's link-local address. Packets to that of another node take the same path as those of guests.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Overlay {
+pub struct LinkLocal {
     pub bridge: IfaceName,
     pub ifindex: u32,
     pub address: IpAddr,
+}
+
+impl LinkLocal {
+    /// Returns the bridge's lowest IPv6 link-local address.
+    pub fn of(bridge: &Link) -> Option<Self> {
+        let addresses = bridge.addresses.iter().flatten().map(|own| own.address);
+        let address = addresses
+            .filter(|own| matches!(own, IpAddr::V6(own) if own.is_unicast_link_local()))
+            .min()?;
+
+        Some(Self {
+            bridge: bridge.name.clone(),
+            ifindex: bridge.ifindex?,
+            address,
+        })
+    }
 }
 
 /// A storage server or a gateway.
@@ -96,18 +112,18 @@ pub fn addresses(facts: &impl Facts) -> Option<BTreeSet<IpNet>> {
 
 /// Returns the VXLAN bridges to test: one for each set of tunnel peers and MTU, because the others
 /// take the same path.
-pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
+pub fn overlays(facts: &impl Facts) -> Vec<LinkLocal> {
     let Some(view) = node_view(facts) else {
         return Vec::new();
     };
 
-    let mut kinds: BTreeMap<_, Overlay> = BTreeMap::new();
+    let mut kinds: BTreeMap<_, LinkLocal> = BTreeMap::new();
     for tunnel in view.links.iter().filter(|link| link.is_tunnel()) {
         let bridge = tunnel
             .master
             .as_ref()
             .and_then(|name| view.link(name.as_str()));
-        let Some(overlay) = bridge.and_then(bridge_overlay) else {
+        let Some(overlay) = bridge.and_then(LinkLocal::of) else {
             continue;
         };
 
@@ -134,18 +150,27 @@ pub fn overlays(facts: &impl Facts) -> Vec<Overlay> {
     kinds.into_values().take(MAX_OVERLAYS).collect()
 }
 
-/// Describes a bridge as an overlay to test, by its lowest IPv6 link-local address.
-fn bridge_overlay(bridge: &Link) -> Option<Overlay> {
-    let addresses = bridge.addresses.iter().flatten().map(|own| own.address);
-    let address = addresses
-        .filter(|address| matches!(address, IpAddr::V6(address) if address.is_unicast_link_local()))
-        .min()?;
+/// Returns those of these bridges whose uplinks carry none of the node's own addresses, each with the
+/// card or bond of its uplink.
+pub fn guest_bridges(
+    facts: &impl Facts,
+    names: &BTreeSet<&IfaceName>,
+) -> Vec<(LinkLocal, IfaceName)> {
+    let Some(view) = node_view(facts) else {
+        return Vec::new();
+    };
 
-    Some(Overlay {
-        bridge: bridge.name.clone(),
-        ifindex: bridge.ifindex?,
-        address,
-    })
+    let own = subnet_stacks(&view);
+    let mut bridges = Vec::new();
+    for name in names {
+        let stack = Stack::below(&view, name);
+        let is_for_guests = own.iter().all(|(_, own)| !own.shares_a_port_with(&stack));
+        if is_for_guests && is_testable(&stack) && stack.tunnel.is_none() {
+            let address = view.link(name.as_str()).and_then(LinkLocal::of);
+            bridges.extend(address.zip(stack.card().cloned()));
+        }
+    }
+    bridges
 }
 
 /// Returns the gateways and the servers of the node's storages, or `None` if they are unknown.

@@ -18,10 +18,10 @@ use health::topology::{Need, Reporter};
 /// The maximum number of tests that are shown for each node.
 const MAX_ECHOES: usize = 128;
 
-/// The echo tests in one subnet or overlay.
+/// The echo tests in one subnet or guest network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MeasuredNetwork {
-    /// `None` for an overlay, and for addresses that reach each other only by routes.
+    /// `None` for a guest network, and for addresses that reach each other only by routes.
     pub subnet: Option<IpNet>,
     /// Empty if no need has its address here, as in a subnet that only carries tunnels.
     pub purposes: Vec<Purpose>,
@@ -35,7 +35,7 @@ impl MeasuredNetwork {
         Self::collect(&Survey::new(scene, &[]), None)
     }
 
-    /// Groups the echo tests by subnet or overlay. With `only`, it keeps just the tests from and to
+    /// Groups the echo tests by subnet or guest network. With `only`, it keeps just the tests from and to
     /// that node.
     pub(super) fn collect(survey: &Survey<'_>, only: Option<&NodeName>) -> Vec<Self> {
         let mut networks: BTreeMap<(Option<IfaceName>, Option<IpNet>), Self> = BTreeMap::new();
@@ -52,7 +52,7 @@ impl MeasuredNetwork {
                 }
 
                 let subnet = tested_subnet(node, echo);
-                let network = networks.entry((echo.overlay.clone(), subnet)).or_default();
+                let network = networks.entry((echo.bridge.clone(), subnet)).or_default();
                 network.subnet = subnet;
                 network.add_echo(survey, node, echo);
             }
@@ -81,7 +81,7 @@ impl MeasuredNetwork {
     fn add_echo(&mut self, survey: &Survey<'_>, node: &Reporter<'_>, echo: &Echo) {
         self.echoes.push((node.name().clone(), echo.clone()));
 
-        if let Some(bridge) = &echo.overlay {
+        if let Some(bridge) = &echo.bridge {
             let bridge = bridge.clone();
             add_once(&mut self.purposes, Purpose::Guests { bridge, vlan: None });
             return;
@@ -107,10 +107,10 @@ pub(super) fn subnet_of(node: &Reporter<'_>, own: IpAddr) -> Option<IpNet> {
     (subnet.prefix_len() < subnet.max_prefix_len()).then(|| subnet.trunc())
 }
 
-/// Returns the subnet that an echo test measures. `None` for an overlay, or for a node in another
+/// Returns the subnet that an echo test measures. `None` for a guest network, or for a node in another
 /// subnet.
 fn tested_subnet(node: &Reporter<'_>, echo: &Echo) -> Option<IpNet> {
-    if echo.overlay.is_some() {
+    if echo.bridge.is_some() {
         return None;
     }
 

@@ -565,7 +565,7 @@ fn echoes_are_grouped_by_subnet_and_overlay() {
             Echo::new(None, ip("10.10.0.1"), ip("192.0.2.7"), 1_500),
             Echo::new(peer.clone(), ip("10.99.0.1"), ip("10.99.0.2"), 1_500),
             Echo {
-                overlay: Some(iface("vnet1")),
+                bridge: Some(iface("vnet1")),
                 ..Echo::new(peer, ip("fe80::1"), ip("fe80::2"), 1_450)
             },
         ]);

@@ -111,11 +111,12 @@ impl Tested {
                 .insert((name.clone(), echo.destination), delivery);
         }
 
+        let overlay = echo.overlay(testers.get(name)?.view.links);
         Some(Observation {
             from: self.register_exit(here),
             // A tunnel hides the tests from the firewalls on its way.
-            is_certain: echo.is_unresolved || echo.overlay.is_some(),
-            overlay: echo.overlay.clone(),
+            is_certain: echo.is_unresolved || overlay.is_some(),
+            overlay: overlay.cloned(),
             to,
             bytes,
             delivery,
@@ -250,8 +251,10 @@ fn conclusive_delivery(
     }
 
     // Two addresses in one subnet need not reach each other, unless the cluster relies on that.
-    let was_never_reached =
-        echo.is_unresolved && (joins_nodes || has_working_tunnel(testers, echo));
+    if let Some(overlay) = echo.overlay(testers.get(name)?.view.links) {
+        joins_nodes |= has_working_tunnel(testers, overlay);
+    }
+    let was_never_reached = echo.is_unresolved && joins_nodes;
     let delivery = echo
         .delivery
         .or(was_never_reached.then_some(Delivery::Lost))?;
@@ -260,13 +263,11 @@ fn conclusive_delivery(
     (delivery != Delivery::Lost || !has_corosync).then_some(delivery)
 }
 
-/// Whether the test's overlay passes tests between some nodes. If it passes none, the nodes may just
+/// Whether the overlay passes tests between some nodes. If it passes none, the nodes may just
 /// filter IPv6.
-fn has_working_tunnel(testers: &Testers<'_>, echo: &Echo) -> bool {
+fn has_working_tunnel(testers: &Testers<'_>, overlay: &IfaceName) -> bool {
     let mut all = testers.values().flat_map(|tester| &tester.tests.echoes);
-    echo.overlay.is_some()
-        && all
-            .any(|other| other.overlay == echo.overlay && other.delivery == Some(Delivery::Passed))
+    all.any(|echo| echo.bridge.as_ref() == Some(overlay) && echo.delivery == Some(Delivery::Passed))
 }
 
 /// Follows a test from the address `own` of a node down to its ports.
@@ -277,13 +278,13 @@ fn trace_exit(
     (own, other): (IpAddr, IpAddr),
 ) -> Option<Exit> {
     let view = testers.get(node)?.view;
-    let (stack, scope, detour) = match &echo.overlay {
+    let (stack, scope, detour) = match &echo.bridge {
         Some(bridge) => {
             let mut addresses = view.link(bridge.as_str())?.addresses.iter().flatten();
             addresses.find(|known| known.address == own)?;
             let stack = Stack::below(view, bridge);
-            stack.tunnel.as_ref()?;
-            (stack, Scope::Overlay, None)
+            let scope = stack.tunnel.as_ref().map_or(Scope::All, |_| Scope::Overlay);
+            (stack, scope, None)
         }
         None => {
             view.interfaces_with(own).next()?;

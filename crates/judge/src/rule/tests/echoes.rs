@@ -31,11 +31,20 @@ fn edit_echoes(fixture: &mut ClusterFixture, edit: impl Fn(u32, &mut Vec<Echo>))
 /// Builds a site whose guests are in a VXLAN zone, with tests through its tunnels.
 fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
     let switches = ["sw-m", "sw-c", "sw-s"];
-    let mut fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &switches);
+    let fixture = layout(3, &format!("{STOCK}{VXLAN}"), &["10.10.0"], &switches);
+    with_tests_on("net", fixture, fails)
+}
+
+/// Moves the guests to a bridge, and adds tests between its link-local addresses.
+fn with_tests_on(
+    bridge: &str,
+    mut fixture: ClusterFixture,
+    fails: impl Fn(u32, u32) -> bool,
+) -> ClusterFixture {
     let address = |node: u32| ip(&format!("fe80::{node}"));
     fixture.edit_all(|node, report| {
-        card(report).bridge = Some("net".to_owned());
-        link(report, "net").addresses = Some(vec![Address {
+        card(report).bridge = Some(bridge.to_owned());
+        link(report, bridge).addresses = Some(vec![Address {
             address: address(number_of(node)),
             prefix_len: Some(64),
             peer: None,
@@ -46,7 +55,7 @@ fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
     edit_echoes(&mut fixture, |own, echoes| {
         for peer in (1..=3).filter(|peer| *peer != own) {
             echoes.push(Echo {
-                overlay: Some(iface("net")),
+                bridge: Some(iface(bridge)),
                 delivery: Some(if fails(own, peer) { Lost } else { Passed }),
                 ..Echo::new(Some(node_name(peer)), address(own), address(peer), 1_500)
             });
@@ -374,6 +383,22 @@ fn tunnel_that_never_worked_is_a_fault_if_others_work() {
     let said = never_answered(overlay(|from, to| from == 2 || to == 2));
     assert!(said.starts_with("critical pve-02/vxlan_net"), "{said}");
     assert_eq!(never_answered(overlay(|_, _| true)), "");
+
+    // Bridges of one name need not be one network.
+    let apart = with_tests_on("vmbr1", separate(), |from, to| from == 2 || to == 2);
+    assert_eq!(never_answered(apart), "");
+}
+
+#[test]
+fn card_that_only_guests_use_is_blamed_like_any_other() {
+    let mut fixture = with_tests_on("vmbr1", separate(), |_, _| false);
+    assert_eq!(alarms(&fixture), "");
+
+    set_echoes(&mut fixture, "fe80", bad_end(2, Lossy));
+    expect!["critical pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) loses packets: about 30 % of the test packets; it carries guest network vmbr1"].assert_eq(&alarms(&fixture));
+
+    set_echoes(&mut fixture, "fe80", bad_end(2, Lost));
+    expect![[r#"critical pve-02/nic3: VM 102 "web-2" has no network: sw-g port Ethernet2 (pve-02 nic3) passes no test packets: no path to guest network vmbr1"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
