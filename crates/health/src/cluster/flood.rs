@@ -10,8 +10,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Now;
 
-/// A switch with storm control lets about this many frames a second pass.
-const MIN_FRAMES_PER_S: u64 = 100;
+/// A switch with storm control lets about twice as many frames a second pass. The first reading covers
+/// only a part of a flood, and would otherwise make it look usual.
+const MIN_FRAMES_PER_S: u64 = 50;
 /// The largest mean size of the frames in a flood. Most broadcasts have under 100 bytes.
 const MAX_MEAN_BYTES: u64 = 600;
 /// A flood has this many times the port's usual surplus.
@@ -130,6 +131,14 @@ mod tests {
     fn flood_begins_and_ends() {
         assert_eq!(flood_after(&[IDLE, STORM, STORM]), Some(4_960));
         assert_eq!(flood_after(&[IDLE, STORM, IDLE]), None);
+    }
+
+    #[test]
+    fn limited_flood_shows_whenever_it_begins() {
+        for part in 0..=100 {
+            let minutes = [IDLE, (20 + part, 64, 20), (120, 64, 20)];
+            assert_eq!(flood_after(&minutes), Some(100), "{part} %");
+        }
     }
 
     #[test]
