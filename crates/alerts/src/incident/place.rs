@@ -16,7 +16,7 @@ const FIRST_SIGN_MS: i64 = 300_000;
 /// The same finding on two nodes is one problem if it begins within this time, plus the interval at
 /// which its facts are read.
 const SAME_TIME_MS: u64 = 60_000;
-/// Replaces `SAME_TIME_MS` for the loss of a node.
+/// Replaces `SAME_TIME_MS` for the loss of a node, and for the ports of one node.
 const SAME_MOMENT_MS: u64 = 10_000;
 
 pub(super) struct Placer<'a> {
@@ -104,6 +104,7 @@ impl Placer<'_> {
         self.incident_explained_by(finding)
             .or_else(|| self.incident_made_worse_by(finding))
             .or_else(|| self.incident_of_counterpart(finding, self.now_unix_ms))
+            .or_else(|| self.incident_of_other_port(finding))
             .or_else(|| self.precursor_incident(finding))
     }
 
@@ -207,6 +208,25 @@ impl Placer<'_> {
                 other = self.past.last_finding(fault);
             }
             if other.is_some_and(|other| other.is_same_fault(finding)) {
+                return Some(fault.place.incident);
+            }
+        }
+        None
+    }
+
+    /// Returns an incident in which another port of the node has just got the same critical finding, as
+    /// when their cables are swapped or their card fails.
+    fn incident_of_other_port(&self, finding: &Finding) -> Option<Number> {
+        let (Element::Iface(node, _), Severity::Critical) = (&finding.subject, finding.severity)
+        else {
+            return None;
+        };
+
+        for fault in self.recent_root_faults() {
+            let is_alike = fault.rule == finding.rule && fault.said.severity == finding.severity;
+            let is_on_node = matches!(&fault.subject, Element::Iface(other, _) if other == node);
+            let age_ms = fault.since_unix_ms().abs_diff(self.now_unix_ms);
+            if is_alike && is_on_node && age_ms <= SAME_MOMENT_MS {
                 return Some(fault.place.incident);
             }
         }

@@ -81,6 +81,21 @@ fn fault_that_is_located_later_notifies_once() {
 }
 
 #[test]
+fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
+    let rule = rule::network::path_test_failed::RULE;
+    let ports = ["eno1", "eno2", "eno3"].map(|port| {
+        let subject = Element::Iface(node("pve-02"), iface(port));
+        finding_of(rule, Severity::Critical, subject, port)
+    });
+    let mut pipeline = pipeline();
+
+    let together = pipeline.run(&ports[..2], &[0, 4, 20]);
+    assert_eq!(kinds(&together), [(MessageKind::Opened, 1)]);
+    let later = pipeline.run(&ports, &[0, 4, 20]);
+    assert_eq!(kinds(&later), [(MessageKind::Opened, 2)]);
+}
+
+#[test]
 fn same_finding_much_later_is_another_incident() {
     let rule = rule::node::node_overloaded::RULE;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
