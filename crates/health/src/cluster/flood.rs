@@ -28,6 +28,9 @@ pub struct Surplus {
     /// The moving average outside floods.
     usual: Option<u64>,
     flood: Option<Flood>,
+    /// The latest reading, if it is high enough for a flood. It may be usual for this port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub high: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -64,8 +67,11 @@ impl Surplus {
         let usual = *self.usual.get_or_insert(frames_per_s.min(since_boot));
 
         let earlier = self.flood.take();
-        if frames_per_s < MIN_FRAMES_PER_S || frames_per_s / TIMES_USUAL < usual {
-            self.usual = Some(usual - usual / 4 + frames_per_s / 4);
+        self.high = (frames_per_s >= MIN_FRAMES_PER_S).then_some(frames_per_s);
+        if self.high.is_none() || frames_per_s / TIMES_USUAL < usual {
+            // A minute weighs a quarter. During trouble, agents report every few seconds.
+            let parts = (240 / seconds).max(4);
+            self.usual = Some(usual - usual / parts + frames_per_s / parts);
             return;
         }
 

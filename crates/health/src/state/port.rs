@@ -13,7 +13,7 @@ use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::purpose::Purpose;
 use crate::thresholds::NodeThresholds;
 pub use crate::topology::signal::{Signal, bond_of};
-use crate::topology::{PortId, is_nic};
+use crate::topology::{Need, PortId, is_nic};
 
 /// The time over which a port's errors are counted.
 const ERROR_WINDOW_MS: u64 = 600_000;
@@ -131,7 +131,8 @@ fn flooded_ports(node: &Node, now: Now) -> BTreeMap<&IfaceName, u64> {
 }
 
 /// Returns the frames per second at each port of a flooded network. A broadcast reaches everybody, so
-/// a network is flooded only if all its nodes are, and two at least.
+/// a network is flooded only if all its nodes are, and two at least. It must be sudden for half of them:
+/// the others may have started during it.
 ///
 /// A flood can cut agents off. A silent node counts if its last report showed the flood, and is left
 /// out otherwise. If several are left out, one flooded node is enough.
@@ -143,31 +144,56 @@ pub fn floods(cluster: &Cluster, now: Now) -> BTreeMap<PortId, u64> {
     }
 
     let graph = cluster.graph(now);
-    let mut networks: BTreeMap<&Purpose, Vec<Option<(PortId, u64)>>> = BTreeMap::new();
-    let mut left_out: BTreeMap<&Purpose, usize> = BTreeMap::new();
+    let mut networks: BTreeMap<&Purpose, FloodWitnesses> = BTreeMap::new();
     for (name, node) in &cluster.nodes {
-        let flooded = flooded_ports(node, now);
+        let sudden = flooded_ports(node, now);
         for need in graph.needs_of(name) {
+            let witnesses = networks.entry(&need.purpose).or_default();
             let mut ports = need.stacks().flat_map(|stack| &stack.ports);
-            let flood = ports.find_map(|port| flooded.get_key_value(&port.name));
-            let flood = flood.map(|(port, rate)| ((name.clone(), (*port).clone()), *rate));
 
-            if flood.is_some() || node.is_reporting(now) {
-                networks.entry(&need.purpose).or_default().push(flood);
+            if let Some((port, rate)) = ports.find_map(|port| sudden.get_key_value(&port.name)) {
+                witnesses
+                    .sudden
+                    .insert((name.clone(), (*port).clone()), *rate);
+            } else if !node.is_reporting(now) {
+                witnesses.left_out += 1;
+            } else if let Some((port, rate)) = port_with_high_surplus(node, need) {
+                witnesses.steady.insert((name.clone(), port.clone()), rate);
             } else {
-                *left_out.entry(&need.purpose).or_default() += 1;
+                witnesses.has_quiet_node = true;
             }
         }
     }
 
-    for (purpose, members) in networks {
-        let names = BTreeSet::from_iter(members.iter().flatten().map(|((node, _), _)| node));
-        let is_shared = names.len() > 1 || left_out.get(purpose) > Some(&1);
-        if is_shared && members.iter().all(Option::is_some) {
-            floods.extend(members.into_iter().flatten());
-        }
+    for witnesses in networks.into_values().filter(FloodWitnesses::agree) {
+        floods.extend(witnesses.sudden);
+        floods.extend(witnesses.steady);
     }
     floods
+}
+
+/// What the nodes of one network see of a flood. The ports have their frames per second.
+#[derive(Default)]
+struct FloodWitnesses {
+    sudden: BTreeMap<PortId, u64>,
+    steady: BTreeMap<PortId, u64>,
+    left_out: usize,
+    has_quiet_node: bool,
+}
+
+impl FloodWitnesses {
+    fn agree(&self) -> bool {
+        let ports = self.sudden.keys().chain(self.steady.keys());
+        let nodes = BTreeSet::from_iter(ports.map(|(node, _)| node));
+
+        let is_shared = nodes.len() > 1 || self.left_out > 1;
+        is_shared && !self.has_quiet_node && self.sudden.len() >= self.steady.len()
+    }
+}
+
+fn port_with_high_surplus<'a>(node: &Node, need: &'a Need) -> Option<(&'a IfaceName, u64)> {
+    let mut ports = need.stacks().flat_map(|stack| &stack.ports);
+    ports.find_map(|port| Some((&port.name, node.past.ports.get(&port.name)?.surplus.high?)))
 }
 
 /// Whether the byte counters show that the port runs close to its speed.

@@ -632,6 +632,27 @@ mod tests {
     }
 
     #[test]
+    fn node_that_started_during_a_flood_does_not_hide_it() {
+        let all = ["pve-01", "pve-02", "pve-03"];
+        for (started, expected) in [(1, vec!["critical switch sw-b"]), (2, vec![])] {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            for (index, node) in all.iter().enumerate() {
+                let mean_per_s = if index < started { 5_000 } else { 500 };
+                fixture.edit(node, |report| {
+                    let host = value(&mut report.host);
+                    for port in &mut host.traffic {
+                        port.rx_packets = host.uptime_s * mean_per_s;
+                    }
+                });
+            }
+
+            flood(&mut fixture, &all);
+            cut(&mut fixture, 1);
+            assert_eq!(fixture.found(RULE), expected);
+        }
+    }
+
+    #[test]
     fn node_that_dies_during_a_flood_is_no_loop() {
         let mut fixture = ClusterFixture::with_nodes(3);
         flood(&mut fixture, &[]);
