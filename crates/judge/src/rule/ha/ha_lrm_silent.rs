@@ -80,10 +80,13 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 #[cfg(test)]
 mod tests {
     use super::RULE;
+    use crate::delay::Delay;
+    use crate::rule::findings_of;
     use crate::testing::{ClusterFixture, known, name, value};
     use expect_test::expect;
     use facts::power::{Power, PowerState};
     use facts::report::NodeReport;
+    use health::cluster::ConnectionState;
     use health::cluster::ha_testing::with_ha;
 
     fn stops(fixture: &mut ClusterFixture) {
@@ -100,6 +103,19 @@ mod tests {
         assert!(fixture.found(RULE).is_empty());
         stops(&mut fixture);
         expect!["critical pve-02: pve-02 resets itself at about 08:01:00 UTC: its HA manager has stopped, and the watchdog is armed"].assert_eq(&fixture.sentences(RULE));
+    }
+
+    #[test]
+    fn waits_for_the_lrm_of_a_node_that_was_silent() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        with_ha(&mut fixture);
+        stops(&mut fixture);
+        let delay = |fixture: &ClusterFixture| findings_of(RULE, &fixture.scene())[0].delay;
+        assert!(delay(&fixture) < Delay::LASTING);
+
+        fixture.connection("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-02", ConnectionState::Connected);
+        assert_eq!(delay(&fixture), Delay::LASTING);
     }
 
     #[test]

@@ -50,6 +50,12 @@ pub(super) fn check_stacks(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults
 /// Returns a short wait if the interface carries the storage of running guests. Open connections
 /// hang when an MTU falls. New ones adapt to it, so the fault is not critical.
 fn early_warning(graph: &Graph, node: &NodeName, interface: &IfaceName) -> Option<Delay> {
+    // The traffic may not belong on this interface. The tests are about to tell.
+    let mut detours = graph.tested.detours.iter();
+    if detours.any(|((owner, _), detour)| owner == node && detour.used == *interface) {
+        return None;
+    }
+
     for need in &graph.nodes.get(node)?.needs {
         if need.purpose.is_storage()
             && !need.guests.is_empty()
