@@ -49,7 +49,16 @@ impl Identities {
             if changes.is_empty() {
                 return Ok(());
             }
-            self.write_local(|copy| replica.apply(copy, &changes))?;
+
+            // A forged change must not roll back the true ones before it, such as a revocation.
+            let forgery = self.write_local(|copy| match replica.apply(copy, &changes) {
+                Err(error @ IdentityError::BrokenList { .. }) => Ok(Some(error)),
+                applied => applied.map(|()| None),
+            })?;
+            if let Some(error) = forgery {
+                return Err(error);
+            }
+
             if changes.len() < replica::READ_AT_ONCE {
                 return Ok(());
             }

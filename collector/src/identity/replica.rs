@@ -140,8 +140,10 @@ impl IdentityReplica {
                 .map_err(|_| IdentityError::BrokenList { number })?;
             copy.script(&body)?;
             append_change(copy, number, &body, &mac, KEPT_IN_COPY)?;
+
+            // The change is not this member's own, so it must not be published again.
+            row_changes::take_statements(copy)?;
         }
-        row_changes::take_statements(copy)?;
         Ok(())
     }
 }

@@ -10,6 +10,8 @@ mod site;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use quorate_tests::TIMEOUT;
+
 use super::text;
 use site::{MemberSite, wait};
 
@@ -129,7 +131,14 @@ fn members_share_identities_and_reject_forged_ones() {
     );
 
     second.command(rack, &["node", "revoke", "pve-03"]).unwrap();
+    // The number of agents also falls for a moment when one of them reconnects.
+    let log = &first.program().unwrap().stderr;
+    log.expect("the revocation", TIMEOUT, |line| {
+        line.text.contains("revoked the node pve-03")
+    })
+    .unwrap();
     first.wait_for_agents(rack, 2).unwrap();
+
     // Delete the revocation directly in the database. The collector members must restore it.
     let number = site.sql("DELETE FROM identity_change WHERE number = (SELECT max(number) FROM identity_change) RETURNING number");
     wait("the change to be back", || {
@@ -174,6 +183,22 @@ fn members_share_identities_and_reject_forged_ones() {
         site.sql("SELECT decider FROM head") == second.station()
     });
     postgres_guide::check(&mut site);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn forged_change_does_not_hide_the_revocation_before_it() {
+    let mut site = MemberSite::build(2);
+    site.kill(1);
+
+    let (rack, first, behind) = (&site.cluster.rack, site.member(0), site.member(1));
+    first.command(rack, &["node", "revoke", "pve-03"]).unwrap();
+    site.sql(
+        "LOCK identity_change; INSERT INTO identity_change SELECT number + 1, 'DELETE FROM node', mac FROM identity_change ORDER BY number DESC LIMIT 1",
+    );
+
+    let nodes = behind.command(rack, &["node", "list"]).unwrap();
+    assert!(nodes.contains("revoked"), "{nodes}");
 }
 
 #[test]
