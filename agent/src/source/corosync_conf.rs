@@ -55,13 +55,16 @@ impl KeyInUse {
         changed_at: Timestamp,
         digest: Option<Vec<u8>>,
     ) -> KeyState {
-        let is_same = match (&self.0, &digest) {
-            (Some((at, known)), Some(digest)) if *at == read_at => known == digest,
-            _ => changed_at <= read_at,
-        };
-        if !is_same {
+        if let (Some((at, known)), Some(digest)) = (&self.0, &digest)
+            && *at == read_at
+        {
+            if known != digest {
+                return KeyState::Replaced;
+            }
+        } else if changed_at > read_at {
             return KeyState::Rewritten;
         }
+
         self.0 = digest.map(|digest| (read_at, digest));
         KeyState::Present
     }
@@ -408,17 +411,18 @@ mod tests {
     #[test]
     fn key_that_was_seen_in_use_is_judged_by_its_content() {
         let mut in_use = KeyInUse(None);
-        let mut is_same = |read_s: i64, changed_s: i64, content: u8| {
-            let at = |second| Timestamp::from_second(second).unwrap();
-            in_use.check_key_file(at(read_s), at(changed_s), Some(vec![content]))
-                == KeyState::Present
-        };
-        assert!(!is_same(10, 20, 1), "the agent started after the change");
-        assert!(is_same(30, 20, 1), "corosync restarted");
-        assert!(!is_same(30, 40, 2), "replaced");
-        assert!(!is_same(30, 5, 2), "replaced by a link to an old file");
-        assert!(is_same(30, 50, 1), "restored");
-        assert!(is_same(70, 60, 2), "replaced and reloaded");
+        let at = |second| Timestamp::from_second(second).unwrap();
+        for (read_s, changed_s, content, expected, step) in [
+            (10, 20, 1, KeyState::Rewritten, "the agent started too late"),
+            (30, 20, 1, KeyState::Present, "corosync restarted"),
+            (30, 40, 2, KeyState::Replaced, "replaced"),
+            (30, 5, 2, KeyState::Replaced, "linked to an old file"),
+            (30, 50, 1, KeyState::Present, "restored"),
+            (70, 60, 2, KeyState::Present, "replaced and reloaded"),
+        ] {
+            let state = in_use.check_key_file(at(read_s), at(changed_s), Some(vec![content]));
+            assert_eq!(state, expected, "{step}");
+        }
     }
 
     #[test]

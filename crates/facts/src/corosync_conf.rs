@@ -96,6 +96,8 @@ pub enum KeyState {
     TooShort,
     /// The file changed after the running corosync had read it, and is not known to be the same.
     Rewritten,
+    /// The file holds another key than the one that the running corosync has read.
+    Replaced,
 }
 
 /// The name under which pmxcfs would start.

@@ -319,11 +319,6 @@ impl Event {
         }
     }
 
-    /// Whether a node can see the fault, but not whether it does harm. Agents never read the key.
-    pub fn is_only_a_risk(&self) -> bool {
-        matches!(self, Self::Edit(Edit::KeyRegenerated, _))
-    }
-
     /// Whether chance decides what the fault does to a reboot of this node.
     pub fn is_gamble_for(&self, node: Node) -> bool {
         *self == Self::Units(UnitEdit::OrderingCycle, node)

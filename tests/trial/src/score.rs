@@ -55,7 +55,7 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
         }));
         previous = phase;
     }
-    let is_hidden = has_only(record, |fault| fault.is_hidden(site));
+    let is_hidden = has_only_hidden_faults(record);
     let of_action = [
         score_verdict(record, &record.verdict),
         score_forecast(record.forecast.as_ref(), site, &record.during),
@@ -147,15 +147,17 @@ fn is_place_of(subject: &Subject, event: &Event, site: &Site, truth: &Truth) -> 
     }
 }
 
-/// Whether there are faults, and only faults of this kind may have made the action harmful.
-fn has_only(record: &Record, is_of_kind: impl Fn(&Event) -> bool) -> bool {
+/// Whether there are faults, and only hidden ones may have made the action harmful.
+fn has_only_hidden_faults(record: &Record) -> bool {
     let trial = &record.trial;
     let mut faults = trial
         .events
         .iter()
         .filter(|event| event.is_fault())
         .peekable();
-    !trial.action.has_change() && faults.peek().is_some() && faults.all(is_of_kind)
+    !trial.action.has_change()
+        && faults.peek().is_some()
+        && faults.all(|fault| fault.is_hidden(&trial.site))
 }
 
 /// Returns the state just before the action.
@@ -191,7 +193,7 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
         (Answer::NoGo | Answer::Unknown, true) => is_refusal_exempt(record, verdict.answer),
         // With any other fault, the outcome was certain from readable facts.
         (Answer::Warn, false) => {
-            let is_unreadable = has_only(record, |it| it.is_hidden(site) || it.is_only_a_risk());
+            let is_unreadable = has_only_hidden_faults(record);
             let rebooted = record.trial.action.rebooted();
             let is_uncertain =
                 |event: &Event| is_unreadable || rebooted.is_some_and(|it| event.is_gamble_for(it));

@@ -244,16 +244,14 @@ fn forecast_must_match_the_real_memberships() {
 }
 
 #[test]
-fn warning_suffices_only_for_an_edit_of_unknown_effect() {
+fn warning_does_not_suffice_for_a_readable_edit() {
     let node: Subject = serde_json::from_value(json!({"node": "pve-02"})).unwrap();
-    for (event, expected) in [
-        ("authkey regenerated pve-02", None),
-        ("authkey removed pve-02", Some(FailureKind::WrongGo)),
-    ] {
+    for event in ["authkey regenerated pve-02", "authkey removed pve-02"] {
         let mut record = record("stock", &[event], "reboot pve-02");
         break_need(&mut record.during, Need::Quorum(Node(2)));
         let warned_of = std::slice::from_ref(&node);
-        assert_eq!(verdict_failure(&record, Answer::Warn, warned_of), expected);
+        let failure = verdict_failure(&record, Answer::Warn, warned_of);
+        assert_eq!(failure, Some(FailureKind::WrongGo));
     }
 }
 

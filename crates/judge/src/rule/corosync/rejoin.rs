@@ -104,6 +104,9 @@ impl fmt::Display for Problem {
             }
             Self::Key(path, KeyState::Missing) => write!(f, "{path} is missing"),
             Self::Key(path, KeyState::TooShort) => write!(f, "{path} is too short"),
+            Self::Key(path, KeyState::Replaced) => {
+                write!(f, "{path} is not the key that corosync runs with")
+            }
             Self::Key(path, _) => write!(f, "{path} was rewritten after corosync had read it"),
             Self::NoQdeviceDatabase => write!(f, "{QDEVICE_DATABASE} is missing"),
             Self::NotListed(name) => write!(f, "the host name {name} is not in corosync.conf"),
@@ -167,6 +170,9 @@ impl Problem {
             Self::NoClusterCopy => "Copy /etc/corosync/corosync.conf to /etc/pve/corosync.conf.",
             Self::Key(_, KeyState::Rewritten) => {
                 "Compare the key's `sha256sum` with another node's. If it differs, copy the key from there."
+            }
+            Self::Key(_, KeyState::Replaced) => {
+                "Copy the old key back from another node with `scp -p`. To change the key, copy the new one to all nodes, then raise config_version in /etc/pve/corosync.conf."
             }
             Self::Key(..) => {
                 "Copy the key from another node with `scp -p`. Do not generate a new one."
@@ -599,7 +605,7 @@ fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
         match key.state {
             KeyState::Present => {}
             KeyState::Rewritten => risks.push(problem),
-            KeyState::Missing | KeyState::TooShort => certain.push(problem),
+            KeyState::Missing | KeyState::TooShort | KeyState::Replaced => certain.push(problem),
         }
     }
 

@@ -263,6 +263,7 @@ fn authkey_was_lost_or_replaced() {
     let key = |state| with_second(|report| set_key(report, state));
     check_second(&key(KeyState::Missing), Answer::NoGo, "is missing");
     check_second(&key(KeyState::TooShort), Answer::NoGo, "too short");
+    check_second(&key(KeyState::Replaced), Answer::NoGo, "is not the key");
     check_second(&key(KeyState::Rewritten), Answer::Warn, "rewritten");
 }
 
