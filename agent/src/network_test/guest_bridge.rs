@@ -1,10 +1,11 @@
 //! Decides on which bridges that only guests use the node takes part in echo tests.
 //!
 //! Such a bridge can lead to a modem that serves one MAC address, and the node must not take the guest's
-//! place there. So it stays quiet until it has seen two cards of guests share the network.
+//! place there. So it stays quiet until it has seen two guests share the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::guests::GuestNet;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts;
@@ -21,7 +22,7 @@ pub(super) type Cards = BTreeSet<HardwareAddress>;
 
 /// Adds the cards of the node's guests to its new profile, and one bridge to test on for each uplink.
 pub(super) fn add_to(new: &mut Profile, facts: &impl Facts, own: &NodeName, known: &Profiles) {
-    let cards = untagged_cards(facts);
+    let cards = untagged_cards(&running_cards(facts));
     let mut in_use = BTreeSet::from_iter(cards.keys());
     for (_, peer) in profile::peers(known, own) {
         in_use.extend(peer.guest_cards.keys());
@@ -44,16 +45,18 @@ pub(super) fn add_to(new: &mut Profile, facts: &impl Facts, own: &NodeName, know
     }
 }
 
-/// Returns the first untagged cards on each bridge. More would change the profile with every guest.
-fn untagged_cards(facts: &impl Facts) -> BTreeMap<IfaceName, Cards> {
+/// Returns one untagged card for each of the first guests on a bridge. More would change the profile
+/// with every guest.
+fn untagged_cards(running: &[(u32, &GuestNet)]) -> BTreeMap<IfaceName, Cards> {
     let mut by_bridge: BTreeMap<IfaceName, Cards> = BTreeMap::new();
-    for (_, card) in running_cards(facts) {
+    let mut counted = BTreeSet::new();
+    for (guest, card) in running {
         let (Some(Ok(bridge)), None) = (card.bridge.clone().map(IfaceName::new), card.vlan) else {
             continue;
         };
 
         let cards = by_bridge.entry(bridge).or_default();
-        if cards.len() < ENOUGH_CARDS {
+        if cards.len() < ENOUGH_CARDS && counted.insert((guest, &card.bridge)) {
             cards.extend(card.hardware_address.clone());
         }
     }
@@ -95,6 +98,8 @@ fn has_learnt(facts: &impl Facts, bridge: &IfaceName, mac: &HardwareAddress) -> 
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// Decides for pve-01, from the numbers of its own cards and of those on pve-02.
@@ -125,6 +130,20 @@ mod tests {
             "there are two modems"
         );
         assert!(!takes_part(&[1], &[], true, true), "the others are gone");
+    }
+
+    #[test]
+    fn two_cards_of_one_guest_count_once() {
+        let [first, second]: [GuestNet; 2] = [1, 2].map(|n| {
+            let mac = format!("02:00:00:00:00:0{n}");
+            let card = json!({"slot": "net0", "bridge": "vmbr1", "hardware_address": mac});
+            serde_json::from_value(card).unwrap()
+        });
+
+        for (other_guest, expected) in [(100, 1), (101, 2)] {
+            let cards = untagged_cards(&[(100, &first), (other_guest, &second)]);
+            assert_eq!(cards.values().flatten().count(), expected);
+        }
     }
 
     #[test]

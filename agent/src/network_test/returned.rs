@@ -3,6 +3,7 @@
 //! The bridge then learns the guest's address on its uplink, and stops delivering frames to the guest.
 //! The kernel logs that only for the node's own addresses. Nothing is sent for this check.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use facts::guests::GuestNet;
@@ -13,8 +14,8 @@ use facts::report::Facts;
 
 use crate::netlink::routing::Kernel;
 
-/// The maximum number of cards that are looked up in one round. A loop hits all guests of a network.
-const MAX_CARDS: usize = 64;
+/// The maximum number of cards that are looked up in each network. A loop hits all its guests that send.
+const MAX_CARDS: usize = 16;
 /// The VLAN of a card without a tag, on a VLAN-aware bridge.
 const DEFAULT_VLAN: u16 = 1;
 
@@ -26,7 +27,14 @@ pub(super) fn returned_guests(facts: &impl Facts) -> io::Result<Vec<(u32, IfaceN
     };
 
     let mut kernel = Kernel::open()?;
-    for (id, card) in running_cards(facts).into_iter().take(MAX_CARDS) {
+    let mut by_network = BTreeMap::new();
+    for (id, card) in running_cards(facts) {
+        let count = by_network.entry((&card.bridge, card.vlan)).or_insert(0);
+        *count += 1;
+        if *count > MAX_CARDS {
+            continue;
+        }
+
         if let (Some(mac), Some(bridge)) = (&card.hardware_address, &card.bridge)
             && let Some(uplink) = uplink_with(mac, bridge, card.vlan, links, &mut kernel)?
         {
