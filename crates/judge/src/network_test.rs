@@ -15,7 +15,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::{Cache, Cluster};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::proof::is_testable;
+use health::state::proof::{Proof, is_testable};
 use health::topology::PortId;
 use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 
@@ -308,7 +308,7 @@ fn describe_test_gaps(scene: &Scene<'_>, has_faults: bool) -> Vec<String> {
         .collect()
 }
 
-/// Describes what speaks against a pass: needs that are only assumed, and echo tests that have not passed.
+/// Describes what speaks against a pass: needs that are assumed or unmeasured, and failed echo tests.
 fn describe_unproven_needs(scene: &Scene<'_>) -> Vec<String> {
     let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
     let mut nodes: BTreeMap<String, BTreeSet<&NodeName>> = BTreeMap::new();
@@ -320,9 +320,12 @@ fn describe_unproven_needs(scene: &Scene<'_>) -> Vec<String> {
         for need in &traced.needs {
             if (need.is_in_use() || need.purpose.is_between_nodes())
                 && let Some(proof) = health.proof(&node, need)
-                && !proof.is_proven()
             {
-                let words = format!("{} is only assumed: {proof}", need.purpose);
+                let words = match proof {
+                    Proof::Unmeasured => format!("{}: {proof}", need.purpose),
+                    _ if proof.is_proven() => continue,
+                    _ => format!("{} is only assumed: {proof}", need.purpose),
+                };
                 nodes.entry(words).or_default().insert(name);
             }
         }

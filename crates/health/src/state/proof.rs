@@ -27,6 +27,8 @@ pub enum Proof {
     Traffic,
     Answer,
     Test,
+    /// Traffic arrives, but no test would show that some of it is lost.
+    Unmeasured,
     /// There was traffic earlier, and nothing speaks against it since.
     Remembered,
     NeverSeen,
@@ -41,19 +43,21 @@ impl Proof {
     pub fn is_proven(self) -> bool {
         matches!(
             self,
-            Self::Traffic | Self::Answer | Self::Test | Self::Remembered
+            Self::Traffic | Self::Answer | Self::Test | Self::Unmeasured | Self::Remembered
         )
     }
 
-    /// Whether it was seen lately. A remembered proof misses a change on a switch.
+    /// Whether it would show a new fault on a switch, so that a frame test adds nothing.
     pub fn is_current(self) -> bool {
-        self.is_proven() && self != Self::Remembered
+        matches!(self, Self::Traffic | Self::Answer | Self::Test)
     }
 
     /// Returns the kind of fact that this evidence comes from.
     pub fn family(self) -> Family {
         match self {
-            Self::Traffic | Self::NeverSeen | Self::FellSilent => Family::Bridges,
+            Self::Traffic | Self::Unmeasured | Self::NeverSeen | Self::FellSilent => {
+                Family::Bridges
+            }
             Self::Answer => Family::Routes,
             Self::Test | Self::Unanswered | Self::SizeUntested(_) => Family::Tests,
             Self::Remembered => Family::Agent,
@@ -76,6 +80,7 @@ impl fmt::Display for Proof {
             Self::Traffic => f.write_str("traffic arrives"),
             Self::Answer => f.write_str("neighbours answer"),
             Self::Test => f.write_str("tests pass"),
+            Self::Unmeasured => f.write_str("traffic arrives, but loss is not measured"),
             Self::Remembered => f.write_str("traffic has arrived before"),
             Self::NeverSeen => f.write_str("no traffic was ever seen"),
             Self::FellSilent => f.write_str("traffic has stopped, but not on other nodes"),
@@ -130,7 +135,7 @@ impl Health<'_> {
     fn guest_network_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
         let traffic = self.traffic_on(node, stack);
         if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
-            return Proof::Traffic;
+            return self.proof_with_traffic(node, stack);
         }
         if self.active_port_passes_tests(node, stack) {
             return Proof::Test;
@@ -144,7 +149,7 @@ impl Health<'_> {
 
         if traffic.is_none() && last_traffic_at(node, stack).is_none() {
             return match self.is_used_as_trunk(node, need, stack) {
-                true => Proof::Traffic,
+                true => self.proof_with_traffic(node, stack),
                 false => Proof::NeverSeen,
             };
         }
@@ -152,6 +157,17 @@ impl Health<'_> {
         match self.misses_traffic_of_peers(node, need, stack) {
             true => Proof::FellSilent,
             false => Proof::Remembered,
+        }
+    }
+
+    /// Returns the proof for a guest network in which traffic arrives. Only tests show partial loss.
+    fn proof_with_traffic(&self, node: &FreshNode<'_>, stack: &Stack) -> Proof {
+        if self.has_echo_tests(node, stack) {
+            Proof::Traffic
+        } else if self.active_port_passes_tests(node, stack) {
+            Proof::Test
+        } else {
+            Proof::Unmeasured
         }
     }
 

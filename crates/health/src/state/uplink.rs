@@ -6,7 +6,7 @@ use facts::name::IfaceName;
 
 use super::Health;
 use crate::cluster::FreshNode;
-use crate::topology::{Need, PathState};
+use crate::topology::{Need, PathState, PortId, Stack};
 
 /// A machine that keeps sending gets at least an answer to ARP within this time.
 const ANSWERED_WITHIN_S: u64 = 55;
@@ -36,41 +36,74 @@ impl Health<'_> {
         Vec::new()
     }
 
-    /// Returns the active ports of a need, if all of them only send and no echo test covers them.
+    /// Returns the active ports of a need, if all of them only send and no test says more.
     fn unanswered_ports<'n>(&self, node: &FreshNode<'_>, need: &'n Need) -> Vec<&'n IfaceName> {
         let mut ports = Vec::new();
-        for port in need.stacks().flat_map(|stack| &stack.ports) {
-            if port.state != PathState::Up || port.is_standby {
-                continue;
-            }
+        for stack in need.stacks() {
+            for port in &stack.ports {
+                if port.state != PathState::Up || port.is_standby {
+                    continue;
+                }
 
-            let past = node.node.past.ports.get(&port.name);
-            let unanswered_s = past.and_then(|past| past.unanswered_s).unwrap_or(0);
-            if unanswered_s < ANSWERED_WITHIN_S || self.has_echo_tests(node, &port.name) {
-                return Vec::new();
+                let past = node.node.past.ports.get(&port.name);
+                let unanswered_s = past.and_then(|past| past.unanswered_s).unwrap_or(0);
+                if unanswered_s < ANSWERED_WITHIN_S
+                    || self.carries_own_traffic(node, &port.name)
+                    || self.is_decided_by_echoes(node, need, stack)
+                {
+                    return Vec::new();
+                }
+                ports.push(&port.name);
             }
-            ports.push(&port.name);
         }
         ports
     }
 
-    /// Whether the port carries the node's own traffic, a tunnel, or tests on a bridge of guests.
-    fn has_echo_tests(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    /// Whether echo tests show that the uplink receives, or that this network fails. Those that fail
+    /// say nothing about the uplink's other VLANs.
+    fn is_decided_by_echoes(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
+        let tested = &self.graph.tested;
+        let Some(sender) = self.echo_sender(node, stack) else {
+            return false;
+        };
+
+        tested.works(&sender)
+            || tested.breaks_all(node.name(), need, &need.paths)
+            || tested.is_split(node.name(), need, stack)
+    }
+
+    /// Whether the stack's uplink gets echo tests, in any VLAN.
+    pub(super) fn has_echo_tests(&self, node: &FreshNode<'_>, stack: &Stack) -> bool {
+        let mut ports = stack.ports.iter();
+        stack.tunnel.is_some()
+            || ports.any(|port| self.carries_own_traffic(node, &port.name))
+            || self.echo_sender(node, stack).is_some()
+    }
+
+    /// Returns the port or bond of the stack that has results of echo tests.
+    fn echo_sender(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<PortId> {
+        let ports = stack.ports.iter().map(|port| &port.name);
+        for name in ports.chain(stack.card()) {
+            let id = (node.name().clone(), name.clone());
+            if self.graph.tested.worst.contains_key(&id) {
+                return Some(id);
+            }
+        }
+        None
+    }
+
+    /// Whether the port carries a network of the node itself, or a tunnel.
+    fn carries_own_traffic(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
         let Some(traced) = self.graph.nodes.get(node.name()) else {
             return false;
         };
 
-        let measured = &self.graph.tested.worst;
-        let is_measured =
-            |name: &IfaceName| measured.contains_key(&(node.name().clone(), name.clone()));
         for need in traced.needs_on(port) {
-            for stack in need.stacks() {
-                let is_nodes_own = !need.purpose.is_guest_network() || stack.tunnel.is_some();
-                if is_nodes_own || stack.card().is_some_and(is_measured) {
-                    return true;
-                }
+            let has_tunnel = need.stacks().any(|stack| stack.tunnel.is_some());
+            if has_tunnel || !need.purpose.is_guest_network() {
+                return true;
             }
         }
-        is_measured(port)
+        false
     }
 }

@@ -25,38 +25,39 @@ const MAX_NAMED: usize = 8;
 /// for each card or bond, because its switch ports are the place to look at.
 pub(super) fn unproven_path_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut by_card: BTreeMap<(&NodeName, &IfaceName), Vec<&Unproven>> = BTreeMap::new();
-    let mut quiet = Vec::new();
+    let mut untested: BTreeMap<Proof, Vec<&Unproven>> = BTreeMap::new();
     for path in outcomes.iter().flat_map(|outcome| &outcome.unproven) {
         if path.proof.is_proven() {
-            quiet.push(path);
+            untested.entry(path.proof).or_default().push(path);
         } else if let Some(card) = path.stack.card() {
             by_card.entry((&path.node, card)).or_default().push(path);
         }
     }
 
-    by_card
-        .into_iter()
-        .filter_map(|((node, card), paths)| {
-            unproven_card_warning(case, case.node(node)?, card, &paths)
-        })
-        .chain(quiet_networks_note(&quiet))
-        .collect()
+    let mut reasons = Vec::new();
+    for ((node, card), paths) in by_card {
+        if let Some(node) = case.node(node) {
+            reasons.extend(unproven_card_warning(case, node, card, &paths));
+        }
+    }
+    for (proof, paths) in untested {
+        reasons.push(untested_networks_note(proof, &paths));
+    }
+    reasons
 }
 
-/// Names the networks that have worked, and are too quiet to show a later change on a switch.
-fn quiet_networks_note(quiet: &[&Unproven]) -> Option<Reason> {
-    quiet.first()?;
-    let nodes = listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.node)));
-    let networks = purpose::listed(BTreeSet::from_iter(quiet.iter().map(|path| &path.purpose)));
+/// Names the networks that have worked, but would not show every fault on a switch.
+fn untested_networks_note(proof: Proof, paths: &[&Unproven]) -> Reason {
+    let nodes = listed(BTreeSet::from_iter(paths.iter().map(|path| &path.node)));
+    let networks = purpose::listed(BTreeSet::from_iter(paths.iter().map(|path| &path.purpose)));
 
-    let detail = format!("switch changes since {networks} last had traffic on {nodes}");
+    let detail = match proof {
+        Proof::Unmeasured => format!("packet loss in {networks} on {nodes}"),
+        _ => format!("switch changes since {networks} last had traffic on {nodes}"),
+    };
     let text = Text::new("not checked", detail);
-    let reason = Reason::note(ReasonKind::NotChecked, Element::Cluster, text);
-    Some(
-        reason.remedy(
-            "With `quorate-agent frame-tests enable` on each node, every check tests this.",
-        ),
-    )
+    Reason::note(ReasonKind::NotChecked, Element::Cluster, text)
+        .remedy("With `quorate-agent frame-tests enable` on each node, every check tests this.")
 }
 
 /// Builds the warning for one card or bond that is not known to carry the networks which moved

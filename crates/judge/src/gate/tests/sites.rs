@@ -259,6 +259,15 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
 }
 
 #[test]
+fn move_to_a_card_without_tests_lists_loss_as_not_checked() {
+    for (site, is_listed) in [("separate", true), ("stock", false)] {
+        let (_, fixture) = start(Site::load(site).unwrap());
+        let not_checked = reboot(&fixture, "pve-01").not_checked;
+        assert_eq!(not_checked.contains("packet loss"), is_listed, "{site}");
+    }
+}
+
+#[test]
 fn readable_faults_raise_an_alarm_and_harmless_events_none() {
     let sites = match std::env::var_os("QUORATE_LONG") {
         Some(_) => Site::load_all().unwrap(),

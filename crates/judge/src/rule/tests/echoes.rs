@@ -355,12 +355,12 @@ fn switch_that_drops_the_large_frames_of_guests_warns_early() {
 
 #[test]
 fn jumbo_frames_without_any_answer_are_not_proven() {
-    let mut fixture = separate();
+    let mut fixture = with_tests_on("vmbr1", separate(), |_, _| false);
     let unproven = |fixture: &ClusterFixture| network_test::summary(&fixture.scene()).unproven;
     assert_eq!(unproven(&fixture), [""; 0]);
 
     edit_echoes(&mut fixture, |_, echoes| {
-        for echo in echoes {
+        for echo in echoes.iter_mut().filter(|echo| echo.bridge.is_none()) {
             (echo.delivery, echo.is_filtered) = (None, true);
         }
     });
@@ -399,6 +399,32 @@ fn card_that_only_guests_use_is_blamed_like_any_other() {
 
     set_echoes(&mut fixture, "fe80", bad_end(2, Lost));
     expect![[r#"critical pve-02/nic3: VM 102 "web-2" has no network: sw-g port Ethernet2 (pve-02 nic3) passes no test packets: no path to guest network vmbr1"#]].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn card_without_echo_tests_does_not_pass() {
+    let summary = network_test::summary(&separate().scene());
+    expect!["pve-01..03: guest network vmbr1: traffic arrives, but loss is not measured"]
+        .assert_eq(&summary.unproven.join("\n"));
+}
+
+#[test]
+fn deaf_card_also_cuts_off_the_vlans_without_tests() {
+    let mut fixture = with_tests_on("vmbr1", separate(), |from, to| from == 2 || to == 2);
+    fixture.advance_s(60).edit("pve-02", |report| {
+        let host = value(&mut report.host);
+        host.uptime_s += 60;
+        for port in &mut host.traffic {
+            port.tx_packets += 60;
+        }
+    });
+    let rule = crate::rule::link::port_hears_nothing::RULE;
+    assert!(fixture.found(rule).is_empty(), "the tests report it");
+
+    fixture.edit("pve-02", |report| {
+        card(report).vlan = facts::name::VlanId::new(30).ok();
+    });
+    assert_eq!(fixture.found(rule), ["critical pve-02/nic3"]);
 }
 
 #[test]
