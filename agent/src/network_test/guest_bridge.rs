@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::guests::GuestNet;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Delivery, Echo};
 use facts::report::Facts;
 use health::topology::endpoints;
 
@@ -21,9 +22,17 @@ const ENOUGH_CARDS: usize = 2;
 pub(super) type Cards = BTreeSet<HardwareAddress>;
 
 /// Adds the cards of the node's guests to its new profile, and one bridge to test on for each uplink.
-pub(super) fn add_to(new: &mut Profile, facts: &impl Facts, own: &NodeName, known: &Profiles) {
+pub(super) fn add_to(
+    new: &mut Profile,
+    facts: &impl Facts,
+    own: &NodeName,
+    known: &Profiles,
+    echoes: &[Echo],
+) {
     let cards = untagged_cards(&running_cards(facts));
-    let mut in_use = BTreeSet::from_iter(cards.keys());
+    let failing = failing_bridges(echoes);
+    let mut in_use = failing.clone();
+    in_use.extend(cards.keys());
     for (_, peer) in profile::peers(known, own) {
         in_use.extend(peer.guest_cards.keys());
     }
@@ -34,7 +43,9 @@ pub(super) fn add_to(new: &mut Profile, facts: &impl Facts, own: &NodeName, know
         let here = cards.get(&bridge).cloned().unwrap_or_default();
 
         let is_heard = |mac: &HardwareAddress| has_learnt(facts, &bridge, mac);
-        if !tested_uplinks.contains(&uplink) && is_shared(&bridge, &here, own, known, is_heard) {
+        if !tested_uplinks.contains(&uplink)
+            && (failing.contains(&bridge) || is_shared(&bridge, &here, own, known, is_heard))
+        {
             tested_uplinks.insert(uplink);
             new.bridges.insert(bridge.clone(), link_local.address);
         }
@@ -43,6 +54,20 @@ pub(super) fn add_to(new: &mut Profile, facts: &impl Facts, own: &NodeName, know
             new.guest_cards.insert(bridge, here);
         }
     }
+}
+
+/// Returns the bridges whose tests fail. These go on although the guests have fled from the fault.
+fn failing_bridges(echoes: &[Echo]) -> BTreeSet<&IfaceName> {
+    let mut bridges = BTreeSet::new();
+    for echo in echoes {
+        if echo
+            .delivery
+            .is_some_and(|delivery| delivery != Delivery::Passed)
+        {
+            bridges.extend(&echo.bridge);
+        }
+    }
+    bridges
 }
 
 /// Returns one untagged card for each of the first guests on a bridge. More would change the profile
@@ -63,8 +88,8 @@ fn untagged_cards(running: &[(u32, &GuestNet)]) -> BTreeMap<IfaceName, Cards> {
     by_bridge
 }
 
-/// Whether enough cards are on this node, or heard from others. Once tests run, the cards need only
-/// exist: a fault must not end the tests that show it.
+/// Whether enough cards are on this node, or heard from others. Once tests run or have passed, the
+/// cards need only exist: a fault must not end the tests that show it.
 fn is_shared(
     bridge: &IfaceName,
     here: &Cards,
@@ -72,14 +97,14 @@ fn is_shared(
     known: &Profiles,
     is_heard: impl Fn(&HardwareAddress) -> bool,
 ) -> bool {
-    let is_tested = known
-        .get(own)
-        .is_some_and(|last| last.bridges.contains_key(bridge));
+    let last = known.get(own);
+    let is_tested = last.is_some_and(|last| last.bridges.contains_key(bridge));
 
     let mut cards = BTreeSet::from_iter(here);
-    for (_, peer) in profile::peers(known, own) {
+    for (name, peer) in profile::peers(known, own) {
+        let was_reached = last.is_some_and(|last| last.has_reached(bridge, name));
         for card in peer.guest_cards.get(bridge).into_iter().flatten() {
-            if is_tested || is_heard(card) {
+            if is_tested || was_reached || is_heard(card) {
                 cards.insert(card);
             }
         }
@@ -98,12 +123,21 @@ fn has_learnt(facts: &impl Facts, bridge: &IfaceName, mac: &HardwareAddress) -> 
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
     /// Decides for pve-01, from the numbers of its own cards and of those on pve-02.
     fn takes_part(here: &[u8], there: &[u8], is_heard: bool, is_tested: bool) -> bool {
+        let last = match is_tested {
+            true => json!({"bridges": {"vmbr1": "fe80::1"}}),
+            false => json!({}),
+        };
+        takes_part_after(last, here, there, is_heard)
+    }
+
+    /// Like [`takes_part`], for the `last` profile of pve-01.
+    fn takes_part_after(last: Value, here: &[u8], there: &[u8], is_heard: bool) -> bool {
         let cards = |numbers: &[u8]| {
             let texts = numbers.iter().map(|n| format!("02:00:00:00:00:0{n}"));
             Cards::from_iter(texts.map(|text| text.try_into().unwrap()))
@@ -113,10 +147,7 @@ mod tests {
 
         let mut known = Profiles::new();
         known.entry(peer).or_default().guest_cards = [(bridge.clone(), cards(there))].into();
-        if is_tested {
-            let address = "fe80::1".parse().unwrap();
-            known.entry(own.clone()).or_default().bridges = [(bridge.clone(), address)].into();
-        }
+        known.insert(own.clone(), serde_json::from_value(last).unwrap());
         is_shared(&bridge, &cards(here), &own, &known, |_| is_heard)
     }
 
@@ -152,5 +183,12 @@ mod tests {
         assert!(takes_part(&[1], &[2], true, false));
         assert!(takes_part(&[], &[1, 2], true, false));
         assert!(takes_part(&[1], &[2], false, true));
+    }
+
+    #[test]
+    fn resumes_tests_with_a_node_that_was_reached() {
+        let last = json!({"reached": {"vmbr1": ["pve-02"]}});
+        assert!(takes_part_after(last.clone(), &[1], &[2], false));
+        assert!(!takes_part_after(last, &[1], &[], false));
     }
 }

@@ -23,7 +23,9 @@ use std::{io, thread};
 
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Arrival, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort};
+use facts::network_tests::{
+    Arrival, Echo, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort,
+};
 use facts::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
@@ -421,7 +423,15 @@ impl Tester {
             for overlay in endpoints::overlays(facts) {
                 profile.bridges.insert(overlay.bridge, overlay.address);
             }
-            guest_bridge::add_to(&mut profile, facts, own, &self.profiles);
+
+            let echoes = self.echo_results();
+            if let Some(last) = self.profiles.get(own) {
+                profile.reached.clone_from(&last.reached);
+            }
+            if let Some(links) = facts.links() {
+                profile.learn_reached(&echoes, links);
+            }
+            guest_bridge::add_to(&mut profile, facts, own, &self.profiles, &echoes);
             profile.tolerates_failed_logins = !profile::bans_failed_logins(&self.host());
         }
 
@@ -506,6 +516,19 @@ impl Tester {
         Some(plan)
     }
 
+    /// Returns the results of the echo tests, judged with what the node's profile remembers.
+    fn echo_results(&self) -> Vec<Echo> {
+        let mut echoes = self.echoes.results();
+        if let Some(cluster) = &self.cluster
+            && let Some(profile) = self.profiles.get(&cluster.own)
+        {
+            for echo in &mut echoes {
+                profile.mark_if_lost(echo);
+            }
+        }
+        echoes
+    }
+
     fn test_ports(&self, setting: &Setting) -> Vec<TestPort> {
         let Some(cluster) = &self.cluster else {
             return Vec::new();
@@ -557,7 +580,7 @@ impl Tester {
         });
         Fact::Tests(Reading::Known {
             value: NetworkTests {
-                echoes: self.echoes.results(),
+                echoes: self.echo_results(),
                 frames,
                 returned_guests: self.returned_guests.clone(),
             },

@@ -6,7 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network_tests::{Delivery, Echo};
 use health::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
@@ -35,9 +37,42 @@ pub(super) struct Profile {
     pub(super) bridges: BTreeMap<IfaceName, IpAddr>,
     /// Some cards of the node's running guests, on each bridge that only guests use.
     pub(super) guest_cards: BTreeMap<IfaceName, Cards>,
+    /// The nodes that have answered on each bridge. This outlasts a reboot, as a fault can.
+    pub(super) reached: BTreeMap<IfaceName, BTreeSet<NodeName>>,
     pub(super) frames: Option<FrameProfile>,
     /// Whether nothing on the node bans an address for failed ssh logins. False if echo tests are off.
     pub(super) tolerates_failed_logins: bool,
+}
+
+impl Profile {
+    pub(super) fn has_reached(&self, bridge: &IfaceName, peer: &NodeName) -> bool {
+        let peers = self.reached.get(bridge);
+        peers.is_some_and(|peers| peers.contains(peer))
+    }
+
+    /// Records the nodes that answer on a bridge, and forgets the bridges that no longer exist.
+    pub(super) fn learn_reached(&mut self, echoes: &[Echo], links: &[Link]) {
+        for echo in echoes.iter().filter(|echo| echo.is_answered()) {
+            if let (Some(bridge), Some(peer)) = (&echo.bridge, &echo.peer) {
+                let peers = self.reached.entry(bridge.clone()).or_default();
+                peers.insert(peer.clone());
+            }
+        }
+
+        self.reached
+            .retain(|bridge, _| links.iter().any(|link| link.name == *bridge));
+    }
+
+    /// Marks a test on a bridge as lost if neighbour discovery fails for a node that was reached
+    /// before. Without that, two bridges of one name need not be one network.
+    pub(super) fn mark_if_lost(&self, echo: &mut Echo) {
+        if let (Some(bridge), Some(peer)) = (&echo.bridge, &echo.peer)
+            && echo.is_unresolved
+            && self.has_reached(bridge, peer)
+        {
+            echo.delivery = Some(Delivery::Lost);
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,4 +137,46 @@ pub(crate) fn tolerates_failed_logins(host: &Host, node: &NodeName) -> bool {
     profiles
         .values()
         .any(|profile| profile.tolerates_failed_logins)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn echo(peer: &str, delivery: Option<Delivery>) -> Echo {
+        let (own, other) = ("fe80::1".parse().unwrap(), "fe80::2".parse().unwrap());
+        Echo {
+            bridge: IfaceName::new("vmbr1".to_owned()).ok(),
+            delivery,
+            is_unresolved: delivery.is_none(),
+            ..Echo::new(NodeName::new(peer.to_owned()).ok(), own, other, 1_500)
+        }
+    }
+
+    fn is_lost(profile: &Profile, mut echo: Echo) -> bool {
+        profile.mark_if_lost(&mut echo);
+        echo.delivery == Some(Delivery::Lost)
+    }
+
+    #[test]
+    fn silence_on_a_bridge_stays_a_fault_after_a_restart() {
+        let links = [Link::named(IfaceName::new("vmbr1".to_owned()).unwrap())];
+        let mut before = Profile::default();
+        let echoes = [echo("pve-02", Some(Delivery::Passed)), echo("pve-03", None)];
+        before.learn_reached(&echoes, &links);
+
+        let mut after: Profile = serde_json::from_value(json!(before)).unwrap();
+        after.learn_reached(&[], &links);
+        assert!(is_lost(&after, echo("pve-02", None)));
+        assert!(!is_lost(&after, echo("pve-03", None)), "never reached");
+
+        let mut filtered = echo("pve-02", None);
+        (filtered.is_unresolved, filtered.is_filtered) = (false, true);
+        assert!(!is_lost(&after, filtered));
+
+        after.learn_reached(&[], &[]);
+        assert!(!is_lost(&after, echo("pve-02", None)), "the bridge is new");
+    }
 }
