@@ -168,9 +168,17 @@ pub struct PortPast {
     /// The time in which the port was busy sending, since it last received a frame.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unanswered_s: Option<u64>,
+    /// Whether the port had no LLDP neighbour when it last received a frame.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_lldp: bool,
 }
 
 impl PortPast {
+    /// Whether the port's switch sends LLDP frames, so that a working port is never quiet.
+    pub fn expects_lldp(&self) -> bool {
+        self.chassis.is_some() && !self.lacks_lldp
+    }
+
     /// Records a short outage that ends with this report. Call it before `lost_carrier_ms` is updated.
     fn learn_short_outage(&mut self, before: &Link, link: &Link, now: Now) {
         // Many cards reset their link when `ifreload` changes them.
@@ -230,12 +238,22 @@ impl PortPast {
         }
     }
 
-    /// Adds the `seconds` between two readings to the unanswered time, if the port only sent.
+    /// Records that the port has received a frame. Nothing else ends the unanswered time, not even a
+    /// reboot.
+    fn learn_arrival(&mut self, name: &IfaceName, neighbours: Option<&Vec<Neighbour>>) {
+        self.unanswered_s = None;
+        if let Some(neighbours) = neighbours {
+            self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
+        }
+    }
+
+    /// Adds the `seconds` between two readings without a received frame to the unanswered time, if
+    /// the port kept sending.
     fn learn_unanswered(&mut self, was: &PortTraffic, is: &PortTraffic, seconds: u64, now: Now) {
         // A switch port blocks for a while after its link has come up.
         let has_new_link = now.is_within(self.got_carrier_ms, seconds.saturating_mul(1_000));
-        if is.rx_packets != was.rx_packets || is.rx_packets == 0 || has_new_link {
-            self.unanswered_s = None;
+        let may_lead_nowhere = is.rx_packets == 0 && !self.expects_lldp();
+        if has_new_link || may_lead_nowhere {
             return;
         }
 
@@ -512,7 +530,7 @@ impl NodePast {
         if has_new_fact(Family::Host, before, seen)
             && let (Some(was), Some(is)) = (before.host(), seen.host())
         {
-            self.learn_traffic(was, is, now);
+            self.learn_traffic(was, is, seen.lldp(), now);
         }
 
         if has_new_fact(Family::Corosync, before, seen) {
@@ -717,7 +735,13 @@ impl NodePast {
     }
 
     /// Updates each port's traffic history from two readings of the host's counters.
-    fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, now: Now) {
+    fn learn_traffic(
+        &mut self,
+        was: &HostLoad,
+        is: &HostLoad,
+        neighbours: Option<&Vec<Neighbour>>,
+        now: Now,
+    ) {
         let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
             return;
         };
@@ -728,7 +752,11 @@ impl NodePast {
             {
                 past.surplus.learn(before, port, seconds, is.uptime_s, now);
                 past.learn_traffic(before, port, seconds, now);
-                past.learn_unanswered(before, port, seconds.get(), now);
+                if port.rx_packets == before.rx_packets {
+                    past.learn_unanswered(before, port, seconds.get(), now);
+                } else {
+                    past.learn_arrival(&port.name, neighbours);
+                }
             }
         }
     }

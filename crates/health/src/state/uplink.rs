@@ -5,7 +5,7 @@
 use facts::name::IfaceName;
 
 use super::Health;
-use crate::cluster::FreshNode;
+use crate::cluster::{FreshNode, PortPast};
 use crate::topology::{Need, PathState, PortId, Stack};
 
 /// A machine that keeps sending gets at least an answer to ARP within this time.
@@ -19,7 +19,7 @@ impl Health<'_> {
         // A network can be quiet. But a switch with LLDP is not, and two nodes that send hear each other.
         let has_lldp = ports.iter().all(|port| {
             let past = node.node.past.ports.get(*port);
-            past.is_some_and(|past| past.chassis.is_some())
+            past.is_some_and(PortPast::expects_lldp)
         });
         if has_lldp {
             return ports;

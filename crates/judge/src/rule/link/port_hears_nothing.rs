@@ -135,6 +135,34 @@ mod tests {
     }
 
     #[test]
+    fn reboot_does_not_repair_a_deaf_port() {
+        for is_deaf_before in [true, false] {
+            let mut fixture = separate();
+            minute(&mut fixture, "nic3", &[2], u64::from(is_deaf_before) * 60);
+            fixture.reboot("pve-02").edit("pve-02", |report| {
+                let host = value(&mut report.host);
+                host.uptime_s = 0;
+                for port in &mut host.traffic {
+                    (port.rx_packets, port.tx_packets) = (0, 0);
+                }
+            });
+
+            minute(&mut fixture, "nic3", &[2], u64::from(!is_deaf_before) * 60);
+            assert_eq!(fixture.found(RULE), ["critical pve-02/nic3"]);
+        }
+    }
+
+    #[test]
+    fn switch_that_has_stopped_lldp_can_be_quiet() {
+        let mut fixture = separate();
+        fixture.edit("pve-02", |report| value(&mut report.lldp).clear());
+        minute(&mut fixture, "nic3", &[], 60);
+
+        minute(&mut fixture, "nic3", &[2], 60);
+        assert!(fixture.found(RULE).is_empty());
+    }
+
+    #[test]
     fn ignores_idle_ports_and_those_with_echo_tests() {
         for (port, sent) in [("nic3", 4), ("nic2", 60)] {
             let mut fixture = separate();
