@@ -359,10 +359,7 @@ fn is_daemon_id(kind: &DaemonKind, id: &str) -> bool {
 fn is_daemon_name(id: &str) -> bool {
     let is_usual = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-');
     id.len() <= MAX_ID_BYTES
-        && id
-            .bytes()
-            .next()
-            .is_some_and(|byte| byte.is_ascii_alphanumeric())
+        && id.starts_with(|first: char| first.is_ascii_alphanumeric())
         && id.bytes().all(is_usual)
 }
 
@@ -372,11 +369,12 @@ fn are_daemons_listed(latest_facts: &LatestFacts, what: &DaemonKind, ids: &[Stri
     let Some(Fact::Ceph(reading)) = read.as_ref().map(|read| &*read.fact) else {
         return false;
     };
-    let daemons = reading.known().and_then(|ceph| ceph.daemons.as_ref());
+
+    let daemons = reading.known().and_then(|ceph| ceph.daemons.as_deref());
+    let daemons = daemons.unwrap_or_default();
     ids.iter().all(|id| {
         daemons
-            .into_iter()
-            .flatten()
+            .iter()
             .any(|daemon| daemon.kind == *what && daemon.id == *id)
     })
 }
@@ -427,9 +425,13 @@ fn daemons_known_to_ceph(host: &Host, what: &DaemonKind) -> Result<Vec<String>, 
         return Ok(mons.map(|mon| mon.name).collect());
     }
 
-    let daemons = output.daemons.into_iter().flatten();
-    let of_kind = daemons.filter(|daemon| daemon.kind == *what);
-    Ok(of_kind.map(|daemon| daemon.id).collect())
+    let mut ids = Vec::new();
+    for daemon in output.daemons.unwrap_or_default() {
+        if daemon.kind == *what {
+            ids.push(daemon.id);
+        }
+    }
+    Ok(ids)
 }
 
 fn run_ceph_command(host: &Host, command: Value) -> Result<CephOutput, ProbeRefusal> {

@@ -256,31 +256,41 @@ impl LinkReader {
 
     /// Reads the interface kind and port kind with their details. Each kind precedes its details.
     fn read_link_info(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
-        let (mut port_of, mut inner) = (String::new(), Vec::new());
-        let link = &mut self.link;
+        let mut port_kind = String::new();
+        let mut bad_details = Vec::new();
         let take = |attribute: Attribute<'_>| {
-            let inside = attribute.bytes;
             match attribute.kind {
-                libc::IFLA_INFO_KIND => link.kind = Some(attribute.text()),
-                libc::IFLA_INFO_SLAVE_KIND => port_of = attribute.text(),
-                libc::IFLA_INFO_DATA => {
-                    let kind = link.kind.clone().unwrap_or_default();
-                    let take = |attribute| details::parse_kind_attribute(link, &kind, &attribute);
-                    for_each_attribute(inside, take, |why| inner.push(format!("{kind}: {why}")));
-                }
+                libc::IFLA_INFO_KIND => self.link.kind = Some(attribute.text()),
+                libc::IFLA_INFO_SLAVE_KIND => port_kind = attribute.text(),
+                libc::IFLA_INFO_DATA => self.read_kind_details(attribute.bytes, &mut bad_details),
                 libc::IFLA_INFO_SLAVE_DATA => {
-                    let take =
-                        |attribute| details::parse_port_attribute(link, &port_of, &attribute);
-                    for_each_attribute(inside, take, |why| {
-                        inner.push(format!("port of a {port_of}: {why}"));
-                    });
+                    self.read_port_details(&port_kind, attribute.bytes, &mut bad_details);
                 }
                 _ => {}
             }
             Ok(())
         };
         for_each_attribute(bytes, take, |why| bad.push(why));
-        bad.append(&mut inner);
+        bad.append(&mut bad_details);
+    }
+
+    /// Reads the settings that belong to the interface's own kind, such as a bond's mode.
+    fn read_kind_details(&mut self, bytes: &[u8], bad: &mut Vec<String>) {
+        let kind = self.link.kind.clone().unwrap_or_default();
+        for_each_attribute(
+            bytes,
+            |attribute| details::parse_kind_attribute(&mut self.link, &kind, &attribute),
+            |why| bad.push(format!("{kind}: {why}")),
+        );
+    }
+
+    /// Reads the interface's state as a port of a master of this `kind`.
+    fn read_port_details(&mut self, kind: &str, bytes: &[u8], bad: &mut Vec<String>) {
+        for_each_attribute(
+            bytes,
+            |attribute| details::parse_port_attribute(&mut self.link, kind, &attribute),
+            |why| bad.push(format!("port of a {kind}: {why}")),
+        );
     }
 }
 

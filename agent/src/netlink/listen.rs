@@ -206,28 +206,39 @@ impl Filter {
             return Some(UNKNOWN);
         };
 
-        // A long message may be truncated, so the length in its header can exceed the buffer.
-        let message = NetlinkBuffer::new(bytes);
-        let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
-        let payload = bytes.get(HEADER_BYTES..end.min(bytes.len()));
-        let is_link = [libc::RTM_NEWLINK, libc::RTM_DELLINK].contains(&message.message_type());
-        let Some((_, attributes)) = payload.filter(|_| is_link).and_then(index_and_attributes)
-        else {
+        let Some(attributes) = link_attributes(bytes) else {
             return (!self.of_guests.contains(&index)).then_some(index);
         };
 
         let name = find_interface_name(attributes).and_then(Result::ok);
-        if !name.is_some_and(|name| is_guest_interface(name.as_str())) {
+        let is_of_guest = name.is_some_and(|name| is_guest_interface(name.as_str()));
+        if !is_of_guest {
             self.of_guests.remove(&index);
             return (!is_noise(attributes)).then_some(index);
         }
-        if message.message_type() == libc::RTM_DELLINK {
+
+        if NetlinkBuffer::new(bytes).message_type() == libc::RTM_DELLINK {
             self.of_guests.remove(&index);
         } else if self.of_guests.len() < MAX_LINKS {
             self.of_guests.insert(index);
         }
         None
     }
+}
+
+/// Returns the attributes of a notification about a link, or `None` for any other notification.
+/// `bytes` must hold a whole netlink header.
+fn link_attributes(bytes: &[u8]) -> Option<&[u8]> {
+    let message = NetlinkBuffer::new(bytes);
+    if ![libc::RTM_NEWLINK, libc::RTM_DELLINK].contains(&message.message_type()) {
+        return None;
+    }
+
+    // A long message may be truncated, so the length in its header can exceed the buffer.
+    let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
+    let payload = bytes.get(HEADER_BYTES..end.min(bytes.len()))?;
+    let (_, attributes) = index_and_attributes(payload)?;
+    Some(attributes)
 }
 
 /// Matches wireless events and changes of offload features. A bridge announces the latter whenever

@@ -56,7 +56,10 @@ impl NeighbourDump {
 
         // Skip entries whose address resolution is incomplete or failed.
         let answered = state & (libc::NUD_INCOMPLETE | libc::NUD_FAILED) == 0;
-        if let Some(hardware) = hardware.filter(|_| is_match && answered) {
+        if is_match
+            && answered
+            && let Some(hardware) = hardware
+        {
             self.reached_by.insert(hardware);
         }
     }

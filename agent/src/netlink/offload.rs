@@ -26,24 +26,17 @@ const TSO: [&[u8]; 2] = [b"tx-tcp-segmentation\0", b"tx-tcp6-segmentation\0"];
 /// or the kernel does not tell.
 pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let mut kernel = Kernel::open_protocol(NETLINK_GENERIC)?;
-    let mut request = vec![libc::CTRL_CMD_GETFAMILY as u8, 1, 0, 0];
-    push_attribute(
-        &mut request,
-        libc::CTRL_ATTR_FAMILY_NAME as u16,
-        b"ethtool\0",
-    );
-    let answer = kernel.get(libc::GENL_ID_CTRL as u16, &request, &[Errno::ENOENT])?;
-    let family = find_attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
-    let Some(family) = family.and_then(|bytes| parse_u16(bytes).ok()) else {
+    let Some(family) = ethtool_family(&mut kernel)? else {
         return Ok(None);
     };
 
-    let (mut request, mut device) = (vec![ETHTOOL_MSG_FEATURES_GET, 1, 0, 0], Vec::new());
+    let mut device = Vec::new();
     push_attribute(
         &mut device,
         ETHTOOL_A_HEADER_DEV_INDEX,
         &index.to_ne_bytes(),
     );
+    let mut request = vec![ETHTOOL_MSG_FEATURES_GET, 1, 0, 0];
     push_attribute(
         &mut request,
         ETHTOOL_A_FEATURES_HEADER | NLA_F_NESTED,
@@ -52,14 +45,26 @@ pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
     let answer = kernel.get(family, &request, &[Errno::ENODEV])?;
 
     // This set lists only the features that are on.
-    Ok(
-        find_attribute(answer, ETHTOOL_A_FEATURES_ACTIVE).map(|active| {
-            attribute_payloads(active, ETHTOOL_A_BITSET_BITS)
-                .flat_map(|bits| attribute_payloads(bits, ETHTOOL_A_BITSET_BITS_BIT))
-                .flat_map(|bit| attribute_payloads(bit, ETHTOOL_A_BITSET_BIT_NAME))
-                .any(|name| TSO.contains(&name))
-        }),
-    )
+    let Some(active) = find_attribute(answer, ETHTOOL_A_FEATURES_ACTIVE) else {
+        return Ok(None);
+    };
+    let mut names = attribute_payloads(active, ETHTOOL_A_BITSET_BITS)
+        .flat_map(|bits| attribute_payloads(bits, ETHTOOL_A_BITSET_BITS_BIT))
+        .flat_map(|bit| attribute_payloads(bit, ETHTOOL_A_BITSET_BIT_NAME));
+    Ok(Some(names.any(|name| TSO.contains(&name))))
+}
+
+/// Asks the kernel for the message type of ethtool requests, which it assigns at run time.
+fn ethtool_family(kernel: &mut Kernel) -> io::Result<Option<u16>> {
+    let mut request = vec![libc::CTRL_CMD_GETFAMILY as u8, 1, 0, 0];
+    push_attribute(
+        &mut request,
+        libc::CTRL_ATTR_FAMILY_NAME as u16,
+        b"ethtool\0",
+    );
+    let answer = kernel.get(libc::GENL_ID_CTRL as u16, &request, &[Errno::ENOENT])?;
+    let family = find_attribute(answer, libc::CTRL_ATTR_FAMILY_ID as u16);
+    Ok(family.and_then(|bytes| parse_u16(bytes).ok()))
 }
 
 fn find_attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {

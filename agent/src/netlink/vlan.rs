@@ -44,25 +44,10 @@ impl VlanDump {
             return;
         }
 
-        let mut vlans = Ranges::default();
         let mut bad = Vec::new();
-        let mut inner = Vec::new();
-        let take = |attribute: Attribute<'_>| {
-            if attribute.kind == libc::IFLA_AF_SPEC {
-                for_each_attribute(
-                    attribute.bytes,
-                    |entry| vlans.add_attribute(&entry),
-                    |why| inner.push(why),
-                );
-            }
-            Ok(())
-        };
-        for_each_attribute(attributes, take, |why| bad.push(why));
-        bad.append(&mut inner);
-        bad.extend(vlans.unclosed_range_error());
-
-        if !vlans.ranges.is_empty() {
-            bad.extend(self.store_port(name.clone(), vlans.ranges));
+        let ranges = read_ranges(attributes, &mut bad);
+        if !ranges.is_empty() {
+            bad.extend(self.store_port(name.clone(), ranges));
         }
         for why in bad {
             self.unread.add(format!("{name}: VLANs: {why}"));
@@ -85,6 +70,32 @@ impl VlanDump {
         self.ports.push(PortVlans { name, vlans });
         None
     }
+}
+
+/// Returns the VLAN ranges in a port's attributes, and adds an error to `bad` for each unreadable one.
+fn read_ranges(attributes: &[u8], bad: &mut Vec<String>) -> Vec<VlanRange> {
+    let mut tables = Vec::new();
+    for_each_attribute(
+        attributes,
+        |attribute| {
+            if attribute.kind == libc::IFLA_AF_SPEC {
+                tables.push(attribute.bytes);
+            }
+            Ok(())
+        },
+        |why| bad.push(why),
+    );
+
+    let mut vlans = Ranges::default();
+    for table in tables {
+        for_each_attribute(
+            table,
+            |entry| vlans.add_attribute(&entry),
+            |why| bad.push(why),
+        );
+    }
+    bad.extend(vlans.unclosed_range_error());
+    vlans.ranges
 }
 
 #[derive(Default)]

@@ -49,15 +49,19 @@ struct Links {
 impl Links {
     fn read<'a>(ports: impl Iterator<Item = &'a IfaceName>, latest_facts: &LatestFacts) -> Self {
         let facts = Snapshot::of(latest_facts, &[Family::Corosync]);
-        let mut connections = BTreeSet::new();
         let links = facts
             .corosync()
             .and_then(|corosync| corosync.links.as_ref());
+
+        let mut connections = BTreeSet::new();
         for link in links.into_iter().flatten() {
-            let peers = link.peers.iter().flatten();
-            let connected = peers.filter(|peer| peer.connected == Some(true));
-            connections.extend(connected.map(|peer| (link.link, peer.node_id)));
+            for peer in link.peers.iter().flatten() {
+                if peer.connected == Some(true) {
+                    connections.insert((link.link, peer.node_id));
+                }
+            }
         }
+
         Self {
             carriers: ports
                 .map(|port| (port.clone(), carrier_changes(port)))
@@ -100,24 +104,28 @@ impl Session {
         endpoints: &[Endpoint],
         latest_facts: &LatestFacts,
     ) -> Result<Self, TestError> {
-        let all = BTreeMap::from_iter(
-            endpoints
-                .iter()
-                .map(|endpoint| (&endpoint.port, &endpoint.aggregate)),
-        );
-        let links = Links::read(all.keys().copied(), latest_facts);
+        let mut aggregate_of = BTreeMap::new();
+        for endpoint in endpoints {
+            aggregate_of.insert(&endpoint.port, &endpoint.aggregate);
+        }
+        let links = Links::read(aggregate_of.keys().copied(), latest_facts);
         if links.carriers.values().any(Option::is_none) {
             return Err(TestError::Unknown("the state of a port"));
         }
 
-        let aggregates = senders.iter().filter_map(|port| all.get(port)?.as_ref());
-        let aggregates = BTreeSet::from_iter(aggregates.cloned());
+        let mut sending_bonds: BTreeSet<IfaceName> = BTreeSet::new();
+        for sender in &senders {
+            if let Some(Some(bond)) = aggregate_of.get(sender) {
+                sending_bonds.insert(bond.clone());
+            }
+        }
+
         let mut ports = BTreeMap::new();
-        for (name, aggregate) in all {
-            let is_member = aggregate
+        for (name, aggregate) in aggregate_of {
+            let is_in_sending_bond = aggregate
                 .as_ref()
-                .is_some_and(|bond| aggregates.contains(bond));
-            if is_member || senders.contains(name) {
+                .is_some_and(|bond| sending_bonds.contains(bond));
+            if is_in_sending_bond || senders.contains(name) {
                 let port = Port {
                     socket: PortSocket::open(name.as_str()).map_err(TestError::from_open_error)?,
                     aggregate: aggregate.clone(),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Delivery, Flow, Stop};
+use facts::network_tests::{Arrival, Delivery, Flow, Stop};
 use facts::text::error_chain;
 use health::topology::PortId;
 use health::topology::endpoints::MAX_ENDPOINTS;
@@ -21,6 +21,9 @@ const REPEAT_PAUSE: Duration = Duration::from_millis(100);
 /// How long links are watched after the last frame of a run, and of a port's first test.
 const AFTER_RUN: Duration = Duration::from_secs(1);
 const AFTER_FIRST_TEST: Duration = Duration::from_secs(5);
+
+/// The frames that each port sends, in order.
+type Queues<'a> = BTreeMap<&'a IfaceName, Vec<Frame>>;
 
 impl Tester {
     /// Reads all profiles again, and fails unless every node allows frames now.
@@ -86,32 +89,24 @@ impl Tester {
     pub(super) fn run_first_port_test(&mut self, port: &IfaceName) -> Result<(), TestError> {
         self.session = None;
         let (cluster, own) = self.prepare()?;
+
         let maker = FrameMaker::new(&cluster.name, &own.key, 0);
         // No port has an empty name, so nobody receives these frames.
         let ports = [(&cluster.own, port.as_str()), (&cluster.own, "")];
-        let endpoints = own
-            .endpoints
-            .iter()
-            .filter(|endpoint| endpoint.port == *port);
-        let queue = Vec::from_iter(
-            endpoints.map(|endpoint| maker.frame(ports, endpoint.vlan, SMALL_BYTES)),
-        );
+        let mut queue = Vec::new();
+        for endpoint in &own.endpoints {
+            if endpoint.port == *port {
+                queue.push(maker.frame(ports, endpoint.vlan, SMALL_BYTES));
+            }
+        }
         if queue.is_empty() {
             return Err(TestError::NotInUse(port.clone()));
         }
 
         let unfinished = Some(Stop::Unfinished(port.clone()));
-        let queues = BTreeMap::from([(port, queue)]);
-        let tried = self.set_stop(unfinished.clone()).and_then(|()| {
-            self.refresh_profiles(true)?;
-            self.ensure_no_peer_blocks(&cluster.own)?;
-            let (senders, facts) = ([port.clone()].into(), &self.options.latest_facts);
-            self.session = Some(Session::open(0, senders, &own.endpoints, facts)?);
-            self.in_session(|session| {
-                (0..REPEATS).try_for_each(|_| session.send(&queues))?;
-                session.wait(AFTER_FIRST_TEST)
-            })
-        });
+        let tried = self
+            .set_stop(unfinished.clone())
+            .and_then(|()| self.send_first_frames(&cluster.own, &own, port, queue));
 
         self.session = None;
         if tried.is_ok() {
@@ -123,6 +118,30 @@ impl Tester {
         tried
     }
 
+    /// Sends the frames of a port's first test unless a peer blocks it, and then watches the links.
+    fn send_first_frames(
+        &mut self,
+        node: &NodeName,
+        own: &FrameProfile,
+        port: &IfaceName,
+        queue: Vec<Frame>,
+    ) -> Result<(), TestError> {
+        self.refresh_profiles(true)?;
+        self.ensure_no_peer_blocks(node)?;
+
+        let senders = BTreeSet::from([port.clone()]);
+        let facts = &self.options.latest_facts;
+        self.session = Some(Session::open(0, senders, &own.endpoints, facts)?);
+
+        let queues = BTreeMap::from([(port, queue)]);
+        self.in_session(|session| {
+            for _ in 0..REPEATS {
+                session.send(&queues)?;
+            }
+            session.wait(AFTER_FIRST_TEST)
+        })
+    }
+
     /// Begins a run on those of `ports` that have had their first test, and returns them.
     pub(super) fn listen(
         &mut self,
@@ -131,9 +150,10 @@ impl Tester {
     ) -> Result<BTreeSet<IfaceName>, TestError> {
         self.session = None;
         let (_, own) = self.prepare()?;
-        let is_in_use =
-            |port: &IfaceName| own.endpoints.iter().any(|endpoint| endpoint.port == *port);
-        ports.retain(|port| self.record.tried.contains(port) && is_in_use(port));
+
+        ports.retain(|port| self.record.tried.contains(port));
+        ports.retain(|port| own.endpoints.iter().any(|endpoint| endpoint.port == *port));
+
         let facts = &self.options.latest_facts;
         self.session = Some(Session::open(run, ports.clone(), &own.endpoints, facts)?);
         Ok(ports)
@@ -171,30 +191,7 @@ impl Tester {
                 .filter(|endpoint| senders.contains(&endpoint.port)),
         );
         let flows = frames::flows(&cluster.own, &ours, &theirs, listening);
-
-        let mut queues: BTreeMap<&IfaceName, Vec<Frame>> = BTreeMap::new();
-        let mut bursts = vec![queues.clone(); BURSTS];
-        for (name, peer) in &peers {
-            let maker = FrameMaker::new(&cluster.name, &peer.key, run);
-            for flow in flows.iter().filter(|flow| flow.to.0 == **name) {
-                let pairs = flow
-                    .vlans
-                    .iter()
-                    .flat_map(|vlan| maker.small_and_full_frames(flow, *vlan));
-                queues.entry(&flow.from.1).or_default().extend(pairs);
-
-                for (number, burst) in bursts.iter_mut().enumerate() {
-                    let queue = burst.entry(&flow.from.1).or_default();
-                    queue.extend(maker.burst(flow, number));
-                }
-            }
-        }
-
-        // The small frames go first. They teach the switches all addresses, so that no large one is
-        // flooded.
-        for queue in queues.values_mut() {
-            queue.sort_by_key(|frame| frame.bytes);
-        }
+        let (queues, bursts) = frame_queues(&cluster, run, &peers, &flows);
 
         self.in_session(|session| {
             session.listening.clone_from(listening);
@@ -231,36 +228,83 @@ impl Tester {
         let maker = FrameMaker::new(&cluster.name, &self.record.key, run);
         let mut fresh = maker.arrivals(&flows, |port, frame| session.has_received(port, frame));
         frames::keep_lasting_losses(&mut fresh, &self.record.arrivals);
+        self.note_tested_ports(&fresh);
 
+        let was_missed = |flow: &Flow| {
+            let Flow { from, to, .. } = flow;
+            let was_tested = senders.contains(&from.0)
+                && session.listening.contains(from)
+                && session.listening.contains(to);
+            is_member(&from.0) && !was_tested
+        };
+        let arrivals = frames::merge_earlier_arrivals(fresh, &self.record.arrivals, was_missed);
+        self.store_arrivals(arrivals)
+    }
+
+    /// Replaces the list of tested ports with the receivers of `arrivals`.
+    fn note_tested_ports(&mut self, arrivals: &[Arrival]) {
         self.tested.clear();
-        for Flow { from, to, .. } in fresh.iter().map(|arrival| &arrival.flow) {
+        for arrival in arrivals {
+            let (_, port) = &arrival.flow.to;
             let tested = self
                 .tested
-                .entry(to.1.clone())
+                .entry(port.clone())
                 .or_insert_with(|| TestedPort {
                     at: Instant::now(),
-                    carrier_changes: carrier_changes(&to.1),
+                    carrier_changes: carrier_changes(port),
                     senders: BTreeSet::new(),
                 });
-            tested.senders.insert(from.clone());
+            tested.senders.insert(arrival.flow.from.clone());
+        }
+    }
+
+    /// Saves `arrivals` on disk, if they differ from the stored ones.
+    fn store_arrivals(&mut self, arrivals: Vec<Arrival>) -> Result<(), TestError> {
+        if arrivals == self.record.arrivals {
+            return Ok(());
         }
 
-        let took_part = |id: &PortId| session.listening.contains(id);
-        let arrivals = frames::merge_earlier_arrivals(fresh, &self.record.arrivals, |flow| {
-            let Flow { from, to, .. } = flow;
-            is_member(&from.0) && !(senders.contains(&from.0) && took_part(from) && took_part(to))
-        });
-
-        if arrivals != self.record.arrivals {
-            let passed = arrivals
-                .iter()
-                .filter(|arrival| arrival.delivery != Delivery::Lost);
-            self.record
-                .received
-                .extend(passed.map(|arrival| arrival.flow.to.1.clone()));
-            self.record.arrivals = arrivals;
-            self.record.save(&self.host(), &self.options.state_dir)?;
+        for arrival in &arrivals {
+            if arrival.delivery != Delivery::Lost {
+                self.record.received.insert(arrival.flow.to.1.clone());
+            }
         }
+        self.record.arrivals = arrivals;
+        self.record.save(&self.host(), &self.options.state_dir)?;
         Ok(())
     }
+}
+
+/// Builds the frames of `flows`. Returns the queues with a small and a full-size frame for each
+/// VLAN, and the queues of each burst.
+fn frame_queues<'a>(
+    cluster: &Cluster,
+    run: u64,
+    peers: &[(&NodeName, &FrameProfile)],
+    flows: &'a [Flow],
+) -> (Queues<'a>, Vec<Queues<'a>>) {
+    let mut queues: Queues<'a> = BTreeMap::new();
+    let mut bursts = vec![queues.clone(); BURSTS];
+    for &(name, peer) in peers {
+        let maker = FrameMaker::new(&cluster.name, &peer.key, run);
+        for flow in flows.iter().filter(|flow| flow.to.0 == *name) {
+            let (_, port) = &flow.from;
+            let queue = queues.entry(port).or_default();
+            for vlan in &flow.vlans {
+                queue.extend(maker.small_and_full_frames(flow, *vlan));
+            }
+
+            for (number, burst) in bursts.iter_mut().enumerate() {
+                let queue = burst.entry(port).or_default();
+                queue.extend(maker.burst(flow, number));
+            }
+        }
+    }
+
+    // The small frames go first. They teach the switches all addresses, so that no large one is
+    // flooded.
+    for queue in queues.values_mut() {
+        queue.sort_by_key(|frame| frame.bytes);
+    }
+    (queues, bursts)
 }

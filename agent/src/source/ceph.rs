@@ -223,21 +223,30 @@ fn query_cluster_state(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph
 /// A reading is the agent's most expensive work, and all nodes get the same answer. So the hosts of
 /// a quiet Ceph take turns, by the wall clock.
 pub(super) fn time_until_next_turn(host: &Host, ceph: &Ceph, now: Timestamp) -> Option<Duration> {
+    let (rank, count) = rank_among_hosts(host, ceph)?;
     let is_known =
         ceph.blocked_pgs().is_some() && ceph.slow_heartbeats.is_some() && ceph.health.is_some();
     let is_quiet = is_known && ceph.faults() == 0;
+    if !is_quiet || count < MIN_HOSTS {
+        return None;
+    }
 
+    let now_ms = u64::try_from(now.as_millisecond()).ok()?;
+    let turn_ms = ROUND_MS * rank / count;
+    let since_turn_ms = (now_ms + ROUND_MS - turn_ms) % ROUND_MS;
+    Some(Duration::from_millis(ROUND_MS - since_turn_ms))
+}
+
+/// Returns this node's position among the sorted hosts of Ceph's daemons, and the number of hosts.
+fn rank_among_hosts(host: &Host, ceph: &Ceph) -> Option<(u64, u64)> {
     let name = host.read("proc/sys/kernel/hostname").ok()??.text;
     let name = NodeName::new(name.trim().split('.').next()?).ok()?;
     let daemons = ceph.daemons.as_ref()?;
     let own = daemons.iter().find(|daemon| daemon.is_on(&name))?;
-    let hosts: BTreeSet<&String> = daemons.iter().map(|daemon| &daemon.host).collect();
-    let rank = u64::try_from(hosts.iter().position(|other| **other == own.host)?).ok()?;
-    let count = u64::try_from(hosts.len()).ok()?;
 
-    let now_ms = u64::try_from(now.as_millisecond()).ok()?;
-    let since_turn_ms = (now_ms + ROUND_MS - ROUND_MS * rank / count) % ROUND_MS;
-    (is_quiet && count >= MIN_HOSTS).then_some(Duration::from_millis(ROUND_MS - since_turn_ms))
+    let hosts: BTreeSet<&String> = daemons.iter().map(|daemon| &daemon.host).collect();
+    let rank = hosts.iter().position(|other| **other == own.host)?;
+    Some((u64::try_from(rank).ok()?, u64::try_from(hosts.len()).ok()?))
 }
 
 #[cfg(test)]

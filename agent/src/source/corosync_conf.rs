@@ -16,7 +16,7 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use ring::digest::{SHA256, digest};
 
-use crate::host::{Host, HostError};
+use crate::host::{Host, HostError, RawText};
 use crate::lock::locked;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -77,21 +77,16 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
     let cluster = builder.or_record_error(CLUSTER, cluster);
     let local = builder.or_not_read(LOCAL, host.read(LOCAL));
     let is_local_unreadable = local.is_err();
+    let local = local.unwrap_or_default();
 
-    let texts = [cluster, local.unwrap_or_default()];
-    let [cluster, local] = texts.each_ref().map(|text| {
-        let text = text.as_ref()?;
-        builder.accept_parsed(text, corosync_conf::parse(&text.text))
-    });
     let mut files = CorosyncConfFiles {
-        cluster,
-        local,
+        cluster: parse_copy(cluster.as_ref(), &mut builder),
+        local: parse_copy(local.as_ref(), &mut builder),
         start: None,
     };
 
-    let [cluster, local] = texts
-        .each_ref()
-        .map(|raw| Some(raw.as_ref()?.text.as_str()));
+    let cluster = cluster.as_ref().map(|raw| raw.text.as_str());
+    let local = local.as_ref().map(|raw| raw.text.as_str());
     // If pmxcfs is down, the local copy is the best guess for the one in its database.
     let copy = corosync_test::next_copy(cluster, local);
     let (text, conf) = match copy {
@@ -104,15 +99,21 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
             copy,
             ..NextStart::default()
         };
-        match text.filter(|_| !is_local_unreadable) {
-            Some(text) => check_next_start(host, text, conf, is_proxmox, &mut start),
-            None => start.errors.push(format!("/{LOCAL} cannot be read")),
+        if !is_local_unreadable && let Some(text) = text {
+            check_next_start(host, text, conf, is_proxmox, &mut start);
+        } else {
+            start.errors.push(format!("/{LOCAL} cannot be read"));
         }
         files.start = Some(start);
     }
 
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
     builder.finish(value.map(Box::new))
+}
+
+fn parse_copy(raw: Option<&RawText>, builder: &mut ReadingBuilder) -> Option<CorosyncConf> {
+    let raw = raw?;
+    builder.accept_parsed(raw, corosync_conf::parse(&raw.text))
 }
 
 /// Returns the local copy, or else the cluster's, without checking it. [`collect`] reports problems.
@@ -183,11 +184,13 @@ fn inspect_key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>,
     }
 
     let path = path.unwrap_or(DEFAULT_KEY).to_owned();
-    // Corosync reads the key at its start, and at the reload that follows a new corosync.conf.
-    let started = host.written_at(PID_FILE);
-    let read_at = started.map(|started| host.written_at(LOCAL).unwrap_or(started).max(started));
+    let read_at = key_read_at(host);
     // The digest comes first, so that the file's time covers a change in between.
-    let digest = (path == DEFAULT_KEY).then(|| key_digest(host)).flatten();
+    let digest = if path == DEFAULT_KEY {
+        key_digest(host)
+    } else {
+        None
+    };
 
     let state = match host.stat(path.trim_start_matches('/'))? {
         None if path.starts_with("/etc/") => KeyState::Missing,
@@ -199,13 +202,21 @@ fn inspect_key_file(host: &Host, conf: &CorosyncConf) -> Result<Option<KeyFile>,
         Some(file) if file.bytes < MIN_KEY_BYTES => KeyState::TooShort,
         Some(file) => {
             let changed_at = file.changed_at.unwrap_or(Timestamp::MAX);
-            let mut in_use = locked(&KEY_IN_USE);
-            read_at.map_or(KeyState::Present, |at| {
-                in_use.check_key_file(at, changed_at, digest)
-            })
+            match read_at {
+                Some(at) => locked(&KEY_IN_USE).check_key_file(at, changed_at, digest),
+                None => KeyState::Present,
+            }
         }
     };
     Ok(Some(KeyFile { path, state }))
+}
+
+/// Returns when corosync last read its key: at its start, or at the reload that follows a new
+/// corosync.conf.
+fn key_read_at(host: &Host) -> Option<Timestamp> {
+    let started = host.written_at(PID_FILE)?;
+    let reloaded = host.written_at(LOCAL).unwrap_or(started);
+    Some(reloaded.max(started))
 }
 
 /// Returns whether the QDevice uses TLS, but its certificate database is missing on this node.
@@ -240,16 +251,22 @@ fn resolve_ring_names(
     conf: &CorosyncConf,
     start: &mut NextStart,
 ) -> Result<(), HostError> {
-    let rings = conf.nodes.iter().flat_map(|node| node.addresses.values());
-    let names = BTreeSet::from_iter(rings.filter(|ring| ring.parse::<IpAddr>().is_err()));
-    let names = Vec::from_iter(names.into_iter().take(MAX_NAMES).cloned());
-    if !names.is_empty() {
-        let answers = host.resolve(names.clone())?;
-        let chosen = answers
-            .iter()
-            .map(|addresses| choose_address(addresses, Some(ip_version(conf))));
-        start.ring_names = names.into_iter().zip(chosen).collect();
+    let mut names: BTreeSet<&String> = BTreeSet::new();
+    for ring in conf.nodes.iter().flat_map(|node| node.addresses.values()) {
+        if ring.parse::<IpAddr>().is_err() {
+            names.insert(ring);
+        }
     }
+    let names = Vec::from_iter(names.into_iter().take(MAX_NAMES).cloned());
+    if names.is_empty() {
+        return Ok(());
+    }
+
+    let answers = host.resolve(names.clone())?;
+    let chosen = answers
+        .iter()
+        .map(|addresses| choose_address(addresses, Some(ip_version(conf))));
+    start.ring_names = names.into_iter().zip(chosen).collect();
     Ok(())
 }
 

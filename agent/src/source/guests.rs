@@ -154,21 +154,18 @@ fn read_guests(
     running: &RunningGuests,
     builder: &mut ReadingBuilder,
 ) -> Vec<Guest> {
-    let mut before = std::mem::take(&mut cache.configs);
+    let mut cached = std::mem::take(&mut cache.configs);
     let mut failures = 0;
     let mut here = Vec::new();
     for file in files {
         let listed = list.and_then(|list| list.guests.get(&file.id));
         let version = listed.and_then(|guest| guest.version);
-        let same = before
-            .remove(&file.id)
-            .filter(|(known, _)| version == Some(*known));
 
-        let parsed = match same {
+        let parsed = match cached.remove(&file.id) {
             // The file's version is unchanged, so the cached contents are current.
-            Some((_, parsed)) => Some((parsed, Timestamp::now())),
-            None if failures >= MAX_FAILURES => None,
-            None => match host.read(&file.path) {
+            Some((known, parsed)) if version == Some(known) => Some((parsed, Timestamp::now())),
+            _ if failures >= MAX_FAILURES => None,
+            _ => match host.read(&file.path) {
                 // The guest moved away after the directory was listed.
                 Ok(None) => continue,
                 Ok(Some(text)) => Some((guests::config::parse(&file.kind, &text.text), text.at)),
@@ -186,13 +183,16 @@ fn read_guests(
             },
         };
 
-        if let (Some((parsed, _)), Some(version), Some(_)) = (&parsed, version, cache.start_time) {
-            let kept = (version, parsed.clone());
-            cache.configs.insert(file.id, kept);
+        let mut config = None;
+        if let Some((parsed, at)) = parsed {
+            if cache.start_time.is_some()
+                && let Some(version) = version
+            {
+                cache.configs.insert(file.id, (version, parsed.clone()));
+            }
+            config = builder.accept_parsed_at(&file.path, at, Ok(parsed));
         }
 
-        let config =
-            parsed.and_then(|(parsed, at)| builder.accept_parsed_at(&file.path, at, Ok(parsed)));
         here.push(Guest {
             running: running.is_running(file.id, &file.kind),
             id: file.id,

@@ -12,11 +12,11 @@ use std::time::Duration;
 use facts::name::NodeName;
 use facts::parse::{mounts, storage};
 use facts::reading::Reading;
-use facts::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
+use facts::storage::{ReplicationJob, Storage, StorageConfig, StorageKind, StorageSeen};
 use jiff::Timestamp;
 
 use crate::host::Host;
-use crate::source::reading_builder::ReadingBuilder;
+use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use crate::source::{boot, ceph, members, pve_version};
 
 pub(super) const CONFIG: &str = "etc/pve/storage.cfg";
@@ -61,33 +61,22 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     let read_at = statistics.as_ref().map(|text| text.at);
     let seen =
         statistics.and_then(|text| builder.accept_parsed(&text, storage::parse_rrd(&text.text)));
-    let mut inactive = match (&configured, &seen, read_at) {
-        (Some(configured), Some(seen), Some(now)) if has_pmxcfs_settled(host, now) => {
-            let node = members::own_name(host, &mut builder);
-            node.and_then(|node| {
-                inactive_storages(&NodeName::new(node).ok()?, configured, seen, now)
-            })
-        }
-        _ => None,
-    };
+
+    let mut inactive = None;
+    if let (Some(configured), Some(seen), Some(now)) = (&configured, &seen, read_at)
+        && has_pmxcfs_settled(host, now)
+        && let Some(name) = members::own_name(host, &mut builder)
+        && let Ok(node) = NodeName::new(name)
+    {
+        inactive = inactive_storages(&node, configured, seen, now);
+    }
     add_hanging_storages(
         host,
         configured.as_deref().unwrap_or_default(),
         &mut inactive,
     );
 
-    let mut jobs = builder.parse_file(host, JOBS, storage::parse_replication);
-    if let Ok(Some(jobs)) = &mut jobs
-        && let Ok(Some(results)) =
-            builder.parse_file(host, JOB_STATES, storage::parse_replication_state)
-    {
-        for job in jobs {
-            let key = job.guest.zip(job.target.clone());
-            job.state = key
-                .and_then(|key| results.get(&key).cloned())
-                .unwrap_or_default();
-        }
-    }
+    let jobs = read_replication_jobs(host, &mut builder);
 
     // A missing job list means "no jobs" only if pmxcfs answers at all.
     let has_pmxcfs = configured.is_some() || seen.is_some();
@@ -105,6 +94,26 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
         },
     };
     builder.finish(anything.then_some(storage))
+}
+
+/// Reads the replication jobs with the state of their last runs. Returns `None` without a job list.
+fn read_replication_jobs(
+    host: &Host,
+    builder: &mut ReadingBuilder,
+) -> Result<Option<Vec<ReplicationJob>>, NotRead> {
+    let Some(mut jobs) = builder.parse_file(host, JOBS, storage::parse_replication)? else {
+        return Ok(None);
+    };
+
+    if let Ok(Some(states)) = builder.parse_file(host, JOB_STATES, storage::parse_replication_state)
+    {
+        for job in &mut jobs {
+            if let (Some(guest), Some(target)) = (job.guest, job.target.clone()) {
+                job.state = states.get(&(guest, target)).cloned().unwrap_or_default();
+            }
+        }
+    }
+    Ok(Some(jobs))
 }
 
 /// Adds the storages on a mount that hangs. pvestatd can hang there too, and then reports nothing.

@@ -33,7 +33,7 @@ use position::AckPosition;
 pub(crate) use record::{JournalGap, MAX_CURSOR_BYTES};
 use record::{MAX_JSON_BYTES, encode, encoded_bytes};
 pub use record::{NewRecord, Record, RecordKind};
-use segment::{HEADER_BYTES, SegmentHeader};
+use segment::{HEADER_BYTES, Scan, SegmentHeader};
 
 /// The lowest allowed size limit of the queue. A smaller queue could not drop its oldest file and
 /// still keep newer ones.
@@ -140,11 +140,12 @@ impl Spool {
         };
         let header = match &found.header {
             Some(header) => header.clone(),
-            None => segment::read(dir, next, HEADER_BYTES as u64)
-                .map(|bytes| SegmentHeader::decode(&bytes))?
-                .ok_or_else(|| {
+            None => {
+                let bytes = segment::read(dir, next, HEADER_BYTES as u64)?;
+                SegmentHeader::decode(&bytes).ok_or_else(|| {
                     io::Error::other("a segment that was just written has no valid header")
-                })?,
+                })?
+            }
         };
 
         let mut spool = Self {
@@ -181,18 +182,21 @@ impl Spool {
             });
         } else if let Some(scan) = found.scan {
             spool.cut = scan.cut;
-            spool.needs_truncation = scan.cut > 0;
-            // Truncate an incomplete last record. If that fails, it is retried before the next
-            // write.
-            let mut begun = spool.truncate_failed_write();
-            if scan.is_number_lost {
-                // Start a new segment: its file name ensures that the lost record number is never
-                // reused.
-                begun = begun.and_then(|()| spool.begin_segment());
-            }
-            spool.not_written = begun.err().map(|error| error.to_string());
+            let repaired = spool.repair_end(&scan);
+            spool.not_written = repaired.err().map(|error| error.to_string());
         }
         Ok(spool)
+    }
+
+    /// Truncates an incomplete last record. If that fails, it is retried before the next write.
+    fn repair_end(&mut self, scan: &Scan) -> io::Result<()> {
+        self.needs_truncation = scan.cut > 0;
+        self.truncate_failed_write()?;
+        if scan.is_number_lost {
+            // The file name of a new segment ensures that the lost record number is never reused.
+            self.begin_segment()?;
+        }
+        Ok(())
     }
 
     /// Returns the cursor at which to resume reading the journal.

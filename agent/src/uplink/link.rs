@@ -316,8 +316,6 @@ impl CollectorLink {
 
     /// Performs an action that the session requested. Disk writes run on blocking threads.
     fn perform(&self, stream: &mut CollectorStream, effect: Effect, address: &str) {
-        let enrolled = Arc::clone(&stream.enrolled);
-        let shared = self.shared.clone();
         match effect {
             Effect::Welcomed(welcome) => {
                 stream.welcomed = Some(Instant::now());
@@ -326,17 +324,19 @@ impl CollectorLink {
                     self.shared.acknowledge(welcome.events_kept_up_to);
                 }
 
+                let enrolled = Arc::clone(&stream.enrolled);
+                let shared = self.shared.clone();
                 let address = address.to_owned();
-                let store = move || {
+                spawn_blocking(move || {
                     match enrolled.store_addresses(welcome.addresses, address) {
                         Ok(true) => shared.recheck.notify_one(),
-                        stored => shared.note_failure(stored.err()),
+                        Ok(false) => {}
+                        Err(error) => shared.note_error(&error),
                     }
+
                     let epoch = welcome.authority.map_or(0, |authority| authority.epoch);
-                    let stored = enrolled.store_epoch(epoch);
-                    shared.note_failure(stored.err());
-                };
-                spawn_blocking(store);
+                    shared.note_failure(enrolled.store_epoch(epoch).err());
+                });
             }
             Effect::Kept { up_to } => {
                 self.shared.note_dropped(stream.session.dropped());

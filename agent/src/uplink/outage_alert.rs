@@ -28,47 +28,74 @@ const RETRY_AFTER: Duration = Duration::from_secs(120);
 
 /// Checks the connection for as long as the agent runs.
 pub(super) async fn watch(shared: UplinkContext) {
-    let (mut reached, mut reached_at) = (Instant::now(), Timestamp::now());
-    let (mut collector, mut state) = (None, AlertState::Pending);
-    let mut due = reached + GONE_AFTER;
+    let mut outage = Outage::starting_now();
+    let mut collector = None;
     loop {
         sleep(POLL_INTERVAL).await;
         let status = locked(&shared.status).clone();
         let connected = status.connected_to;
         if connected.is_some() || !status.is_enrolled {
-            if reached.elapsed() >= VOTES_AFTER {
-                let (host, corosync) = (shared.host(), latest_corosync_state(&shared));
-                spawn_blocking(move || withdraw(&host, &corosync));
-            }
-            if state == AlertState::Sent {
-                let text = "The collector answers again. Monitoring has resumed.";
-                send_alert("the collector is back", text).await;
-            }
-            (reached, reached_at) = (Instant::now(), Timestamp::now());
-            (state, due) = (AlertState::Pending, reached + GONE_AFTER);
+            outage.end(&shared).await;
+            outage = Outage::starting_now();
             collector = connected.or(collector);
-            continue;
+        } else if outage.since.elapsed() >= VOTES_AFTER {
+            outage.vote_and_alert(&shared, collector.as_deref()).await;
         }
-        if reached.elapsed() < VOTES_AFTER {
-            continue;
-        }
+    }
+}
 
-        let (host, corosync) = (shared.host(), latest_corosync_state(&shared));
-        let gone_for = reached.elapsed();
+/// The time since the collector was last reached. Each check that finds it starts a new one.
+struct Outage {
+    since: Instant,
+    since_wall_clock: Timestamp,
+    alert: AlertState,
+    /// The earliest time for the next attempt to send the alert.
+    alert_due: Instant,
+}
+
+impl Outage {
+    fn starting_now() -> Self {
+        let since = Instant::now();
+        Self {
+            since,
+            since_wall_clock: Timestamp::now(),
+            alert: AlertState::Pending,
+            alert_due: since + GONE_AFTER,
+        }
+    }
+
+    /// Withdraws this node's vote, and sends the all-clear if this node has sent the alert.
+    async fn end(&self, shared: &UplinkContext) {
+        if self.since.elapsed() >= VOTES_AFTER {
+            let (host, corosync) = (shared.host(), latest_corosync_state(shared));
+            spawn_blocking(move || withdraw(&host, &corosync));
+        }
+        if self.alert == AlertState::Sent {
+            let text = "The collector answers again. Monitoring has resumed.";
+            send_alert("the collector is back", text).await;
+        }
+    }
+
+    /// Votes for an alert, and sends it if it is due and it is this node's turn.
+    async fn vote_and_alert(&mut self, shared: &UplinkContext, collector: Option<&str>) {
+        let (host, corosync) = (shared.host(), latest_corosync_state(shared));
+        let (state, gone_for) = (self.alert, self.since.elapsed());
         let voted = spawn_blocking(move || {
             let is_own_turn = vote(&host, &corosync, state, gone_for, Timestamp::now());
             (is_own_turn, corosync)
         });
-        if let Ok((true, corosync)) = voted.await
-            && state != AlertState::Sent
-            && Instant::now() >= due
-        {
-            let since = reached_at.strftime("%H:%M UTC").to_string();
-            let title = format!("cluster not monitored: no collector since {since}");
-            let text = alert_text(collector.as_deref(), &since, &corosync);
-            state = send_alert(&title, &text).await;
-            due = Instant::now() + RETRY_AFTER;
+        let Ok((true, corosync)) = voted.await else {
+            return;
+        };
+        if self.alert == AlertState::Sent || Instant::now() < self.alert_due {
+            return;
         }
+
+        let since = self.since_wall_clock.strftime("%H:%M UTC").to_string();
+        let title = format!("cluster not monitored: no collector since {since}");
+        let text = alert_text(collector, &since, &corosync);
+        self.alert = send_alert(&title, &text).await;
+        self.alert_due = Instant::now() + RETRY_AFTER;
     }
 }
 

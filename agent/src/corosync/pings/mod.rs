@@ -51,9 +51,6 @@ impl Sample {
         let [average_us, averaged, pings, pongs] =
             CONSUMED.map(|field| keys.remove(&link_stats_key(link, field))?.as_count());
         let count = |field: &str| keys.get(&link_stats_key(link, field))?.as_count();
-        let member = |field: &str| keys.get(&format!("runtime.members.{}.{field}", link.0));
-        let is_member =
-            matches!(member("status"), Some(CmapValue::Str(status)) if **status == "joined");
 
         Some(Self {
             at,
@@ -63,9 +60,7 @@ impl Sample {
             pongs: pongs?,
             is_connected: count("connected")? != 0,
             downs: count("down_count")?,
-            joins: member("join_count")
-                .and_then(CmapValue::as_count)
-                .filter(|_| is_member),
+            joins: join_count(keys, link),
         })
     }
 
@@ -73,6 +68,16 @@ impl Sample {
     fn is_reset_since(&self, before: &Self) -> bool {
         self.pings < before.pings || self.pongs < before.pongs || self.averaged < before.averaged
     }
+}
+
+/// Returns how often the link's peer has joined the membership, or `None` if it is not a member.
+fn join_count(keys: &Keys, (peer, _): PeerLink) -> Option<u64> {
+    let status = keys.get(&format!("runtime.members.{peer}.status"));
+    if !matches!(status, Some(CmapValue::Str(status)) if **status == "joined") {
+        return None;
+    }
+    let count = keys.get(&format!("runtime.members.{peer}.join_count"))?;
+    count.as_count()
 }
 
 fn link_stats_key((peer, link): PeerLink, field: &str) -> String {

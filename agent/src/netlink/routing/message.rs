@@ -189,19 +189,27 @@ impl KernelLink {
         let kind = find_attribute(info, libc::IFLA_INFO_KIND).unwrap_or_default();
         let data = find_attribute(info, libc::IFLA_INFO_DATA).unwrap_or_default();
 
-        let short = |key| parse_u16(find_attribute(data, key)?).ok();
         let is_bridge = kind == b"bridge\0";
-        let filters =
-            is_bridge && matches!(find_attribute(data, IFLA_BR_VLAN_FILTERING), Some([1]));
-        let is_vlan =
-            kind == b"vlan\0" && find_attribute(attributes, libc::IFLA_LINK_NETNSID).is_none();
-        let parent = u32_attribute(attributes, libc::IFLA_LINK).filter(|_| is_vlan);
+        let mut default_vlan = None;
+        if is_bridge && matches!(find_attribute(data, IFLA_BR_VLAN_FILTERING), Some([1])) {
+            default_vlan = u16_attribute(data, IFLA_BR_VLAN_DEFAULT_PVID);
+        }
+
+        // The index of a parent in another network namespace means nothing in this one.
+        let mut vlan_of = None;
+        if kind == b"vlan\0"
+            && find_attribute(attributes, libc::IFLA_LINK_NETNSID).is_none()
+            && let Some(parent) = u32_attribute(attributes, libc::IFLA_LINK)
+            && let Some(id) = u16_attribute(data, IFLA_VLAN_ID)
+        {
+            vlan_of = Some((parent, id));
+        }
 
         Some(Self {
             name: IfaceName::new(String::from_utf8_lossy(name).into_owned()).ok()?,
             is_bridge,
-            default_vlan: short(IFLA_BR_VLAN_DEFAULT_PVID).filter(|_| filters),
-            vlan_of: parent.zip(short(IFLA_VLAN_ID)),
+            default_vlan,
+            vlan_of,
         })
     }
 }
@@ -230,6 +238,10 @@ fn find_attribute(attributes: &[u8], kind: u16) -> Option<&[u8]> {
         |_| {},
     );
     found
+}
+
+fn u16_attribute(attributes: &[u8], kind: u16) -> Option<u16> {
+    parse_u16(find_attribute(attributes, kind)?).ok()
 }
 
 fn u32_attribute(attributes: &[u8], kind: u16) -> Option<u32> {

@@ -399,26 +399,30 @@ impl Path {
     /// Completes the result for a target that answers. `largest` is the largest size that was
     /// answered recently.
     fn result_with_answers(&self, mut echo: Echo, largest: u32) -> Echo {
-        let (loss, narrow) = (self.history.loss(), self.history.mtu_bottleneck());
+        let loss = self.history.loss();
+        let bottleneck = self.history.mtu_bottleneck();
         let latency = self.history.latency();
         echo.latency_us = latency.and_then(|time| u32::try_from(time.as_micros()).ok());
         echo.loss_permille = loss.permille;
-        echo.largest_bytes = match narrow {
-            Some(narrow) => narrow
+        echo.largest_bytes = match bottleneck {
+            Some(bottleneck) => bottleneck
                 .limit_bytes()
                 .filter(|bytes| *bytes >= MIN_LIMIT_BYTES),
-            None => (largest == echo.bytes).then_some(largest),
+            None if largest == echo.bytes => Some(largest),
+            None => None,
         };
 
-        if narrow.is_some_and(|narrow| self.is_bottleneck_a_fault(narrow)) {
-            echo.delivery = Some(Delivery::SmallOnly);
-            return echo;
+        if let Some(bottleneck) = bottleneck {
+            if self.is_bottleneck_a_fault(bottleneck) {
+                echo.delivery = Some(Delivery::SmallOnly);
+                return echo;
+            }
+            // A pass proves only the size that was answered, and only if TCP is known to stay below it.
+            if self.tcp_bytes.is_none() && !self.is_gateway() {
+                echo.largest_bytes = None;
+            }
         }
 
-        // A pass proves only the size that was answered, and only if TCP is known to stay below it.
-        if narrow.is_some() && self.tcp_bytes.is_none() && !self.is_gateway() {
-            echo.largest_bytes = None;
-        }
         echo.bytes = echo.largest_bytes.unwrap_or(SMALL_BYTES);
         echo.delivery = Some(match loss.is_lasting() {
             true => Delivery::Lossy,

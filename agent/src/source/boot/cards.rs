@@ -41,13 +41,15 @@ pub(super) fn read(
         .join("\n");
     let policy = module_policy(files, arguments)?;
 
-    let mut names = files.list_dir(SYSFS)?;
-    names.retain(|name| !is_guest_interface(name));
     let mut cards = Vec::new();
-    for name in names
-        .into_iter()
-        .filter_map(|name| IfaceName::new(name).ok())
-    {
+    for name in files.list_dir(SYSFS)? {
+        if is_guest_interface(&name) {
+            continue;
+        }
+        let Ok(name) = IfaceName::new(name) else {
+            continue;
+        };
+
         let dir = format!("{SYSFS}/{name}");
         let uevent = files.text(&format!("{dir}/device/uevent"))?;
         let uevent = uevent.unwrap_or_default();
@@ -70,34 +72,42 @@ pub(super) fn read(
         let link = files.link_target(&format!("{dir}/device/driver/module"))?;
         let module = modules::normal_name(link.as_deref().map_or(driver.as_str(), file_name));
         let taint = files.first_line(&format!("sys/module/{module}/taint"))?;
-
-        let own = files.first_line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
-        // Type 3 is an address that a program has set, as `hwaddress` does.
-        let is_set = own.is_none()
-            && files
-                .first_line(&format!("{dir}/addr_assign_type"))?
-                .as_deref()
-                == Some("3");
-        let mac = own.or(files.first_line(&format!("{dir}/address"))?);
-        let mac: Option<HardwareAddress> = mac.and_then(|text| text.parse().ok());
+        let (mac, is_mac_set) = read_mac(files, &dir)?;
 
         let mut card = Card {
-            naming: name_origin(&name, mac.as_ref(), is_set, &links, &rules),
+            naming: name_origin(&name, mac.as_ref(), is_mac_set, &links, &rules),
             name,
             mac,
             module,
             is_out_of_tree: taint.is_some_and(|flags| flags.contains('O')),
             next_driver: None,
         };
-        let device = uevent
-            .lines()
-            .find_map(|line| line.strip_prefix("MODALIAS="));
-        if let Some((next, dir)) = next {
-            card.next_driver = Some(next_driver(files, next, dir, &card, device, &policy)?);
+        if let Some((modules, modules_dir)) = next {
+            let modalias = uevent
+                .lines()
+                .find_map(|line| line.strip_prefix("MODALIAS="));
+            let driver = next_driver(files, modules, modules_dir, &card, modalias, &policy)?;
+            card.next_driver = Some(driver);
         }
         cards.push(card);
     }
     Ok(cards)
+}
+
+/// Returns a card's hardware address, and whether a program has set it. For a member of a bond, this
+/// is the address that the card had before it joined.
+fn read_mac(files: &mut Files<'_>, dir: &str) -> Result<(Option<HardwareAddress>, bool), NotRead> {
+    let permanent = files.first_line(&format!("{dir}/bonding_slave/perm_hwaddr"))?;
+    let mut is_set = false;
+    if permanent.is_none() {
+        // Type 3 is an address that a program has set, as `hwaddress` does.
+        let assign_type = files.first_line(&format!("{dir}/addr_assign_type"))?;
+        is_set = assign_type.as_deref() == Some("3");
+    }
+
+    let current = files.first_line(&format!("{dir}/address"))?;
+    let mac: Option<HardwareAddress> = permanent.or(current).and_then(|text| text.parse().ok());
+    Ok((mac, is_set))
 }
 
 /// Returns whether the interface is an SR-IOV virtual function that is down, as those for guests

@@ -43,19 +43,21 @@ impl Files<'_> {
     /// Returns whether a block device has this path below `/dev`, which the agent's unit hides.
     /// Returns `None` if udev lists no file systems.
     pub(super) fn has_device(&mut self, path: &str) -> Result<Option<bool>, NotRead> {
-        let escaped = |path: &str| path.replace('\\', r"\x5c").replace('/', r"\x2f");
-        let (links, by_uuid) = (self.list_dir(DEVICE_LINKS)?, escaped("disk/by-uuid/"));
+        let links = self.list_dir(DEVICE_LINKS)?;
+        let by_uuid = udev_escape("disk/by-uuid/");
         if !links.iter().any(|link| link.starts_with(&by_uuid)) {
             return Ok(None);
         }
 
         // The directory can outlive its last device, and hold a lock file.
-        let claims = self.list_dir(&format!("{DEVICE_LINKS}/{}", escaped(path)))?;
-        let is_link = claims.iter().any(|claim| !claim.starts_with('.'));
-        let own_name = path.replace('/', "!");
-        Ok(Some(
-            is_link || self.list_dir("sys/class/block")?.contains(&own_name),
-        ))
+        let claims = self.list_dir(&format!("{DEVICE_LINKS}/{}", udev_escape(path)))?;
+        if claims.iter().any(|claim| !claim.starts_with('.')) {
+            return Ok(Some(true));
+        }
+
+        let kernel_name = path.replace('/', "!");
+        let devices = self.list_dir("sys/class/block")?;
+        Ok(Some(devices.contains(&kernel_name)))
     }
 
     /// Returns the paths in `dirs` by file name. An earlier directory hides the later ones.
@@ -87,6 +89,11 @@ impl Files<'_> {
         }
         Ok(texts)
     }
+}
+
+/// Returns the name under which udev records a path below `/dev`.
+fn udev_escape(path: &str) -> String {
+    path.replace('\\', r"\x5c").replace('/', r"\x2f")
 }
 
 pub(super) fn file_name(path: &str) -> &str {

@@ -150,19 +150,18 @@ impl Index {
             Some(text) => text,
         };
 
-        let aliases = self.aliases.iter().filter(|(_, of)| *of == name);
-        names.extend(aliases.map(|(alias, _)| alias.as_str()));
+        for (alias, target) in &self.aliases {
+            if target == name {
+                names.push(alias.as_str());
+            }
+        }
         // `service.d` applies to all services.
         names.extend(name.rsplit('.').next());
 
-        let mut files_in = |ending: &str| {
-            let dirs = names.iter().map(|name| format!("{name}.{ending}"));
-            let dirs = dirs.filter_map(|dir| self.entries.get(&dir)).flatten();
-            files.merged_paths(&Vec::from_iter(dirs))
-        };
-        let drop_ins = files_in("d")?;
-        let wants = [files_in("wants")?, files_in("upholds")?];
-        let requires = files_in("requires")?;
+        let drop_ins = self.paths_in_unit_dirs(files, &names, "d")?;
+        let wants = self.paths_in_unit_dirs(files, &names, "wants")?;
+        let upholds = self.paths_in_unit_dirs(files, &names, "upholds")?;
+        let requires = self.paths_in_unit_dirs(files, &names, "requires")?;
 
         let mut file = UnitFile::default();
         unit_file::apply(&mut file, &text.replace("%i", instance));
@@ -170,9 +169,8 @@ impl Index {
             let text = files.text(path)?.unwrap_or_default();
             unit_file::apply(&mut file, &text.replace("%i", instance));
         }
-        for links in wants {
-            file.wants.extend(enabled_units(files, links)?);
-        }
+        file.wants.extend(enabled_units(files, wants)?);
+        file.wants.extend(enabled_units(files, upholds)?);
         file.requires.extend(enabled_units(files, requires)?);
 
         let lists = [
@@ -185,6 +183,22 @@ impl Index {
             *other = self.resolve_alias(other);
         }
         Ok(Unit::Loaded(Box::new(file)))
+    }
+
+    /// Returns the paths in all directories `NAME.ENDING` of the search path, by file name.
+    fn paths_in_unit_dirs(
+        &self,
+        files: &mut Files<'_>,
+        names: &[&str],
+        ending: &str,
+    ) -> Result<BTreeMap<String, String>, NotRead> {
+        let mut dirs: Vec<&String> = Vec::new();
+        for name in names {
+            if let Some(paths) = self.entries.get(&format!("{name}.{ending}")) {
+                dirs.extend(paths);
+            }
+        }
+        files.merged_paths(&dirs)
     }
 }
 

@@ -159,21 +159,30 @@ impl Files {
     }
 
     /// Returns the qnetd, the servers of this node's storages and Ceph's monitors.
-    fn servers(&self) -> impl Iterator<Item = &str> {
-        let conf = self.corosync.value.as_ref();
-        let qnetd = conf.and_then(|conf| conf.quorum.device.as_ref()?.host.as_deref());
+    fn servers(&self) -> Vec<&str> {
+        let mut servers: Vec<&str> = Vec::new();
+        if let Some(conf) = &self.corosync.value
+            && let Some(device) = &conf.quorum.device
+        {
+            servers.extend(device.host.as_deref());
+        }
 
         let members = self.members.value.as_ref();
         let node = members.and_then(|members| members.node_name.as_ref());
-        let storages = self.storages.value.iter().flatten();
-        let storages = storages
-            .filter(move |storage| node.map_or(!storage.disabled, |node| storage.is_for(node)));
+        for storage in self.storages.value.iter().flatten() {
+            let is_used = match node {
+                Some(node) => storage.is_for(node),
+                None => !storage.disabled,
+            };
+            if is_used {
+                servers.extend(storage.hosts());
+            }
+        }
 
-        let monitors = self.ceph.value.iter().flat_map(|ceph| &ceph.monitors);
-        qnetd
-            .into_iter()
-            .chain(storages.flat_map(StorageConfig::hosts))
-            .chain(monitors.map(String::as_str))
+        if let Some(ceph) = &self.ceph.value {
+            servers.extend(ceph.monitors.iter().map(String::as_str));
+        }
+        servers
     }
 
     /// Returns the addresses that this node needs: corosync's peers, the collector, servers, other

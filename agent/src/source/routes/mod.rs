@@ -452,10 +452,22 @@ fn ignores_dead_links(host: &Host, routes: &Routes) -> bool {
         families.insert(true);
     }
 
-    families.into_iter().all(|is_ipv4| {
-        let key = "ignore_routes_with_linkdown";
-        let is_on = |name: &str| read_ip_sysctl(host, is_ipv4, name, key) == Some(true);
-        let own = next_hop_interfaces(routes, is_ipv4);
-        is_on("all") || (!own.is_empty() && own.into_iter().all(is_on))
-    })
+    families
+        .into_iter()
+        .all(|is_ipv4| family_ignores_dead_links(host, routes, is_ipv4))
+}
+
+/// Returns whether `ignore_routes_with_linkdown` is on for `all`, or for each interface that has a
+/// route of this address family.
+fn family_ignores_dead_links(host: &Host, routes: &Routes, is_ipv4: bool) -> bool {
+    const KEY: &str = "ignore_routes_with_linkdown";
+    if read_ip_sysctl(host, is_ipv4, "all", KEY) == Some(true) {
+        return true;
+    }
+
+    let interfaces = next_hop_interfaces(routes, is_ipv4);
+    !interfaces.is_empty()
+        && interfaces
+            .into_iter()
+            .all(|name| read_ip_sysctl(host, is_ipv4, name, KEY) == Some(true))
 }

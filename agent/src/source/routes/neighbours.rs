@@ -58,9 +58,15 @@ impl Neighbour {
     /// Returns the hardware addresses that have recently alternated for this IP address, sorted. A
     /// single change does not count.
     pub(super) fn rivals(&self, now: Instant) -> Vec<HardwareAddress> {
-        let is_recent = |at: Instant| now.saturating_duration_since(at) <= RIVAL_WINDOW;
-        let recent = self.replaced.iter().filter(|(_, at)| is_recent(*at));
-        let turns = Vec::from_iter(recent.map(|(mac, _)| mac).chain(&self.announced));
+        let mut turns: Vec<&HardwareAddress> = Vec::new();
+        for (mac, replaced_at) in &self.replaced {
+            if now.saturating_duration_since(*replaced_at) <= RIVAL_WINDOW {
+                turns.push(mac);
+            }
+        }
+        turns.extend(self.announced.as_ref());
+
+        // Addresses alternate only if one of them has come back.
         let distinct = BTreeSet::from_iter(turns.iter().copied());
         if distinct.len() == turns.len() {
             return Vec::new();

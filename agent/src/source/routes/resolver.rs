@@ -76,26 +76,34 @@ impl Resolver {
                 due: Some(now),
             });
         }
-
-        let due = cache.names.values().filter(|name| name.is_due(now)).count();
-        for _ in 0..due.min(MAX_THREADS - cache.threads) {
-            let resolver = Arc::clone(self);
-            let thread = thread::Builder::new().name("resolver".to_owned());
-            // If no thread can be started, the names stay due.
-            cache.threads += usize::from(
-                thread
-                    .spawn(move || resolver.resolve_due_names(now))
-                    .is_ok(),
-            );
-        }
+        self.start_due_lookups(&mut cache, now);
 
         let is_waiting = |cache: &mut Cache| {
             has_new && cache.names.values().any(|name| name.addresses.is_none())
         };
         let waited = self.answered.wait_timeout_while(cache, timeout, is_waiting);
         let (cache, _) = waited.unwrap_or_else(std::sync::PoisonError::into_inner);
-        let answer = |(name, entry): (&String, &Name)| (name.clone(), entry.addresses.clone());
-        cache.names.iter().map(answer).collect()
+
+        let mut answers = Answers::new();
+        for (name, entry) in &cache.names {
+            answers.insert(name.clone(), entry.addresses.clone());
+        }
+        answers
+    }
+
+    /// Starts a thread for each name that is due, as far as `MAX_THREADS` allows. If no thread can be
+    /// started, the names stay due.
+    fn start_due_lookups(self: &Arc<Self>, cache: &mut Cache, now: Instant) {
+        let due = cache.names.values().filter(|name| name.is_due(now)).count();
+        for _ in 0..due.min(MAX_THREADS - cache.threads) {
+            let resolver = Arc::clone(self);
+            let started = thread::Builder::new()
+                .name("resolver".to_owned())
+                .spawn(move || resolver.resolve_due_names(now));
+            if started.is_ok() {
+                cache.threads += 1;
+            }
+        }
     }
 
     fn resolve_due_names(&self, now: Instant) {
