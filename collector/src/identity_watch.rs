@@ -117,14 +117,8 @@ impl IdentityWatch {
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);
-            // Reserve disk space in the background, so that enrolment and revocation do not wait
-            // for it. Ignore errors: the ledger already reports an unwritable disk.
-            if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
-                let identities = Arc::clone(&self.identities);
-                seen.reserving = Some(spawn_blocking(move || {
-                    drop(identities.reserve_disk_space())
-                }));
-            }
+            self.reserve_disk_space(seen);
+
             let is_open = self.identities.is_enrolment_open(wall)?;
             self.is_open.send_if_modified(|before| {
                 let is_other = *before != is_open;
@@ -133,6 +127,17 @@ impl IdentityWatch {
             });
         }
         Ok(())
+    }
+
+    /// Reserves disk space in the background, so that enrolment and revocation do not wait for it.
+    /// Ignores errors: the ledger already reports an unwritable disk.
+    fn reserve_disk_space(&self, seen: &mut WatchState) {
+        if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
+            let identities = Arc::clone(&self.identities);
+            seen.reserving = Some(spawn_blocking(move || {
+                drop(identities.reserve_disk_space())
+            }));
+        }
     }
 
     fn close_revoked_connections(&self) -> Result<(), IdentityError> {

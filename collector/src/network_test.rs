@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{NetworkTests, Step, StepAnswer};
+use facts::network_tests::{Step, StepAnswer};
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::element::Element;
@@ -66,17 +66,15 @@ pub(crate) fn start(keeper: &Keeper, declared: &Declarations) {
 /// that takes too long goes on, and the verdict uses earlier results.
 pub(crate) async fn before_verdict(keeper: &Keeper, declared: &Declarations, request: &Request) {
     let runner = Runner::new(keeper, declared, false);
-    let is_switch = |part: &Element| matches!(part, Element::Switch(_) | Element::LacpSystem(_));
-    let (has_switch, came_ms) = (request.elements.iter().any(is_switch), keeper.now().mono_ms);
+    let came_ms = keeper.now().mono_ms;
+    let has_switch = request
+        .elements
+        .iter()
+        .any(|element| matches!(element, Element::Switch(_) | Element::LacpSystem(_)));
     let can_move_guests = !request.nodes.is_empty() && request.action != Action::Network;
 
     let run = tokio::spawn(async move {
-        let mut echoed_ms = runner.keeper.answer_cache().tests.echoed_ms.lock().await;
-        if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
-            *echoed_ms = Some(runner.keeper.now().mono_ms);
-            runner.run_echo_tests().await;
-        }
-        drop(echoed_ms);
+        runner.run_echo_tests_if_due(came_ms).await;
 
         if has_switch || (can_move_guests && runner.can_prove_a_move().await) {
             let since_ms = came_ms.saturating_sub(REUSE_FRAMES_MS);
@@ -93,19 +91,20 @@ pub(crate) async fn run_periodically(keepers: &Keepers) {
         for (_, keeper) in keepers.all().await {
             let (view, now) = (keeper.view(), keeper.now());
             let period_s = network_test::period_s(&keepers.declared().scene(&view.seen, now));
-            let Some(period_s) = period_s.filter(|_| view.is_authority()) else {
+            let Some(period_s) = period_s else {
                 continue;
             };
+            if !view.is_authority() {
+                continue;
+            }
 
             let since_ms = now.mono_ms.saturating_sub(u64::from(period_s) * 1_000);
-            let is_due = |began: Option<u64>| began.is_none_or(|ms| ms < since_ms);
-            let began = keeper
-                .answer_cache()
-                .tests
-                .began_ms
-                .try_lock()
-                .map(|began_ms| *began_ms);
-            if began.is_ok_and(is_due) {
+            let is_due = match keeper.answer_cache().tests.began_ms.try_lock() {
+                Ok(began_ms) => began_ms.is_none_or(|ms| ms < since_ms),
+                // A run is under way.
+                Err(_) => false,
+            };
+            if is_due {
                 let runner = Runner::new(&keeper, keepers.declared(), false);
                 tokio::spawn(async move { runner.run_frame_tests_if_due(since_ms).await });
             }
@@ -159,6 +158,15 @@ impl Runner {
         }
     }
 
+    /// Runs the echo tests, unless a run began less than `REUSE_ECHOES_MS` before `came_ms`.
+    async fn run_echo_tests_if_due(&self, came_ms: u64) {
+        let mut echoed_ms = self.keeper.answer_cache().tests.echoed_ms.lock().await;
+        if echoed_ms.is_none_or(|ms| ms + REUSE_ECHOES_MS <= came_ms) {
+            *echoed_ms = Some(self.keeper.now().mono_ms);
+            self.run_echo_tests().await;
+        }
+    }
+
     /// Lets the nodes read their learnt addresses and run their echo tests. Returns the number of nodes
     /// that ran any.
     async fn run_echo_tests(&self) -> usize {
@@ -183,12 +191,11 @@ impl Runner {
     /// to another node.
     async fn can_prove_a_move(&self) -> bool {
         let (view, now) = (self.keeper.view(), self.keeper.now());
-        let has_frames = |tests: &NetworkTests| tests.frames.is_some();
-        if !view
+        let has_frame_tests = view
             .seen
             .fresh(now)
-            .any(|node| node.tests().is_some_and(has_frames))
-        {
+            .any(|node| node.tests().is_some_and(|tests| tests.frames.is_some()));
+        if !has_frame_tests {
             return false;
         }
 

@@ -287,30 +287,40 @@ impl Keepers {
         node: &NodeName,
     ) -> Result<Keeper, KeepersError> {
         if let Some(placement) = &self.placement {
-            let (came, mut placements) = (Some(Instant::now()), placement.subscribe());
+            let connected_at = Instant::now();
+            let mut placements = placement.subscribe();
             let settled = placements.wait_for(|now| {
-                now.own_epoch(cluster).is_some()
-                    || now.store_error.is_some()
-                    || now
-                        .decider(cluster)
-                        .is_some_and(|decider| decider.lived_after >= came)
+                now.store_error.is_some() || now.has_live_decider(cluster, connected_at)
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
-            let now = Arc::clone(&placement.borrow());
-            if let Some(placed) = now.clusters.get(cluster).filter(|placed| !placed.is_own) {
-                let has_returned =
-                    self.redirects
-                        .lock()
-                        .await
-                        .record_redirect(cluster, placed.epoch, node);
-                if has_returned && now.store_error.is_some() {
-                    tracing::warn!(%cluster, %node, "standing in for the decider until the store is back");
-                    self.place(|placement| placement.stand_in(cluster)).await;
-                    self.redirects.lock().await.forget(cluster);
-                }
-            }
+
+            self.record_redirect_or_stand_in(cluster, node).await;
         }
         self.keeper(cluster).await
+    }
+
+    /// Records that an agent came for another member's cluster. Stands in for that member if the
+    /// agent was redirected before and the store is down.
+    async fn record_redirect_or_stand_in(&self, cluster: &ClusterId, node: &NodeName) {
+        let Some(placement) = self.placement() else {
+            return;
+        };
+        let Some(placed) = placement.clusters.get(cluster) else {
+            return;
+        };
+        if placed.is_own {
+            return;
+        }
+
+        let mut redirects = self.redirects.lock().await;
+        let has_returned = redirects.record_redirect(cluster, placed.epoch, node);
+        drop(redirects);
+
+        if has_returned && placement.store_error.is_some() {
+            tracing::warn!(%cluster, %node, "standing in for the decider until the store is back");
+            self.place(|placement| placement.stand_in(cluster)).await;
+            self.redirects.lock().await.forget(cluster);
+        }
     }
 
     /// Waits until the local identity.db has the changes that other members have made so far. It

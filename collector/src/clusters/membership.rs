@@ -121,15 +121,15 @@ impl MembershipTracker {
     /// long ago. New names count at once, removals only after a minute.
     async fn update_nodelists(&mut self) {
         let keepers = self.keepers.all().await;
-        let all = self.with_identities(move |identities| {
-            let mut all = Vec::new();
+        let clusters = self.with_identities(move |identities| {
+            let mut clusters = Vec::new();
             for (cluster, keeper) in keepers {
-                all.push((identities.nodelist(&cluster), cluster, keeper));
+                clusters.push((identities.nodelist(&cluster), cluster, keeper));
             }
-            Ok(all)
+            Ok(clusters)
         });
 
-        for (known, cluster, keeper) in all.await.unwrap_or_default() {
+        for (known, cluster, keeper) in clusters.await.unwrap_or_default() {
             let Ok(known) = known.inspect_err(log_failure) else {
                 continue;
             };
@@ -142,14 +142,18 @@ impl MembershipTracker {
             }
 
             let settled = agreement.agreed.value_if_stable(agreed.clone(), now);
-            if let Some(new) = agreed.filter(|agreed| !agreed.is_subset(&known.names)) {
-                self.add_to_nodelist(cluster.clone(), new).await;
-            }
-            if let Some(all) = settled.filter(|all| *all != known.names || !known.others.is_empty())
+            if let Some(names) = agreed
+                && !names.is_subset(&known.names)
             {
-                self.remove_unlisted_nodes(cluster, all).await;
+                self.add_to_nodelist(cluster.clone(), names).await;
+            }
+            if let Some(names) = settled
+                && (names != known.names || !known.others.is_empty())
+            {
+                self.remove_unlisted_nodes(cluster, names).await;
             }
         }
+
         self.with_identities(|identities| identities.revoke_left(Timestamp::now()))
             .await;
     }

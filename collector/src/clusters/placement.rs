@@ -58,6 +58,16 @@ impl ClusterPlacement {
         self.members.get(name).filter(|_| *name != self.own)
     }
 
+    /// Whether this member is in charge of the cluster, or another one that was alive after
+    /// `since`.
+    pub(super) fn has_live_decider(&self, cluster: &ClusterId, since: Instant) -> bool {
+        if self.own_epoch(cluster).is_some() {
+            return true;
+        }
+        self.decider(cluster)
+            .is_some_and(|decider| decider.lived_after >= Some(since))
+    }
+
     /// Returns the addresses at which another member may watch the cluster, the decider's first.
     /// Without the store, that can be any member.
     pub(crate) fn addresses_for(&self, cluster: &ClusterId) -> Vec<String> {

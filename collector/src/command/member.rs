@@ -105,26 +105,28 @@ fn list_members(args: &ListArgs) -> Result<()> {
         );
     };
 
-    let seen = identities
-        .catch_up()
-        .map_err(anyhow::Error::from)
-        .and_then(|()| probe_members(store));
-    if let Err(error) = &seen {
-        note(format!("warning: {}", error_chain(error.as_ref())));
-    }
-    let seen = seen.ok();
+    let probed = match probe_members(&identities, store) {
+        Ok(probed) => Some(probed),
+        Err(error) => {
+            note(format!("warning: {}", error_chain(error.as_ref())));
+            None
+        }
+    };
 
     let mut listed = Vec::new();
     for member in identities.members()? {
-        let own = seen
-            .as_ref()
-            .map(|all| all.get(&member.name).copied().unwrap_or_default());
-        listed.push(MemberRow {
+        let mut row = MemberRow {
             name: member.name,
             addresses: member.addresses,
-            is_alive: own.map(|(is_alive, _)| is_alive),
-            clusters: own.map(|(_, clusters)| clusters),
-        });
+            is_alive: None,
+            clusters: None,
+        };
+        if let Some(probed) = &probed {
+            let (is_alive, clusters) = probed.get(&row.name).copied().unwrap_or_default();
+            row.is_alive = Some(is_alive);
+            row.clusters = Some(clusters);
+        }
+        listed.push(row);
     }
 
     if args.output.json {
@@ -151,9 +153,14 @@ fn table_row(member: MemberRow) -> [String; 4] {
     ]
 }
 
-/// Returns for each member whether it is alive, and the number of its clusters. Blocks for a few
-/// seconds to see whose heartbeat counter advances.
-fn probe_members(store: &Postgres) -> Result<BTreeMap<String, (bool, usize)>> {
+/// Syncs the identities, and returns for each member whether it is alive and the number of its
+/// clusters. Blocks for a few seconds to see whose heartbeat counter advances.
+fn probe_members(
+    identities: &Identities,
+    store: &Postgres,
+) -> Result<BTreeMap<String, (bool, usize)>> {
+    identities.catch_up()?;
+
     let before = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;
     std::thread::sleep(PULSE_WITHIN);
     let counters = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;

@@ -1,6 +1,5 @@
 //! `quorate-collector node list|revoke|rename-cluster`.
 
-use facts::name::NodeName;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use judge::lease::Lease;
@@ -70,16 +69,15 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
 
 /// Returns a warning if a revoked node is in maintenance, or if that is unknown.
 fn lease_warning(name: &str, lease: Result<Option<Lease>, LedgerError>) -> Option<String> {
-    let is_revoked = |node: &NodeName| node.as_str() == name;
     match lease {
-        Ok(lease) => {
-            let lease = lease.filter(|lease| lease.grant.nodes.iter().any(is_revoked))?;
+        Ok(Some(lease)) if lease.grant.nodes.iter().any(|node| node.as_str() == name) => {
             Some(format!(
                 "Its maintenance still blocks all other maintenance: {}. {}",
                 lease.sentence(),
                 lease.break_advice()
             ))
         }
+        Ok(_) => None,
         Err(error) => Some(format!(
             "Cannot tell if it is in maintenance ({}): check `quorate maintenance list`",
             error_chain(&error)

@@ -65,12 +65,13 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
         sleep(if is_settled { SETTLED_EVERY } else { EVERY }).await;
 
         let before = std::mem::take(&mut outages);
-        let Some(placement) = keepers
-            .placement()
-            .filter(|placement| placement.store_error.is_some())
-        else {
+        let Some(placement) = keepers.placement() else {
             continue;
         };
+        if placement.store_error.is_none() {
+            continue;
+        }
+
         round = round.wrapping_add(1);
         let addresses =
             Vec::from_iter(placement.other_members().flat_map(|other| &other.addresses));
@@ -86,9 +87,11 @@ pub(crate) async fn run(keepers: Arc<Keepers>) {
             let unix_ms = Timestamp::now().as_millisecond();
             let is_needed = has_unsent_critical(&view.alerts, &view.incidents, unix_ms);
             if (is_cut_off && !is_needed) || !view.sends_alerts() {
+                // The empty name releases the cluster without naming a new decider.
                 asking.spawn(async move { Some((cluster, String::new())) });
                 continue;
             }
+
             outages.insert(cluster.clone(), outage);
             // Rotate so that each node eventually asks each address.
             let (own, turn) = (placement.own.clone(), round / addresses.len());
@@ -130,32 +133,47 @@ async fn ask_for_newer_decider(
     turn: usize,
 ) -> Option<String> {
     let view = keeper.view();
-    let (own, nodes) = ((view.own.member_epoch?, own), connected_nodes(&view));
-    let ask = |node| {
-        let question = v1::probe::Question::WhoDecides(v1::WhoDecides {
-            address: address.clone(),
-        });
-        let (keeper, own) = (keeper.clone(), own.clone());
-        async move {
-            let answer = timeout(ANSWER_TIMEOUT, keeper.ask(&node, question))
-                .await
-                .ok()?
-                .ok()?;
-            let (member, epoch): (String, u64) = serde_json::from_str(&answer).ok()?;
-            ((epoch, &member) > (own.0, &own.1)).then_some(member)
+    let own_claim = (view.own.member_epoch?, own);
+    let nodes = connected_nodes(&view);
+
+    let first = nodes.get(turn.checked_rem(nodes.len())?)?.clone();
+    let member = ask_node(keeper.clone(), first, address.clone(), own_claim.clone()).await?;
+
+    let mut asking = JoinSet::new();
+    for node in &nodes {
+        asking.spawn(ask_node(
+            keeper.clone(),
+            node.clone(),
+            address.clone(),
+            own_claim.clone(),
+        ));
+    }
+
+    let mut confirmations = 0;
+    for answer in asking.join_all().await {
+        if answer.as_ref() == Some(&member) {
+            confirmations += 1;
         }
+    }
+    (confirmations * 2 > nodes.len()).then_some(member)
+}
+
+/// Has one agent ask the member at `address` who is in charge. Returns the name in the answer if
+/// that claim is newer than this member's: by epoch, and then by name.
+async fn ask_node(
+    keeper: Keeper,
+    node: NodeName,
+    address: String,
+    (own_epoch, own_name): (u64, String),
+) -> Option<String> {
+    let question = v1::probe::Question::WhoDecides(v1::WhoDecides { address });
+    let Ok(Ok(answer)) = timeout(ANSWER_TIMEOUT, keeper.ask(&node, question)).await else {
+        return None;
     };
 
-    let member = ask(nodes.get(turn.checked_rem(nodes.len())?)?.clone()).await?;
-    let answers = JoinSet::from_iter(nodes.iter().cloned().map(ask))
-        .join_all()
-        .await;
-    let same = answers
-        .iter()
-        .flatten()
-        .filter(|named| **named == member)
-        .count();
-    (same * 2 > nodes.len()).then_some(member)
+    let (member, epoch): (String, u64) = serde_json::from_str(&answer).ok()?;
+    let is_newer = (epoch, &member) > (own_epoch, &own_name);
+    is_newer.then_some(member)
 }
 
 #[cfg(test)]

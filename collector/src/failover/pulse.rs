@@ -56,6 +56,7 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
         last_began: None,
         placement: ClusterPlacement::default(),
     };
+
     let mut was_away = false;
     while let Ok((result, same)) = spawn_blocking(move || (pulse.sync_and_take_over(), pulse)).await
     {
@@ -78,20 +79,25 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: &Keepers, ledger: 
                     );
                 }
                 pulse.liveness.restart_timeouts();
-                let record = |placement: &mut ClusterPlacement| {
-                    if placement.members.is_empty() {
-                        // On an error the next pulse tries again.
-                        *placement = local_placement(&pulse.identities).unwrap_or_default();
-                    }
-                    placement.store_error = Some(why);
-                };
-                keepers.place(record).await;
+                keepers
+                    .place(|placement| record_store_error(placement, &pulse.identities, why))
+                    .await;
             }
         }
         was_away = result.is_err();
+
         sleep(EVERY).await;
         pulse.stranded = keepers.redirects.lock().await.stranded_nodes();
     }
+}
+
+/// Marks the store as unavailable. A placement that was never read is filled from `identity.db`.
+fn record_store_error(placement: &mut ClusterPlacement, identities: &Identities, why: String) {
+    if placement.members.is_empty() {
+        // On an error the next pulse tries again.
+        *placement = local_placement(identities).unwrap_or_default();
+    }
+    placement.store_error = Some(why);
 }
 
 /// Returns the members and clusters in `identity.db`, without deciders, so that a member that starts

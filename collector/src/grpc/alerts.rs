@@ -150,37 +150,51 @@ impl AlertsService {
             .apply_mute_request(caller, &cluster, &keeper, begin)
             .await;
 
-        for (kind, subject) in warnings {
+        for warning in warnings {
             if !outcome.is_done() {
                 break;
             }
-            let named = [format!("{} of {subject}", kind.name())];
-            let accept = v1::AcceptRequest {
-                cluster: String::new(),
-                kind: kind.name().to_owned(),
-                subject: subject.to_string(),
-                until_unix_ms,
-                reason: request.reason.clone(),
-            };
-            let accept = accepted::parse_accept_request(&accept, caller.name())?;
-            let response = self
-                .gate
-                .change_lease(caller, &cluster, ("accept", &named), accept)
+            outcome = self
+                .accept_warning(caller, &cluster, &request, warning, &outcome)
                 .await?;
-
-            let mut next = response.outcome.unwrap_or_default();
-            next.summary = if next.is_done() {
-                format!("{}; verdicts accept {}", outcome.summary, named.concat())
-            } else {
-                format!(
-                    "{}; but {} is not accepted: {}",
-                    outcome.summary,
-                    named.concat(),
-                    next.summary
-                )
-            };
-            outcome = next;
         }
+        Ok(outcome)
+    }
+
+    /// Accepts one warning for as long as the mute lasts. The summary of the returned outcome
+    /// continues that of `previous`.
+    async fn accept_warning(
+        &self,
+        caller: &AuthorizedCaller,
+        cluster: &KnownCluster,
+        mute: &v1::MuteRequest,
+        (kind, subject): (ReasonKind, Element),
+        previous: &v1::Outcome,
+    ) -> Result<v1::Outcome, Status> {
+        let warning = format!("{} of {subject}", kind.name());
+        let accept = v1::AcceptRequest {
+            cluster: String::new(),
+            kind: kind.name().to_owned(),
+            subject: subject.to_string(),
+            until_unix_ms: mute.until_unix_ms,
+            reason: mute.reason.clone(),
+        };
+        let accept = accepted::parse_accept_request(&accept, caller.name())?;
+        let named = std::slice::from_ref(&warning);
+        let response = self
+            .gate
+            .change_lease(caller, cluster, ("accept", named), accept)
+            .await?;
+
+        let mut outcome = response.outcome.unwrap_or_default();
+        outcome.summary = if outcome.is_done() {
+            format!("{}; verdicts accept {warning}", previous.summary)
+        } else {
+            format!(
+                "{}; but {warning} is not accepted: {}",
+                previous.summary, outcome.summary
+            )
+        };
         Ok(outcome)
     }
 

@@ -144,24 +144,22 @@ impl HistoryReader {
                 steps.set_page(page, |kept| kept.place);
             }
 
-            let entry = match (events.page.front(), steps.page.front()) {
-                (None, None) => return Ok(place),
-                (Some(event), step) if step.is_none_or(|step| is_before(event, step)) => {
-                    place.event = event.place;
-                    let entry = event_entry(event);
-                    events.page.pop_front();
-                    entry?
+            let is_event_next = match (events.page.front(), steps.page.front()) {
+                (Some(event), Some(step)) => is_before(event, step),
+                (Some(_), None) => true,
+                (None, _) => false,
+            };
+            let entry = if is_event_next && let Some(event) = events.page.pop_front() {
+                place.event = event.place;
+                event_entry(&event)?
+            } else if let Some(step) = steps.page.pop_front() {
+                place.step = step.place;
+                match &self.wanted.node {
+                    Some(node) if !step.is_about(node) => None,
+                    _ => Some(incident_entry(&step)),
                 }
-                (_, Some(step)) => {
-                    place.step = step.place;
-                    let of = self.wanted.node.as_ref();
-                    let entry = of
-                        .is_none_or(|node| step.is_about(node))
-                        .then(|| incident_entry(step));
-                    steps.page.pop_front();
-                    entry
-                }
-                (Some(_), None) => return Ok(place),
+            } else {
+                return Ok(place);
             };
 
             if let Some(mut entry) = entry {

@@ -67,10 +67,8 @@ pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Inc
 }
 
 fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Incident {
-    let (cause, lead) = (
-        incident.line_of(incident.cause),
-        incident.line_of(incident.lead),
-    );
+    let cause = incident.line_of(incident.cause);
+    let lead = incident.line_of(incident.lead);
     let found = cause.finding(&view.found);
     let (text, remedy) = incident.describe(incident.lead, &view.found);
     let impact = incident.impact_since(incident.lead, i64::MIN);
@@ -88,11 +86,13 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
     });
 
     let is_found = found.is_some() || lead.finding(&view.found).is_some();
-    let unconfirmed = lead
-        .faults
-        .iter()
-        .chain(&cause.faults)
-        .find_map(|fault| view.unconfirmed.get(&fault.id));
+    let (unconfirmed, recovery) = if is_found {
+        (None, None)
+    } else {
+        let mut faults = lead.faults.iter().chain(&cause.faults);
+        let unconfirmed = faults.find_map(|fault| view.unconfirmed.get(&fault.id));
+        (unconfirmed.cloned(), recovery_text(view, &lead))
+    };
     let lines = incident.lines();
 
     v1::Incident {
@@ -116,8 +116,8 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         recurrences: u32::try_from(periods.len().saturating_sub(1)).unwrap_or(u32::MAX),
         history: history.collect(),
         is_found,
-        unconfirmed: unconfirmed.filter(|_| !is_found).cloned(),
-        recovery: recovery_text(view, &lead).filter(|_| !is_found),
+        unconfirmed,
+        recovery,
         evidence: found
             .as_ref()
             .map(|found| evidence_messages(view, found, now))

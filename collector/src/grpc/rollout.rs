@@ -239,11 +239,13 @@ fn node_message(
         _ => Vec::new(),
     };
 
-    let lease = progress.rollout.and(leases.in_rollout(&node.name).next());
-    let mut differences = lease
-        .map(|lease| known.differences(lease))
-        .unwrap_or_default();
-    differences.retain(|difference| difference.node == node.name.as_str());
+    let mut differences = Vec::new();
+    if progress.rollout.is_some()
+        && let Some(lease) = leases.in_rollout(&node.name).next()
+    {
+        differences = known.differences(lease);
+        differences.retain(|difference| difference.node == node.name.as_str());
+    }
 
     let updates = node.work.updates;
     let scene = known.scene();

@@ -203,28 +203,20 @@ impl Actor {
                 is_busy = handled > 0;
             }
 
-            // Handle queued messages before timeouts, so that their nodes are not mistaken for
-            // silent. Under a flood the queue never empties, so the timeouts wait at most
-            // `TICK_LATE_MS`.
             let now = self.clock.now();
-            let delay_ms = if ready.is_empty() { 0 } else { TICK_LATE_MS };
-            let deadline_ms = self.state.deadline_ms();
-            if deadline_ms.is_some_and(|at_ms| at_ms + delay_ms <= now.mono_ms) {
+            if self.is_tick_due(now, !ready.is_empty()) {
                 permit = permit.or_else(|| self.tick_queue.try_acquire_or_queue());
                 if permit.is_some() {
                     self.state.tick(now);
                     (is_busy, is_routine) = (true, false);
                 }
             }
+
             self.carry_out_outputs();
             self.resume_paused_streams();
             self.log_ledger_state();
-            let publish_at_ms = *self
-                .publish_at_ms
-                .get_or_insert(now.mono_ms + HEARTBEATS_WAIT_MS);
-            if !is_routine || publish_at_ms <= now.mono_ms {
-                self.publish_view();
-            }
+            self.publish_view_if_due(now, is_routine);
+
             // An agent that never pauses must not starve other tasks. The permit is held until they
             // have had their turn.
             if is_busy {
@@ -232,9 +224,31 @@ impl Actor {
             }
             drop(permit);
         }
+
         let streams: Vec<StreamId> = self.streams.keys().copied().collect();
         for stream in streams {
             self.end_stream(stream, &StreamRefusal::Ends);
+        }
+    }
+
+    /// Whether the timeouts must run now.
+    ///
+    /// Queued messages go first, so that their nodes are not mistaken for silent. Under a flood the
+    /// queue never empties, so the timeouts wait at most `TICK_LATE_MS`.
+    fn is_tick_due(&self, now: Now, has_queued: bool) -> bool {
+        let delay_ms = if has_queued { TICK_LATE_MS } else { 0 };
+        let deadline_ms = self.state.deadline_ms();
+        deadline_ms.is_some_and(|at_ms| at_ms + delay_ms <= now.mono_ms)
+    }
+
+    /// Publishes the view. After a routine round, which had only heartbeats, that can wait for
+    /// `HEARTBEATS_WAIT_MS`.
+    fn publish_view_if_due(&mut self, now: Now, is_routine: bool) {
+        let publish_at_ms = *self
+            .publish_at_ms
+            .get_or_insert(now.mono_ms + HEARTBEATS_WAIT_MS);
+        if !is_routine || publish_at_ms <= now.mono_ms {
+            self.publish_view();
         }
     }
 

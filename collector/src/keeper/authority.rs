@@ -53,13 +53,16 @@ impl AuthorityTracker {
 
         self.is_contested = self.rivals.iter().any(|(node, rival)| {
             let began_ms = self.began_ms.get(node).copied().unwrap_or(now_ms);
-            let confirms = |(other, named): (&NodeName, &v1::Authority)| {
-                other != node && named.collector == rival.collector
-            };
-            now_ms < began_ms.saturating_add(LONE_CONTEST_MS)
-                || self.rivals.iter().any(confirms)
-                || !has_others(node)
+            let is_recent = now_ms < began_ms.saturating_add(LONE_CONTEST_MS);
+            is_recent || self.is_confirmed(node, rival) || !has_others(node)
         });
+    }
+
+    /// Whether a node other than `node` names the same rival.
+    fn is_confirmed(&self, node: &NodeName, rival: &v1::Authority) -> bool {
+        self.rivals
+            .iter()
+            .any(|(other, named)| other != node && named.collector == rival.collector)
     }
 
     pub(super) fn is_contested(&self) -> bool {

@@ -259,18 +259,18 @@ fn renumber(
     stored: &BTreeMap<FaultId, FaultId>,
     incidents: &Incidents,
 ) {
-    let new = |id: &FaultId| *stored.get(id).unwrap_or(id);
-    pending.members = pending.members.iter().map(new).collect();
+    let stored_id = |id: &FaultId| *stored.get(id).unwrap_or(id);
+    pending.members = pending.members.iter().map(stored_id).collect();
 
     let message = &mut pending.message;
-    message.fault = new(&message.fault);
-    message.cause = message.cause.as_ref().map(new);
+    message.fault = stored_id(&message.fault);
+    message.cause = message.cause.as_ref().map(stored_id);
     if let Some(fault) = incidents.get(message.fault) {
         message.incident = fault.place.incident;
     }
 
     let alarms = message.alarms.iter().map(|alarm| Alarm {
-        fault: new(&alarm.fault),
+        fault: stored_id(&alarm.fault),
         ..*alarm
     });
     message.alarms = alarms.collect();

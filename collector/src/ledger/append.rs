@@ -130,11 +130,6 @@ fn insert_events(
 
 /// Appends the changes to incidents, leases and alerts, each kind to its own table.
 fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
-    let insert_into = |table: &str, values: &str| {
-        format!(
-            "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
-        )
-    };
     for step in &decision.transitions {
         let closes = matches!(step.step, IncidentStep::Closed { .. });
         sql.execute(
@@ -148,23 +143,30 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
             ],
         )?;
     }
+
     for step in &decision.leases {
         sql.execute(
             &insert_into("lease_step", "?2"),
             params![cluster, to_json(step)?],
         )?;
     }
+
     for step in &decision.alerts {
-        let (message, head) = (
-            number(step.message()),
-            number(step.head().unwrap_or_default()),
-        );
+        let message = number(step.message());
+        let head = number(step.head().unwrap_or_default());
         sql.execute(
             &insert_into("alert_step", "?2, ?3, ?4, ?5"),
             params![cluster, step.at_unix_ms, message, head, to_json(step)?],
         )?;
     }
     Ok(())
+}
+
+/// Returns the statement that appends a row at the next place of the cluster `?1`.
+fn insert_into(table: &str, values: &str) -> String {
+    format!(
+        "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
+    )
 }
 
 fn to_json(step: &impl serde::Serialize) -> SqlResult<String> {

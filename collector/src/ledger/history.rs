@@ -10,6 +10,8 @@ use super::read::head;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
 use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
+const EVENTS: &str = "SELECT place, kept_unix_ms, node FROM event";
+
 /// The SQL query that selects each incident change together with the change that opened its
 /// fault.
 const STEPS: &str = "
@@ -32,34 +34,30 @@ pub(super) fn steps(sql: &dyn Sql, cluster: &str, after: u64) -> SqlResult<Vec<K
 /// Returns the ledger positions of the newest events and incident changes that match the query.
 pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> {
     let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
-    let event_time = |row: &SqlRow| {
-        let event_node: String = row.get(2)?;
-        let fits = node
-            .map(NodeName::as_str)
-            .is_none_or(|node| node == event_node);
-        Ok(fits.then_some(row.get(1)?))
-    };
-    let step_time = |row: &SqlRow| {
-        let kept = parse_step_row(row)?;
-        Ok(node
-            .is_none_or(|node| kept.is_about(node))
-            .then_some(kept.step.at_unix_ms))
-    };
-
     Ok(Newest {
-        events: scan_newest_first(
-            sql,
-            wanted,
-            "SELECT place, kept_unix_ms, node FROM event",
-            event_time,
-        )?,
-        steps: scan_newest_first(sql, wanted, STEPS, step_time)?,
+        events: scan_newest_first(sql, wanted, EVENTS, |row| event_time(row, node))?,
+        steps: scan_newest_first(sql, wanted, STEPS, |row| step_time(row, node))?,
         last_event: head(sql, cluster)?.last_place,
         last_step: sql.count(
             "SELECT MAX(place) FROM transition WHERE cluster = ?1",
             params![cluster],
         )?,
     })
+}
+
+/// Returns the time of a row of [`EVENTS`], or `None` if the event is not from the wanted `node`.
+fn event_time(row: &SqlRow, node: Option<&NodeName>) -> SqlResult<Option<i64>> {
+    let event_node: String = row.get(2)?;
+    let kept_unix_ms: i64 = row.get(1)?;
+    let is_wanted = node.is_none_or(|node| node.as_str() == event_node);
+    Ok(is_wanted.then_some(kept_unix_ms))
+}
+
+/// Returns the time of a row of [`STEPS`], or `None` if the change is not about the wanted `node`.
+fn step_time(row: &SqlRow, node: Option<&NodeName>) -> SqlResult<Option<i64>> {
+    let kept = parse_step_row(row)?;
+    let is_wanted = node.is_none_or(|node| kept.is_about(node));
+    Ok(is_wanted.then_some(kept.step.at_unix_ms))
 }
 
 /// Scans the rows of `select` from newest to oldest. The first column must be the ledger position.
@@ -74,28 +72,40 @@ fn scan_newest_first(
         "{select} WHERE cluster = ?1 AND place < ?2 ORDER BY place DESC LIMIT {MAX_STEPS_READ}"
     );
     let mut place = u64::MAX;
-    let mut next_page = || {
+    let mut next_page = || -> SqlResult<Option<Vec<HistoryMark>>> {
         let rows = sql.query(&select, params![wanted.cluster.as_str(), number(place)])?;
+        if rows.is_empty() {
+            return Ok(None);
+        }
+
         let mut page = Vec::new();
         for row in &rows {
             place = row.count(0)?;
-            page.extend(time_of(row)?.map(|kept_unix_ms| HistoryMark {
-                place,
-                kept_unix_ms,
-            }));
+            if let Some(kept_unix_ms) = time_of(row)? {
+                page.push(HistoryMark {
+                    place,
+                    kept_unix_ms,
+                });
+            }
         }
-        SqlResult::Ok((!rows.is_empty()).then_some(page))
+        Ok(Some(page))
     };
 
     // The iterator reads a page only when it is needed, and ends at an error.
     let mut first_error = None;
-    let pages = std::iter::from_fn(|| {
-        next_page()
-            .map_err(|error| first_error = Some(error))
-            .ok()?
+    let pages = std::iter::from_fn(|| match next_page() {
+        Ok(page) => page,
+        Err(error) => {
+            first_error = Some(error);
+            None
+        }
     });
     let marks = wanted.apply_limits(pages.flatten());
-    first_error.map_or(Ok(marks), Err)
+
+    match first_error {
+        Some(error) => Err(error),
+        None => Ok(marks),
+    }
 }
 
 fn parse_step_row(row: &SqlRow) -> SqlResult<KeptStep> {

@@ -165,9 +165,12 @@ fn save_copy(connection: &Connection, path: &Path, version: i64) -> Result<(), L
             source,
         })?;
 
-    File::open(&part)
-        .and_then(|copy| copy.sync_all())
-        .and_then(|()| std::fs::rename(&part, &to))
-        .and_then(|()| File::open(to.parent().unwrap_or(Path::new("/")))?.sync_all())
-        .map_err(failed)
+    rename_synced(&part, &to).map_err(failed)
+}
+
+/// Renames a file, and syncs both its content and its new name to the disk.
+fn rename_synced(from: &Path, to: &Path) -> std::io::Result<()> {
+    File::open(from)?.sync_all()?;
+    std::fs::rename(from, to)?;
+    File::open(to.parent().unwrap_or(Path::new("/")))?.sync_all()
 }

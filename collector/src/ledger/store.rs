@@ -209,11 +209,12 @@ impl Ledger for LedgerStore {
     ) -> Result<Vec<LedgerRecord>, LedgerError> {
         let records = self.get_or_reopen().await?.read(cluster, after).await?;
 
-        let is_found = |(doubted, id): &mut (ClusterId, DecisionId)| {
-            doubted == cluster && records.iter().any(|record| record.id == *id)
-        };
         let mut in_doubt = self.in_doubt.lock().await;
-        if in_doubt.take_if(is_found).is_some() {
+        if let Some((doubted, id)) = &*in_doubt
+            && doubted == cluster
+            && records.iter().any(|record| record.id == *id)
+        {
+            *in_doubt = None;
             self.set_can_write(true);
         }
         Ok(records)

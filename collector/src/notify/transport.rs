@@ -101,23 +101,13 @@ impl Transport {
             return answer;
         }
 
-        let lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
+        let mut lacks_ca = self.has_no_ca_certificates && request.url.starts_with("https:");
+        let mut trusting = None;
         // The certificates may have been installed since the start.
-        let trusting = lacks_ca
-            .then(|| http_client_builder().build().ok())
-            .flatten();
-        let failed = |error: reqwest::Error| {
-            let why = if error.is_timeout() {
-                "timed out after 10 s"
-            } else if lacks_ca && trusting.is_none() {
-                "this system has no CA certificates, install ca-certificates"
-            } else if error.is_connect() {
-                "no connection"
-            } else {
-                "no answer"
-            };
-            with_causes(why, &error.without_url())
-        };
+        if lacks_ca && let Ok(client) = http_client_builder().build() {
+            trusting = Some(client);
+            lacks_ca = false;
+        }
 
         let method = reqwest::Method::from_bytes(request.method.as_bytes());
         let method = method.map_err(|_| format!("{} is not an HTTP method", request.method))?;
@@ -131,7 +121,7 @@ impl Transport {
             .body(request.body.clone())
             .send()
             .await
-            .map_err(failed)?;
+            .map_err(|error| describe_http_error(error, lacks_ca))?;
         Ok(read_answer(response).await)
     }
 }
@@ -167,6 +157,20 @@ async fn read_answer(mut response: reqwest::Response) -> ChatAnswer {
         headers,
         body: String::from_utf8_lossy(&body).into_owned(),
     }
+}
+
+/// Explains why a request failed. Omits the URL, which can contain a secret.
+fn describe_http_error(error: reqwest::Error, lacks_ca: bool) -> String {
+    let why = if error.is_timeout() {
+        "timed out after 10 s"
+    } else if lacks_ca {
+        "this system has no CA certificates, install ca-certificates"
+    } else if error.is_connect() {
+        "no connection"
+    } else {
+        "no answer"
+    };
+    with_causes(why, &error.without_url())
 }
 
 fn http_client_builder() -> reqwest::ClientBuilder {

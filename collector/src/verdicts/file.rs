@@ -212,23 +212,7 @@ impl VerdictFile {
         cluster: &ClusterId,
         limit: u32,
     ) -> Result<Vec<VerdictLine>, VerdictsError> {
-        let lines = || -> Result<Vec<VerdictLine>, rusqlite::Error> {
-            self.connection
-                .prepare_cached(
-                    "SELECT id, at_unix_ms, asker, sentence FROM verdict WHERE cluster = ?1
-                     ORDER BY id DESC LIMIT ?2",
-                )?
-                .query_map(params![cluster.as_str(), limit], |row| {
-                    Ok(VerdictLine {
-                        id: row.get(0)?,
-                        at_unix_ms: row.get(1)?,
-                        asker: row.get(2)?,
-                        sentence: row.get(3)?,
-                    })
-                })?
-                .collect()
-        };
-        lines().map_err(|source| failed(&self.path, source))
+        list_verdicts(&self.connection, cluster, limit).map_err(|source| failed(&self.path, source))
     }
 
     /// Deletes the oldest verdicts, and the pieces that no verdict refers to.
@@ -254,6 +238,28 @@ enum NotWritten {
     Json(#[from] JsonError),
 }
 
+/// Returns a cluster's verdicts, newest first.
+fn list_verdicts(
+    connection: &Connection,
+    cluster: &ClusterId,
+    limit: u32,
+) -> Result<Vec<VerdictLine>, rusqlite::Error> {
+    connection
+        .prepare_cached(
+            "SELECT id, at_unix_ms, asker, sentence FROM verdict WHERE cluster = ?1
+             ORDER BY id DESC LIMIT ?2",
+        )?
+        .query_map(params![cluster.as_str(), limit], |row| {
+            Ok(VerdictLine {
+                id: row.get(0)?,
+                at_unix_ms: row.get(1)?,
+                asker: row.get(2)?,
+                sentence: row.get(3)?,
+            })
+        })?
+        .collect()
+}
+
 /// Writes a verdict and returns the deduplicated inputs that it refers to.
 fn insert_verdict(
     transaction: &Transaction<'_>,
@@ -263,6 +269,7 @@ fn insert_verdict(
 ) -> Result<Pieces, NotWritten> {
     let at_unix_ms = given.basis.now.unix_ms;
     let mut pieces = Pieces::new();
+    // The callback can only fail with a JSON error, so an SQLite error is returned after it.
     let mut file_result = Ok(());
     let basis = given.basis.to_json(|piece| {
         let source = PieceSource::from_piece(piece);
@@ -270,6 +277,7 @@ fn insert_verdict(
         if let Some(known) = pieces.get(&address) {
             return Ok(known.id.into());
         }
+
         let known = match before.remove(&address) {
             Some(known) => mark_used(transaction, known, at_unix_ms),
             None => {

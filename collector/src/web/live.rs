@@ -14,6 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse as _, Response};
+use facts::identity::ClusterId;
 use jiff::Timestamp;
 use proto::v1::Cluster;
 use serde::Deserialize;
@@ -160,12 +161,7 @@ pub(super) async fn stream_page_updates(
     // An error page in the stream would make the browser reload. Without a stream it shows
     // UNKNOWN, and retries until it reaches the member that has the cluster.
     let cluster = server.cluster_id(&reader.peer.identity, &target.cluster);
-    let has_moved = move |server: &WebServer| {
-        cluster
-            .as_ref()
-            .is_some_and(|cluster| !server.watches_cluster(cluster))
-    };
-    if has_moved(&server) {
+    if has_moved(&server, cluster.as_ref()) {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
 
@@ -184,21 +180,31 @@ pub(super) async fn stream_page_updates(
         let mut checked = Instant::now();
         let mut identities = server.identity_changes.clone();
         let is_still_allowed = || {
-            // The reader may have been revoked or may have logged out.
+            if has_moved(&server, cluster.as_ref()) {
+                return false;
+            }
+
             let is_due =
                 checked.elapsed() > CHECKED_EVERY || identities.has_changed().unwrap_or(true);
-            if is_due {
-                checked = Instant::now();
-                identities.mark_unchanged();
+            if !is_due {
+                return true;
             }
-            !has_moved(&server)
-                && (!is_due || server.authenticate_reader(&parts, &target).is_some())
+
+            // The reader may have been revoked or may have logged out.
+            checked = Instant::now();
+            identities.mark_unchanged();
+            server.authenticate_reader(&parts, &target).is_some()
         };
         send_changes(page, is_still_allowed, events).await;
     });
 
     let stream = Sse::new(ReceiverStream::new(to_browser));
     ([(X_ACCEL_BUFFERING, "no")], stream).into_response()
+}
+
+/// Whether the page shows a cluster that this member does not watch.
+fn has_moved(server: &WebServer, cluster: Option<&ClusterId>) -> bool {
+    cluster.is_some_and(|cluster| !server.watches_cluster(cluster))
 }
 
 /// Returns an event for each region that differs from those `sent` before, and the keep-alive event.

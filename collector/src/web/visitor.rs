@@ -205,16 +205,25 @@ impl WebServer {
             return Some(direct);
         }
 
-        let header = |name| parts.headers.get(name)?.to_str().ok();
         // Read all `X-Forwarded-For` lines: some proxies add a line instead of extending the
         // existing one.
-        let lines = parts.headers.get_all(FORWARDED_FOR).iter();
-        let lines: Vec<&str> = lines.filter_map(|line| line.to_str().ok()).collect();
-        let forwarded_for = self.last_untrusted_address(&lines.join(","));
-        Some(Origin {
-            address: forwarded_for.map_or(direct.address, |ip| SocketAddr::new(ip, 0)),
-            is_secure: header(FORWARDED_PROTO).map_or(direct.is_secure, |proto| proto == "https"),
-        })
+        let mut lines = Vec::new();
+        for line in parts.headers.get_all(FORWARDED_FOR) {
+            if let Ok(line) = line.to_str() {
+                lines.push(line);
+            }
+        }
+
+        let mut origin = direct;
+        if let Some(ip) = self.last_untrusted_address(&lines.join(",")) {
+            origin.address = SocketAddr::new(ip, 0);
+        }
+        if let Some(proto) = parts.headers.get(FORWARDED_PROTO)
+            && let Ok(proto) = proto.to_str()
+        {
+            origin.is_secure = proto == "https";
+        }
+        Some(origin)
     }
 
     /// Returns the last address that is not a trusted proxy. Earlier entries can be forged.

@@ -90,12 +90,13 @@ pub fn count(view: &ClusterView, known: &Nodelist, now: Now) -> NodelistVotes {
         }
     }
 
-    let is_majority = |supporters: &[NodeName]| supporters.len() * 2 > known.voters.len();
-    if let Some(((_, list), _)) = votes.iter().find(|(_, supporters)| is_majority(supporters)) {
-        return NodelistVotes {
-            agreed: Some(list.clone()),
-            too_few: None,
-        };
+    for ((_, list), supporters) in &votes {
+        if supporters.len() * 2 > known.voters.len() {
+            return NodelistVotes {
+                agreed: Some(list.clone()),
+                too_few: None,
+            };
+        }
     }
 
     let strongest = votes

@@ -68,14 +68,19 @@ impl KeeperState {
         let offset_ms = now.unix_ms.saturating_sub_unsigned(now.mono_ms);
         let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
         let back_ms = before_ms.saturating_sub(offset_ms);
-        if back_ms > alert::CLOCK_TOLERANCE_MS && self.events.alerts().is_some() {
-            let read = |at_unix_ms| AlertTransition {
-                at_unix_ms,
-                step: AlertStep::ClockRead,
-            };
-            let before = read(now.unix_ms.saturating_add(back_ms));
-            self.events.decide_alerts(vec![before, read(now.unix_ms)]);
+        if back_ms <= alert::CLOCK_TOLERANCE_MS || self.events.alerts().is_none() {
+            return;
         }
+
+        let before_jump = AlertTransition {
+            at_unix_ms: now.unix_ms.saturating_add(back_ms),
+            step: AlertStep::ClockRead,
+        };
+        let after_jump = AlertTransition {
+            at_unix_ms: now.unix_ms,
+            step: AlertStep::ClockRead,
+        };
+        self.events.decide_alerts(vec![before_jump, after_jump]);
     }
 
     /// Records that an alert was delivered, or never will be. Ignores alerts that are no longer

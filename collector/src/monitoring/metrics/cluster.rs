@@ -103,17 +103,20 @@ pub(super) fn write_votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricL
 /// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot
 /// open or close then.
 pub(super) fn write_incident_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    let known = snapshot.clusters.iter();
-    for cluster in
-        known.filter(|cluster| cluster.is_ledger_loaded() && cluster.view.are_alerts_kept)
-    {
+    for cluster in &snapshot.clusters {
         let view = &cluster.view;
+        if !cluster.is_ledger_loaded() || !view.are_alerts_kept {
+            continue;
+        }
+
         let mut open = view.incidents.all();
         open.retain(|incident| incident.is_open());
 
         for (severity, word) in SEVERITIES {
-            let leads = open.iter().map(|incident| incident.lead);
-            let count = leads.filter(|lead| lead.said.severity == severity).count();
+            let count = open
+                .iter()
+                .filter(|incident| incident.lead.said.severity == severity)
+                .count();
             lines.add(&[&view.name, view.cluster.as_str(), word], count);
         }
     }
