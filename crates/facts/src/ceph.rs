@@ -77,10 +77,14 @@ impl Ceph {
     /// peering, or unknown to a new manager, do not count. A group whose OSDs are all down has none
     /// to report it, and keeps its last state: `stale+active+clean`.
     pub fn blocked_pgs(&self) -> Option<u64> {
-        let is_blocked = |word: &str| matches!(word, "peered" | "down" | "incomplete" | "stale");
-        let groups = self.pgmap.as_ref()?.pgs_by_state.iter();
-        let blocked = groups.filter(|group| group.state_name.split('+').any(is_blocked));
-        Some(blocked.fold(0_u64, |sum, group| sum.saturating_add(group.count)))
+        let mut blocked = 0_u64;
+        for group in &self.pgmap.as_ref()?.pgs_by_state {
+            let mut states = group.state_name.split('+');
+            if states.any(|state| matches!(state, "peered" | "down" | "incomplete" | "stale")) {
+                blocked = blocked.saturating_add(group.count);
+            }
+        }
+        Some(blocked)
     }
 
     /// Returns the cluster-wide flags that Ceph warns of, such as `noout`.
@@ -216,8 +220,9 @@ impl Daemon {
     /// Whether the daemon runs on this node. Ceph uses the kernel's host name, which can include the
     /// domain.
     pub fn is_on(&self, node: &NodeName) -> bool {
-        let is = |host: &str| host.eq_ignore_ascii_case(node.as_str());
-        is(&self.host) || self.host.split_once('.').is_some_and(|(host, _)| is(host))
+        let short_host = self.host.split('.').next().unwrap_or_default();
+        self.host.eq_ignore_ascii_case(node.as_str())
+            || short_host.eq_ignore_ascii_case(node.as_str())
     }
 }
 

@@ -124,12 +124,21 @@ pub fn encryption<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> (&'a str, &'
 
 /// Returns the `knet_transport` and the `mcastport` that the file gives a link.
 pub fn link_endpoint(conf: &CorosyncConf, link: LinkNumber) -> (&str, u16) {
-    let sections = conf.totem.interfaces.iter().rev();
-    let mut own = sections.filter(|section| section.link.unwrap_or(0) == link);
-    let transport = own
-        .clone()
-        .find_map(|section| section.knet_transport.as_deref());
-    let port = own.find_map(|section| section.other.get("mcastport")?.parse::<u16>().ok());
+    // The last section that sets a value wins.
+    let (mut transport, mut port) = (None, None);
+    for section in &conf.totem.interfaces {
+        if section.link.unwrap_or(0) != link {
+            continue;
+        }
+        if let Some(name) = &section.knet_transport {
+            transport = Some(name.as_str());
+        }
+        if let Some(text) = section.other.get("mcastport")
+            && let Ok(number) = text.parse::<u16>()
+        {
+            port = Some(number);
+        }
+    }
 
     let default = FIRST_PORT + u16::from(link);
     (

@@ -59,9 +59,11 @@ pub fn own_mac<'a>(
     links: &[Link],
     boot: Option<&'a Boot>,
 ) -> Option<&'a HardwareAddress> {
-    let kernels = boot.and_then(|boot| boot.kernels.as_deref());
-    let card = kernels.and_then(|kernels| kernels.cards.iter().find(|card| card.name == link.name));
-    if let Some(mac) = card.and_then(|card| card.mac.as_ref()) {
+    if let Some(boot) = boot
+        && let Some(kernels) = boot.kernels.as_deref()
+        && let Some(card) = kernels.cards.iter().find(|card| card.name == link.name)
+        && let Some(mac) = &card.mac
+    {
         return Some(mac);
     }
 

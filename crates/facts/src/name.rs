@@ -99,14 +99,21 @@ pub fn guest_of_interface(name: &str) -> Option<u32> {
         ("fwln", 'o'),
         ("fwpr", 'p'),
     ];
-    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    PATTERNS.iter().find_map(|(prefix, letter)| {
-        let (guest, card) = name.strip_prefix(prefix)?.split_once(*letter)?;
-        guest
-            .parse()
-            .ok()
-            .filter(|_| is_number(guest) && is_number(card))
-    })
+
+    for (prefix, letter) in PATTERNS {
+        if let Some(rest) = name.strip_prefix(prefix)
+            && let Some((guest, card)) = rest.split_once(letter)
+            && is_number(guest)
+            && is_number(card)
+        {
+            return guest.parse().ok();
+        }
+    }
+    None
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 /// An 802.1Q VLAN id: `1 <= id <= 4094`.

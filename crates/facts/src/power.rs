@@ -250,9 +250,12 @@ const TARGETS: &[(&str, ShutdownMode)] = &[
 impl SystemdState {
     /// Returns the shutdown mode that the queued jobs indicate.
     pub fn going_to(&self) -> Option<ShutdownMode> {
-        let named = |target: &str| self.units_with_start_job().any(|unit| unit == target);
-        let found = TARGETS.iter().find(|(target, _)| named(target));
-        found.map(|(_, mode)| mode.clone())
+        for (target, mode) in TARGETS {
+            if self.units_with_start_job().any(|unit| unit == *target) {
+                return Some(mode.clone());
+            }
+        }
+        None
     }
 
     /// The units that are being stopped right now: what a shutdown waits for.

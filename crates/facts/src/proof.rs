@@ -248,21 +248,32 @@ impl<'a> Readings<'a> {
     /// Collects the values that identify a port's connection, so that a change of cabling can be
     /// detected.
     fn cable_identity(&self, link: &Link) -> Cable {
-        let mut bond_ports = self.bonds.iter().flat_map(|bond| &bond.slaves);
-        let bond_port = bond_ports.find(|port| port.name == link.name);
-        let partner = bond_port.and_then(|port| port.partner_mac.clone());
+        // A tunnel gets a random address.
+        let card = match link.kind.as_deref() {
+            Some("vxlan") => None,
+            _ => own_mac(link, self.links, self.boot).cloned(),
+        };
+
+        let lacp_partner = self
+            .bonds
+            .iter()
+            .flat_map(|bond| &bond.slaves)
+            .find(|port| port.name == link.name)
+            .and_then(|port| port.partner_mac.clone())
+            .filter(|mac| !mac.is_zero());
 
         let boot_id = self.power.and_then(|power| power.boot_id.clone());
-        let statistics = link.statistics.as_ref();
+        let count = link
+            .statistics
+            .as_ref()
+            .and_then(|counters| counters.carrier_changes);
         Cable {
-            // A tunnel gets a random address.
-            card: own_mac(link, self.links, self.boot)
-                .filter(|_| link.kind.as_deref() != Some("vxlan"))
-                .cloned(),
+            card,
             master: link.master.clone(),
             switch_port: self.switch_port(&link.name),
-            lacp_partner: partner.filter(|mac| !mac.is_zero()),
-            carrier_changes: boot_id.zip(statistics.and_then(|counters| counters.carrier_changes)),
+            lacp_partner,
+            // The counter starts again at each boot.
+            carrier_changes: boot_id.zip(count),
         }
     }
 

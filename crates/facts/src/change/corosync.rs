@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use crate::change::pair::{ItemChange, pair_by_key};
 use crate::change::sentence::value_change_clause;
-use crate::change::{Change, differences};
-use crate::corosync::{Corosync, LinkStatus, Member};
+use crate::change::{Change, Difference, differences};
+use crate::corosync::{Corosync, LinkPeer, LinkStatus, Member};
 use crate::report::Family;
 
 /// Fields that the comparison ignores, because they fluctuate or repeat another field.
@@ -16,33 +16,43 @@ const LEFT_OUT: &[&str] = &["not_members"];
 pub(super) fn changes(before: &Corosync, after: &Corosync) -> Vec<Change> {
     let found = differences(before, after, LEFT_OUT);
     let mut changes = Vec::new();
-    let mut add_change = |subject: String, clauses: Vec<String>, paths: &[&str]| {
-        if !clauses.is_empty() {
-            let own = found
-                .iter()
-                .filter(|difference| paths.iter().any(|path| difference.is_below(path)));
-            let own = own.cloned().collect();
-            let sentence = format!("{subject}: {}", clauses.join("; "));
-            changes.push(Change::new(Family::Corosync, subject, sentence).with_differences(own));
-        }
-    };
 
-    add_change(
-        "membership".to_owned(),
-        membership_clauses(before, after),
-        &["members", "ring_id"],
-    );
-    add_change("quorum".to_owned(), quorum_clauses(before, after), QUORUM);
+    let membership = membership_clauses(before, after);
+    changes.extend(change_of("membership", &membership, &found, MEMBERSHIP));
+
+    let quorum = quorum_clauses(before, after);
+    changes.extend(change_of("quorum", &quorum, &found, QUORUM));
+
     for (link, clauses) in clauses_by_link(before, after) {
-        add_change(
-            format!("link {link}"),
-            clauses,
-            &[&format!("links[{link}]")],
-        );
+        let subject = format!("link {link}");
+        let path = format!("links[{link}]");
+        changes.extend(change_of(&subject, &clauses, &found, &[path.as_str()]));
     }
     changes
 }
 
+/// Joins the clauses into one change, with the differences that are below `paths`. Returns `None`
+/// if there are no clauses.
+fn change_of(
+    subject: &str,
+    clauses: &[String],
+    found: &[Difference],
+    paths: &[&str],
+) -> Option<Change> {
+    if clauses.is_empty() {
+        return None;
+    }
+
+    let own = found
+        .iter()
+        .filter(|difference| paths.iter().any(|path| difference.is_below(path)))
+        .cloned()
+        .collect();
+    let sentence = format!("{subject}: {}", clauses.join("; "));
+    Some(Change::new(Family::Corosync, subject, sentence).with_differences(own))
+}
+
+const MEMBERSHIP: &[&str] = &["members", "ring_id"];
 const QUORUM: &[&str] = &[
     "quorate",
     "expected_votes",
@@ -163,60 +173,22 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
     let (Some(peers_then), Some(peers_now)) = (&was.peers, &is.peers) else {
         return Vec::new();
     };
-    let named = |id: u32| {
-        names
-            .get(&id)
-            .cloned()
-            .unwrap_or_else(|| format!("node {id}"))
-    };
 
-    let (mut lost, mut back, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
-    let mut apart = Vec::new();
     let mut clauses = Vec::new();
     for pair in pair_by_key(peers_then, peers_now, |peer| peer.node_id) {
-        let (then, now) = match pair {
-            ItemChange::Stayed(then, now) => (then, now),
-            ItemChange::Came(now) => {
-                match now.connected {
-                    Some(true) => back.push(named(now.node_id)),
-                    Some(false) => apart.push(named(now.node_id)),
-                    None => {}
-                }
-                continue;
-            }
-            ItemChange::Went(_) => continue,
-        };
-        match (then.connected, now.connected) {
-            (Some(true), Some(false)) => lost.push(named(now.node_id)),
-            (None, Some(false)) => apart.push(named(now.node_id)),
-            (Some(false), Some(true)) => back.push(named(now.node_id)),
-            (Some(_), None) => unknown.push(named(now.node_id)),
-            _ => {}
+        if let ItemChange::Stayed(then, now) = pair
+            && let Some(clause) = value_change_clause(
+                "MTU",
+                " bytes",
+                then.mtu_bytes.as_ref(),
+                now.mtu_bytes.as_ref(),
+            )
+        {
+            clauses.push(format!("to {}: {clause}", peer_label(now, names)));
         }
-        let mtu = value_change_clause(
-            "MTU",
-            " bytes",
-            then.mtu_bytes.as_ref(),
-            now.mtu_bytes.as_ref(),
-        );
-        clauses.extend(mtu.map(|clause| format!("to {}: {clause}", named(now.node_id))));
     }
 
-    // Without names, all nodes say the same of a dead network, and their events become one line.
-    let others = peers_now.iter().filter(|peer| peer.local != Some(true));
-    let others: Vec<String> = others.map(|peer| named(peer.node_id)).collect();
-    for (nodes, what, all) in [
-        (lost, "no longer connected to", "any other node"),
-        (apart, "not connected to", "any other node"),
-        (back, "connected to", "all other nodes"),
-        (unknown, "unknown whether connected to", "any other node"),
-    ] {
-        if others.len() > 1 && others.iter().all(|other| nodes.contains(other)) {
-            clauses.push(format!("{what} {all}"));
-        } else if !nodes.is_empty() {
-            clauses.push(format!("{what} {}", nodes.join(", ")));
-        }
-    }
+    clauses.extend(connection_clauses(peers_then, peers_now, names));
     clauses.extend(value_change_clause(
         "address",
         "",
@@ -224,6 +196,62 @@ fn link_clauses(was: &LinkStatus, is: &LinkStatus, names: &BTreeMap<u32, String>
         is.address.as_ref(),
     ));
     clauses
+}
+
+/// Returns phrases for the peers whose connection has changed, one for each kind of change.
+fn connection_clauses(
+    peers_then: &[LinkPeer],
+    peers_now: &[LinkPeer],
+    names: &BTreeMap<u32, String>,
+) -> Vec<String> {
+    let (mut lost, mut back, mut unknown) = (Vec::new(), Vec::new(), Vec::new());
+    let mut apart = Vec::new();
+    for pair in pair_by_key(peers_then, peers_now, |peer| peer.node_id) {
+        match pair {
+            ItemChange::Stayed(then, now) => match (then.connected, now.connected) {
+                (Some(true), Some(false)) => lost.push(peer_label(now, names)),
+                (None, Some(false)) => apart.push(peer_label(now, names)),
+                (Some(false), Some(true)) => back.push(peer_label(now, names)),
+                (Some(_), None) => unknown.push(peer_label(now, names)),
+                _ => {}
+            },
+            ItemChange::Came(now) => match now.connected {
+                Some(true) => back.push(peer_label(now, names)),
+                Some(false) => apart.push(peer_label(now, names)),
+                None => {}
+            },
+            ItemChange::Went(_) => {}
+        }
+    }
+
+    let others: Vec<String> = peers_now
+        .iter()
+        .filter(|peer| peer.local != Some(true))
+        .map(|peer| peer_label(peer, names))
+        .collect();
+
+    let mut clauses = Vec::new();
+    for (nodes, what, all) in [
+        (lost, "no longer connected to", "any other node"),
+        (apart, "not connected to", "any other node"),
+        (back, "connected to", "all other nodes"),
+        (unknown, "unknown whether connected to", "any other node"),
+    ] {
+        // Without names, all nodes say the same of a dead network, and their events become one line.
+        if others.len() > 1 && others.iter().all(|other| nodes.contains(other)) {
+            clauses.push(format!("{what} {all}"));
+        } else if !nodes.is_empty() {
+            clauses.push(format!("{what} {}", nodes.join(", ")));
+        }
+    }
+    clauses
+}
+
+fn peer_label(peer: &LinkPeer, names: &BTreeMap<u32, String>) -> String {
+    match names.get(&peer.node_id) {
+        Some(name) => name.clone(),
+        None => format!("node {}", peer.node_id),
+    }
 }
 
 /// Returns the display name of each known node.

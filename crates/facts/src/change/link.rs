@@ -144,11 +144,13 @@ fn speed_or_duplex_clause<T: PartialEq + std::fmt::Display>(
 /// Describes a carrier that changed and changed back between two readings.
 fn flap_clause(was: &Link, is: &Link) -> Option<String> {
     is.carrier?;
-    let count = |link: &Link| link.statistics.as_ref()?.carrier_changes;
-    let times = count(is)?
-        .checked_sub(count(was)?)
-        .filter(|times| *times > 0)?;
-    let times = usize::try_from(times).ok()?;
+    let before = was.statistics.as_ref()?.carrier_changes?;
+    let after = is.statistics.as_ref()?.carrier_changes?;
+    if after <= before {
+        return None;
+    }
+
+    let times = usize::try_from(after - before).ok()?;
     Some(format!(
         "its carrier changed {} between two readings, and is now as before",
         counted(times, "time")
@@ -166,33 +168,36 @@ fn master_clause(was: &Link, is: &Link) -> Option<String> {
 }
 
 fn address_clauses(was: &Link, is: &Link) -> Vec<String> {
-    let describe = |address: &Address| match address.prefix_len {
-        Some(length) => format!("{}/{length}", address.address),
-        None => address.address.to_string(),
-    };
     let (was, is) = match (&was.addresses, &is.addresses) {
         (Some(was), Some(is)) => (was, is),
         (Some(_), None) => return vec!["its addresses are unknown".to_owned()],
         (None, Some(is)) if is.is_empty() => return vec!["has no address".to_owned()],
         (None, Some(is)) => {
-            let all: Vec<String> = is.iter().map(describe).collect();
+            let all: Vec<String> = is.iter().map(with_prefix).collect();
             return vec![format!("its addresses are {}", all.join(", "))];
         }
         (None, None) => return Vec::new(),
     };
 
-    let key = |address: &Address| (address.address, address.prefix_len);
     let mut clauses = Vec::new();
-    for pair in pair_by_key(was, is, key) {
+    for pair in pair_by_key(was, is, |address| (address.address, address.prefix_len)) {
         match pair {
             ItemChange::Came(address) => {
-                clauses.push(format!("got the address {}", describe(address)))
+                clauses.push(format!("got the address {}", with_prefix(address)))
             }
             ItemChange::Went(address) => {
-                clauses.push(format!("lost the address {}", describe(address)))
+                clauses.push(format!("lost the address {}", with_prefix(address)))
             }
             ItemChange::Stayed(..) => {}
         }
     }
     clauses
+}
+
+/// Formats an address as `10.0.0.1/24`, or without the prefix length if that is unknown.
+fn with_prefix(address: &Address) -> String {
+    match address.prefix_len {
+        Some(length) => format!("{}/{length}", address.address),
+        None => address.address.to_string(),
+    }
 }

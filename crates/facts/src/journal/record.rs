@@ -80,14 +80,13 @@ impl Record {
         let until = (!mishap.is_absence()).then_some(at);
         // Each end of a boot is an occasion of its own.
         let can_extend = !mishap.is_absence() || mishap == Mishap::DropOut;
-        let last = self
-            .entries
-            .iter_mut()
-            .rfind(|entry| entry.mishap == mishap);
-        if let Some(last) = last.filter(|_| can_extend)
-            && last
-                .until
-                .is_some_and(|ended| at.duration_since(ended) <= ONE_OCCASION)
+        if can_extend
+            && let Some(last) = self
+                .entries
+                .iter_mut()
+                .rfind(|entry| entry.mishap == mishap)
+            && let Some(ended) = last.until
+            && at.duration_since(ended) <= ONE_OCCASION
         {
             last.until = until;
             return;

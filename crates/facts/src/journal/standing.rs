@@ -43,6 +43,18 @@ pub fn track_standing(kept: &mut Vec<JournalEvent>, event: JournalEvent) {
     }
 }
 
+/// Whether a port's latest lines about returned frames are as many and as dense as in a loop.
+fn shows_loop(lines: &[&JournalEvent]) -> bool {
+    let first = lines.first().and_then(|line| line.time);
+    let last = lines.last().and_then(|line| line.time);
+    let (Some(first), Some(last)) = (first, last) else {
+        return false;
+    };
+
+    let span_ms = last.as_millisecond() - first.as_millisecond();
+    lines.len() == LOOP_LINES && LOOP_SPAN_MS.contains(&span_ms)
+}
+
 impl Journal {
     /// Drops all events except those that are still in effect; see [`Self::active_events`].
     pub fn only_standing(mut self) -> Self {
@@ -59,13 +71,15 @@ impl Journal {
                 by_port.entry(port).or_default().push(event);
             }
         }
-        let sustained = by_port.into_iter().filter_map(|(port, mut lines)| {
-            let lines = lines.split_off(lines.len().checked_sub(LOOP_LINES)?);
-            let (first, last) = (lines.first()?.time?, lines.last()?.time?);
-            let span_ms = last.as_millisecond() - first.as_millisecond();
-            LOOP_SPAN_MS.contains(&span_ms).then_some((port, lines))
-        });
-        let mut loops: Vec<_> = sustained.collect();
+
+        let mut loops = Vec::new();
+        for (port, mut lines) in by_port {
+            lines.drain(..lines.len().saturating_sub(LOOP_LINES));
+            if shows_loop(&lines) {
+                loops.push((port, lines));
+            }
+        }
+
         loops.sort_by_key(|(_, lines)| std::cmp::Reverse(lines.last().and_then(|line| line.time)));
         loops.truncate(MAX_LOOPS);
         loops.sort_by_key(|(port, _)| *port);
@@ -76,24 +90,28 @@ impl Journal {
     /// oldest first. The lines of [`Self::loops`] and [`Self::distress`] follow, so that they never
     /// displace an alarm.
     pub fn active_events(&self) -> Vec<&JournalEvent> {
-        let mut of_watchdog = self
-            .events
-            .iter()
-            .filter(|event| event.is_alarm() || event.meaning == Some(Meaning::WatchdogIsFed));
-        let alarm = of_watchdog.next_back().filter(|last| last.is_alarm());
-        let hung = self
-            .events
-            .iter()
-            .filter(|event| event.meaning == Some(Meaning::CardHung));
-        let hung: BTreeSet<&IfaceName> = hung.filter_map(|event| event.card.as_ref()).collect();
-        let stands = |event: &&JournalEvent| {
-            alarm.is_some_and(|alarm| std::ptr::eq(alarm, *event))
-                || event
-                    .of_hanging_card()
-                    .is_some_and(|card| hung.contains(card))
-        };
-        let mut active_events: Vec<&JournalEvent> = self.events.iter().filter(stands).collect();
+        let mut alarm_index = None;
+        let mut hung_cards: BTreeSet<&IfaceName> = BTreeSet::new();
+        for (index, event) in self.events.iter().enumerate() {
+            if event.is_alarm() {
+                alarm_index = Some(index);
+            } else if event.meaning == Some(Meaning::WatchdogIsFed) {
+                alarm_index = None;
+            }
+            if event.meaning == Some(Meaning::CardHung) {
+                hung_cards.extend(event.card.as_ref());
+            }
+        }
+
+        let mut active_events: Vec<&JournalEvent> = Vec::new();
+        for (index, event) in self.events.iter().enumerate() {
+            let card = event.of_hanging_card();
+            if alarm_index == Some(index) || card.is_some_and(|card| hung_cards.contains(card)) {
+                active_events.push(event);
+            }
+        }
         active_events.drain(..active_events.len().saturating_sub(MAX_EVENTS));
+
         active_events.extend(self.loops().into_iter().flat_map(|(_, lines)| lines));
         active_events.extend(self.distress());
         active_events.extend(self.exit_lines());

@@ -260,18 +260,14 @@ impl Symptoms {
 
     /// Returns the symptoms, the most certain first. Some may have expired by now.
     pub(super) fn list(&self) -> Vec<Symptom> {
-        let repeats = self.tally.repeats().iter();
+        let repeats = self.tally.repeats();
         let mut symptoms: Vec<Symptom> = repeats
+            .iter()
             .filter_map(|repeat| self.symptom_from_repeat(repeat))
             .collect();
 
         // Old symptoms must not displace new ones.
-        let times = self
-            .tally
-            .repeats()
-            .iter()
-            .filter_map(|repeat| repeat.line.time);
-        let newest = times.max();
+        let newest = repeats.iter().filter_map(|repeat| repeat.line.time).max();
         symptoms.retain(|symptom| symptom.until >= newest);
 
         for (daemon, quote) in &self.dead {

@@ -65,6 +65,7 @@ pub fn input(text: &str, is_missing: impl Fn(&str) -> bool) -> Result<String, St
         }
         input.extend([copy, "\n"]);
     }
+
     // With unbalanced braces, corosync exits before any of this matters.
     if depth == 0 {
         input.push_str("logging {\n");
@@ -81,16 +82,23 @@ pub fn input(text: &str, is_missing: impl Fn(&str) -> bool) -> Result<String, St
 
 /// Extracts the reason from the output of a test that failed.
 pub fn rejection(output: &str) -> String {
-    let mut said = output.lines().map(str::trim);
-    let last = said.rfind(|line| !line.is_empty() && !line.contains("Engine exiting"));
-    let line = last.unwrap_or("no reason given");
+    let line = output
+        .lines()
+        .map(str::trim)
+        .rfind(|line| !line.is_empty() && !line.contains("Engine exiting"))
+        .unwrap_or("no reason given");
+
     // Lines of the logger start with a time and a subsystem: `… error   [MAIN  ] `.
     let message = line.split_once("] ").map_or(line, |(_, message)| message);
-    let words = Vec::from_iter(message.split_whitespace()).join(" ");
-    let words = words.replace(&format!("parser error: {INPUT}:"), "line ");
-    let reason = words.trim_start_matches("parse error in config: ");
-    let reason = reason.trim_end_matches('.').chars();
-    reason.take(crate::journal::MAX_MESSAGE_CHARS).collect()
+    let message = Vec::from_iter(message.split_whitespace()).join(" ");
+
+    message
+        .replace(&format!("parser error: {INPUT}:"), "line ")
+        .trim_start_matches("parse error in config: ")
+        .trim_end_matches('.')
+        .chars()
+        .take(crate::journal::MAX_MESSAGE_CHARS)
+        .collect()
 }
 
 #[cfg(test)]

@@ -20,6 +20,29 @@ struct Block {
     is_chosen: bool,
 }
 
+impl Block {
+    /// Counts and returns the block that `line` opens inside this one. `wanted` is the part of the
+    /// choice that selects one of this block's items.
+    fn open_child(&mut self, command: &str, line: &str, wanted: Option<&str>) -> Self {
+        if !matches!(command, "menuentry" | "submenu") {
+            return Self::default();
+        }
+
+        let position = self.items;
+        self.items += 1;
+        Self {
+            items: 0,
+            is_chosen: self.is_chosen && wanted.is_some_and(|part| selects(part, position, line)),
+        }
+    }
+}
+
+/// Whether a part of a choice is the position of an item, or the title or id that its line quotes.
+fn selects(part: &str, position: usize, line: &str) -> bool {
+    let mut quoted = line.split(['\'', '"']).skip(1).step_by(2);
+    part.parse::<usize>() == Ok(position) || quoted.any(|text| text == part)
+}
+
 /// Returns the default entry. `environment` is the text of `grubenv`.
 pub fn default_entry(config: &str, environment: &str) -> Option<Entry> {
     let choices = config.lines().filter_map(|line| {
@@ -51,44 +74,44 @@ fn find_menu_entry(config: &str, choice: &str) -> Option<Entry> {
         items: 0,
         is_chosen: true,
     }];
-    let mut found: Option<Entry> = None;
 
-    for line in config.lines().map(str::trim) {
+    for (index, line) in config.lines().map(str::trim).enumerate() {
+        let command = line.split_whitespace().next().unwrap_or_default();
+        if command == "}" && blocks.len() > 1 {
+            blocks.pop();
+        } else if line.ends_with('{') && !line.starts_with('#') {
+            let wanted = parts.get(blocks.len() - 1).copied();
+            let block = blocks.last_mut()?.open_child(command, line, wanted);
+            if block.is_chosen && command == "menuentry" {
+                return Some(parse_entry(config.lines().skip(index + 1)));
+            }
+            blocks.push(block);
+        }
+    }
+    None
+}
+
+/// Parses the body of a menu entry, up to the first closing brace.
+fn parse_entry<'a>(lines: impl Iterator<Item = &'a str>) -> Entry {
+    let mut entry = Entry::default();
+    for line in lines {
         let mut words = line.split_whitespace();
-        let command = words.next().unwrap_or_default();
-        let file = |path: &str| path.rsplit('/').next().map(str::to_owned);
-        match (command, &mut found) {
-            ("linux" | "linuxefi", Some(entry)) => {
-                entry.linux = words.next().and_then(file);
+        match words.next() {
+            Some("linux" | "linuxefi") => {
+                entry.linux = words.next().and_then(file_name);
                 entry.arguments = Vec::from_iter(words).join(" ");
             }
             // Microcode comes before the real initrd.
-            ("initrd" | "initrdefi", Some(entry)) => entry.initrd = words.last().and_then(file),
-            ("}", Some(_)) => break,
-            ("}", None) if blocks.len() > 1 => drop(blocks.pop()),
-            (_, None) if line.ends_with('{') && !line.starts_with('#') => {
-                let depth = blocks.len();
-                let parent = blocks.last_mut()?;
-                let is_item = matches!(command, "menuentry" | "submenu");
-                let is_named = |part: &&str| {
-                    let mut quoted = line.split(['\'', '"']).skip(1).step_by(2);
-                    part.parse() == Ok(parent.items) || quoted.any(|text| text == *part)
-                };
-                let is_chosen =
-                    is_item && parent.is_chosen && parts.get(depth - 1).is_some_and(is_named);
-                parent.items += usize::from(is_item);
-                if is_chosen && command == "menuentry" {
-                    found = Some(Entry::default());
-                }
-                blocks.push(Block {
-                    items: 0,
-                    is_chosen,
-                });
-            }
+            Some("initrd" | "initrdefi") => entry.initrd = words.last().and_then(file_name),
+            Some("}") => break,
             _ => {}
         }
     }
-    found
+    entry
+}
+
+fn file_name(path: &str) -> Option<String> {
+    path.rsplit('/').next().map(str::to_owned)
 }
 
 /// Returns the kernel's command line that `/etc/default/grub` and its drop-ins set.

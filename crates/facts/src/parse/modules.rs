@@ -5,6 +5,8 @@ use crate::kernel::{Card, NextDriver};
 
 /// The longest alias that is matched. Those of network cards are far shorter.
 const MAX_ALIAS_BYTES: usize = 200;
+/// The kernel's wildcard for one part of a PCI id.
+const ANY_PCI_ID: u32 = u32::MAX;
 
 /// The texts of one kernel's `modules.dep`, `modules.builtin` and `modules.alias`.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +31,15 @@ fn find_module_path<'a>(index: &'a str, module: &str) -> Option<&'a str> {
     })
 }
 
+/// Whether a pattern from `modules.alias` matches a device's `MODALIAS`.
+fn alias_matches(alias: &str, device: &str) -> bool {
+    // Comparing the literal start first rules out nearly all of the 30,000 lines.
+    let start = alias.split(['*', '?', '[']).next().unwrap_or_default();
+    device.starts_with(start)
+        && alias.len() <= MAX_ALIAS_BYTES
+        && glob::Pattern::new(alias).is_ok_and(|pattern| pattern.matches(device))
+}
+
 impl<'a> Modules<'a> {
     /// Returns the file of a loadable module, relative to the kernel's directory.
     pub fn path(&self, module: &str) -> Option<&'a str> {
@@ -41,14 +52,12 @@ impl<'a> Modules<'a> {
 
     /// Returns the modules that udev would load for a device with this `MODALIAS`.
     fn modules_for_device(&self, device: &str) -> Vec<&'a str> {
-        let module = |line: &'a str| {
-            let (alias, module) = line.strip_prefix("alias ")?.split_once(' ')?;
-            // Comparing the literal start first rules out nearly all of the 30,000 lines.
-            let start = alias.split(['*', '?', '[']).next()?;
-            let is_near = device.starts_with(start) && alias.len() <= MAX_ALIAS_BYTES;
-            (is_near && glob::Pattern::new(alias).ok()?.matches(device)).then_some(module)
-        };
-        self.alias.lines().filter_map(module).collect()
+        self.alias
+            .lines()
+            .filter_map(|line| line.strip_prefix("alias ")?.split_once(' '))
+            .filter(|(alias, _)| alias_matches(alias, device))
+            .map(|(_, module)| module)
+            .collect()
     }
 
     /// Returns the driver that this kernel has for a card with the `MODALIAS` `device`.
@@ -153,16 +162,23 @@ impl Policy {
 /// Turns `vendor:device[:subvendor[:subdevice[:class:mask]]]` into a pattern for `MODALIAS`. The class
 /// is ignored.
 fn pci_alias(id: &str) -> Option<glob::Pattern> {
-    let mut parts = id
+    let mut numbers = id
         .split(':')
         .map(|part| u32::from_str_radix(part.trim_start_matches("0x"), 16).ok());
-    let (vendor, device) = (parts.next()??, parts.next()??);
-    let mut rest = || parts.next().flatten().unwrap_or(u32::MAX);
-    let [v, d, sv, sd] = [vendor, device, rest(), rest()].map(|number| match number {
-        u32::MAX => "*".to_owned(),
-        _ => format!("{number:08X}"),
-    });
-    glob::Pattern::new(&format!("pci:v{v}d{d}sv{sv}sd{sd}bc*")).ok()
+    let vendor = pci_id_pattern(numbers.next().flatten()?);
+    let device = pci_id_pattern(numbers.next().flatten()?);
+    let subvendor = pci_id_pattern(numbers.next().flatten().unwrap_or(ANY_PCI_ID));
+    let subdevice = pci_id_pattern(numbers.next().flatten().unwrap_or(ANY_PCI_ID));
+
+    let pattern = format!("pci:v{vendor}d{device}sv{subvendor}sd{subdevice}bc*");
+    glob::Pattern::new(&pattern).ok()
+}
+
+fn pci_id_pattern(id: u32) -> String {
+    match id {
+        ANY_PCI_ID => "*".to_owned(),
+        _ => format!("{id:08X}"),
+    }
 }
 
 #[cfg(test)]

@@ -96,6 +96,7 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
 
 /// Returns the address of the NFS or CIFS server that holds `path`. Symbolic links are not followed.
 pub fn server_of(text: &str, path: &str) -> Option<IpAddr> {
+    // The longest mount point above the path holds it. A later mount hides an earlier one.
     let mut holder: Option<(usize, &str, &str)> = None;
     for line in lines(text) {
         let mut words = line.text.split_ascii_whitespace().skip(1);
@@ -113,11 +114,14 @@ pub fn server_of(text: &str, path: &str) -> Option<IpAddr> {
     }
 
     let (_, kind, options) = holder?;
+    if !matches!(kind, "nfs" | "nfs4" | "cifs" | "smb3") {
+        return None;
+    }
+
     let address = options
         .split(',')
-        .find_map(|option| option.strip_prefix("addr="));
-    let is_remote = matches!(kind, "nfs" | "nfs4" | "cifs" | "smb3");
-    address.filter(|_| is_remote)?.parse().ok()
+        .find_map(|option| option.strip_prefix("addr="))?;
+    address.parse().ok()
 }
 
 #[cfg(test)]

@@ -55,27 +55,40 @@ fn parse_udp_listener(line: &str) -> Option<SocketAddr> {
 
 /// Parses `/proc/cpuinfo`, and returns the number of threads and the processor's generation.
 pub fn processor(text: &str) -> (Option<u32>, Option<String>) {
-    let values = |key: &'static str| {
-        let pairs = text.lines().filter_map(|line| line.split_once(':'));
-        pairs.filter_map(move |(known, value)| (known.trim() == key).then_some(value.trim()))
-    };
-    let threads = u32::try_from(values("processor").count()).ok();
-    let parts = ["vendor_id", "cpu family", "model"].map(|key| values(key).next());
-    let parts: Option<Vec<&str>> = parts.into_iter().collect();
-    (
-        threads.filter(|count| *count > 0),
-        parts.map(|parts| parts.join(" ")),
-    )
+    let count = cpuinfo_values(text, "processor").count();
+    let threads = u32::try_from(count).ok().filter(|count| *count > 0);
+    (threads, processor_generation(text))
+}
+
+fn processor_generation(text: &str) -> Option<String> {
+    let vendor = cpuinfo_values(text, "vendor_id").next()?;
+    let family = cpuinfo_values(text, "cpu family").next()?;
+    let model = cpuinfo_values(text, "model").next()?;
+    Some(format!("{vendor} {family} {model}"))
+}
+
+/// Returns the values of `key`, which `/proc/cpuinfo` repeats for each thread.
+fn cpuinfo_values<'a>(text: &'a str, key: &'a str) -> impl Iterator<Item = &'a str> {
+    text.lines()
+        .filter_map(|line| line.split_once(':'))
+        .filter(move |(name, _)| name.trim() == key)
+        .map(|(_, value)| value.trim())
 }
 
 /// Parses `/proc/spl/kstat/zfs/arcstats`, and returns the bytes that ZFS's cache can give back.
 pub fn reclaimable_arc_bytes(text: &str) -> Option<u64> {
-    let value = |key: &str| {
-        let mut rows = text.lines().map(str::split_whitespace);
-        let mut rest = rows.find_map(|mut row| (row.next() == Some(key)).then_some(row))?;
-        rest.nth(1)?.parse::<u64>().ok()
-    };
-    Some(value("size")?.saturating_sub(value("c_min")?))
+    Some(arc_statistic(text, "size")?.saturating_sub(arc_statistic(text, "c_min")?))
+}
+
+/// Returns the value in the row `NAME TYPE VALUE` that has this name.
+fn arc_statistic(text: &str, name: &str) -> Option<u64> {
+    for line in text.lines() {
+        let mut words = line.split_whitespace();
+        if words.next() == Some(name) {
+            return words.nth(1)?.parse().ok();
+        }
+    }
+    None
 }
 
 fn first_line(text: &str) -> Result<Line<'_>, Unreadable> {

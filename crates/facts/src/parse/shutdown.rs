@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use super::assignments::assignments;
+use super::assignments::{Assignment, assignments};
 use crate::power::{ScheduledShutdown, ShutdownMode};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
@@ -19,11 +19,7 @@ pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
         match found.key {
             "USEC" => {
                 known = true;
-                let at = found.line.number(found.value, "the time").and_then(|us| {
-                    Timestamp::from_microsecond(us)
-                        .map_err(|_| BadLine::new(found.line, "there is no such time"))
-                });
-                scheduled.at = bad_lines.keep(at);
+                scheduled.at = bad_lines.keep(parse_time(&found));
             }
             "MODE" if found.value.is_empty() => {
                 bad_lines.push(BadLine::new(found.line, "the mode is empty"));
@@ -33,10 +29,10 @@ pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
                 scheduled.mode = Some(ShutdownMode::from_word(found.value));
             }
             "WARN_WALL" => {
-                let warns = found.yes_or_no();
-                let warns =
-                    warns.ok_or_else(|| BadLine::new(found.line, "it is neither yes nor no"));
-                scheduled.warns = bad_lines.keep(warns);
+                scheduled.warns = found.yes_or_no();
+                if scheduled.warns.is_none() {
+                    bad_lines.push(BadLine::new(found.line, "it is neither yes nor no"));
+                }
             }
             "WALL_MESSAGE" if !found.value.is_empty() => {
                 scheduled.message = Some(unescaped(found.value));
@@ -44,11 +40,18 @@ pub fn parse(text: &str) -> Result<Parsed<ScheduledShutdown>, Unreadable> {
             _ => {}
         }
     }
+
     if known {
         Ok(bad_lines.with(scheduled))
     } else {
         Err(Unreadable::foreign(text))
     }
+}
+
+fn parse_time(found: &Assignment<'_>) -> Result<Timestamp, BadLine> {
+    let microseconds: i64 = found.line.number(found.value, "the time")?;
+    Timestamp::from_microsecond(microseconds)
+        .map_err(|_| BadLine::new(found.line, "there is no such time"))
 }
 
 /// Decodes the `\x20` escapes that systemd uses for non-alphanumeric characters. Control characters

@@ -82,30 +82,7 @@ fn planned_addresses(
 
     let mut pending: BTreeMap<IpAddr, &ConfAddress> =
         declared.iter().map(|conf| (conf.address, conf)).collect();
-    let before: BTreeSet<IpAddr> = change
-        .current
-        .addresses_of(name)
-        .iter()
-        .map(|conf| conf.address)
-        .collect();
-    let running = link.addresses.as_deref().unwrap_or_default();
-    let present = running
-        .iter()
-        .filter(|own| pending.contains_key(&own.address))
-        .count();
-    let is_applied = present >= pending.len();
-
-    let mut addresses = Vec::new();
-    for address in running {
-        if let Some(declared) = pending.remove(&address.address) {
-            addresses.push(updated_address(address, declared));
-        } else if !before.contains(&address.address)
-            && (is_externally_managed(change, link, address, declares_any)
-                || (is_applied && may_be_added_by_script(change, name, address, declares_any)))
-        {
-            addresses.push(address.clone());
-        }
-    }
+    let mut addresses = kept_addresses(change, name, link, &mut pending);
     if is_port {
         return addresses;
     }
@@ -117,6 +94,43 @@ fn planned_addresses(
     for conf in declared {
         if let Some(new) = pending.remove(&conf.address) {
             addresses.push(new_address(new, is_from_old_agent.then_some(networks)));
+        }
+    }
+    addresses
+}
+
+/// Returns the link's running addresses that stay, and removes them from `pending`, which starts
+/// as the declared addresses.
+fn kept_addresses(
+    change: &Change<'_>,
+    name: &str,
+    link: &Link,
+    pending: &mut BTreeMap<IpAddr, &ConfAddress>,
+) -> Vec<Address> {
+    let running = link.addresses.as_deref().unwrap_or_default();
+    let was_declared: BTreeSet<IpAddr> = change
+        .current
+        .addresses_of(name)
+        .iter()
+        .map(|conf| conf.address)
+        .collect();
+
+    let declares_any = !pending.is_empty();
+    let present = running
+        .iter()
+        .filter(|own| pending.contains_key(&own.address))
+        .count();
+    let is_applied = present >= pending.len();
+
+    let mut addresses = Vec::new();
+    for address in running {
+        if let Some(declared) = pending.remove(&address.address) {
+            addresses.push(updated_address(address, declared));
+        } else if !was_declared.contains(&address.address)
+            && (is_externally_managed(change, link, address, declares_any)
+                || (is_applied && may_be_added_by_script(change, name, address, declares_any)))
+        {
+            addresses.push(address.clone());
         }
     }
     addresses

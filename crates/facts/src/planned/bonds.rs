@@ -1,5 +1,6 @@
 //! Predicts the Linux bonds.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::files::{Files, Kind};
@@ -111,6 +112,33 @@ fn planned_bond(
         .any(|port| before.iter().any(|old| old.name == port.name));
     let same = same.filter(|_| keeps_a_port);
 
+    let (mii_polling_ms, arp_polling_ms) = planned_polling(change, name, details, keeps_mode);
+    Bond {
+        name: link.name.clone(),
+        mode: details.mode.clone(),
+        hash_policy: same.and_then(|bond| bond.hash_policy.clone()),
+        active_slave: same.and_then(|bond| bond.active_slave.clone()),
+        mii_status: running.and_then(|bond| bond.mii_status.clone()),
+        mii_polling_ms: Some(mii_polling_ms),
+        arp_polling_ms,
+        lacp: (details.mode == Some(BondMode::Ieee8023ad)).then(|| Lacp {
+            rate: details.lacp_rate.clone(),
+            min_links: details.min_links,
+            active_aggregator: same.and_then(|bond| bond.lacp.as_ref()?.active_aggregator),
+        }),
+        partner_mac: same.and_then(|bond| bond.partner_mac.clone()),
+        slaves,
+    }
+}
+
+/// Predicts a bond's intervals of MII and ARP monitoring, in milliseconds.
+fn planned_polling(
+    change: &Change<'_>,
+    name: &str,
+    details: &BondDetails,
+    keeps_mode: bool,
+) -> (u32, Option<u32>) {
+    let running = change.running.bonds.get(name);
     let arp = change.setting(
         name,
         |details| details.arp_polling_ms,
@@ -121,32 +149,20 @@ fn planned_bond(
         |details| details.mii_polling_ms,
         running.and_then(|bond| bond.mii_polling_ms),
     );
+
     // The kernel does not run these modes without monitoring.
     let needs_mii = matches!(
         details.mode,
         Some(BondMode::Ieee8023ad | BondMode::BalanceTlb | BondMode::BalanceAlb)
     );
-
-    Bond {
-        name: link.name.clone(),
-        mode: details.mode.clone(),
-        hash_policy: same.and_then(|bond| bond.hash_policy.clone()),
-        active_slave: same.and_then(|bond| bond.active_slave.clone()),
-        mii_status: running.and_then(|bond| bond.mii_status.clone()),
-        mii_polling_ms: match mii {
-            None | Some(0) if needs_mii && !keeps_mode => Some(100),
-            _ if arp.is_some_and(|interval| interval > 0) && !needs_mii => Some(0),
-            _ => mii.or(Some(if needs_mii { 100 } else { 0 })),
-        },
-        arp_polling_ms: arp,
-        lacp: (details.mode == Some(BondMode::Ieee8023ad)).then(|| Lacp {
-            rate: details.lacp_rate.clone(),
-            min_links: details.min_links,
-            active_aggregator: same.and_then(|bond| bond.lacp.as_ref()?.active_aggregator),
-        }),
-        partner_mac: same.and_then(|bond| bond.partner_mac.clone()),
-        slaves,
-    }
+    let uses_arp = arp.is_some_and(|interval| interval > 0);
+    let mii = match mii {
+        None if needs_mii => 100,
+        Some(0) if needs_mii && !keeps_mode => 100,
+        Some(interval) if needs_mii || !uses_arp => interval,
+        _ => 0,
+    };
+    (mii, arp)
 }
 
 /// Returns the ports of a bond. Those that are in `before` keep their state and their order.
@@ -256,17 +272,13 @@ fn planned_active_port(change: &Change<'_>, bond: &Bond) -> Option<IfaceName> {
     }
 
     let primary = primary.map(|primary| change.running.resolve(primary));
-    let usable = bond
-        .slaves
+    bond.slaves
         .iter()
-        .filter(|port| port.mii_status != Some(MiiStatus::Down));
-    let best = usable.min_by_key(|port| {
-        let is_primary = Some(port.name.as_str()) == primary;
-        (
-            !port.is_up(),
-            !is_primary,
-            Some(&port.name) != bond.active_slave.as_ref(),
-        )
-    });
-    best.map(|port| port.name.clone())
+        .filter(|port| port.mii_status != Some(MiiStatus::Down))
+        .min_by_key(|port| {
+            let is_primary = Some(port.name.as_str()) == primary;
+            let is_active = Some(&port.name) == bond.active_slave.as_ref();
+            Reverse((port.is_up(), is_primary, is_active))
+        })
+        .map(|port| port.name.clone())
 }

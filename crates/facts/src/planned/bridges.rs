@@ -21,6 +21,7 @@ pub(super) fn plan<'a>(
 ) -> Option<BTreeMap<&'a str, Bridge>> {
     for (name, link) in &mut links.by_name {
         update_bridge_attributes(change, name, link);
+        update_port_state(change, name, link);
     }
 
     let before = vlans_by_parent(change.running.links.values().copied());
@@ -48,13 +49,15 @@ pub(super) fn plan<'a>(
                 port.is_some_and(|port| port.master.as_ref() == Some(&link.name))
             });
         }
-        if is_configured && link.vlan_filtering == Some(true) {
+
+        if is_configured
+            && link.vlan_filtering == Some(true)
+            && let Some(own) = &mut bridge.vlans
+        {
             let none = BTreeSet::new();
             let before = before.get(name).unwrap_or(&none);
             let after = after.get(name).unwrap_or(&none);
-            bridge.vlans = bridge
-                .vlans
-                .map(|own| planned_self_vlans(&own, before, after));
+            *own = planned_self_vlans(own, before, after);
         }
         bridges.insert(name, bridge);
     }
@@ -75,18 +78,21 @@ pub(super) fn in_running_order(bridges: BTreeMap<&str, Bridge>, running: &[Bridg
     listed
 }
 
-/// Predicts a link's VLAN filtering and STP setting if it is a bridge, and its port state if it is
-/// a bridge port.
+/// Predicts a link's VLAN filtering and STP setting if it is a bridge.
 fn update_bridge_attributes(change: &Change<'_>, name: &str, link: &mut Link) {
-    if change.next.is_bridge(name) {
-        let is_aware =
-            change.strict_setting(name, |details| details.vlan_aware, link.vlan_filtering);
-        link.vlan_filtering = Some(is_aware.unwrap_or(false));
-        link.stp = change
-            .setting(name, |details| details.stp, Some(link.stp))
-            .unwrap_or(false);
+    if !change.next.is_bridge(name) {
+        return;
     }
 
+    let is_aware = change.strict_setting(name, |details| details.vlan_aware, link.vlan_filtering);
+    link.vlan_filtering = Some(is_aware.unwrap_or(false));
+
+    let stp = change.setting(name, |details| details.stp, Some(link.stp));
+    link.stp = stp.unwrap_or(false);
+}
+
+/// Predicts a link's port state if it is a bridge port.
+fn update_port_state(change: &Change<'_>, name: &str, link: &mut Link) {
     let Some(master) = link.master.as_ref().map(IfaceName::as_str) else {
         return;
     };
@@ -251,26 +257,27 @@ fn planned_port_vlans(
 fn without_vlans(ranges: &[VlanRange], ids: &BTreeSet<VlanId>) -> Vec<VlanRange> {
     let mut rest = Vec::new();
     for range in ranges.iter().filter(|range| range.first <= range.last) {
-        let mut keep = |first: u64, last: u64| {
-            if let (Ok(first), Ok(last)) = (VlanId::new(first), VlanId::new(last))
-                && first <= last
-            {
-                rest.push(VlanRange {
-                    first,
-                    last,
-                    ..*range
-                });
-            }
-        };
-
         let mut first = u64::from(range.first);
         for &id in ids.range(range.first..=range.last) {
-            keep(first, u64::from(id) - 1);
+            rest.extend(subrange(*range, first, u64::from(id) - 1));
             first = u64::from(id) + 1;
         }
-        keep(first, range.last.into());
+        rest.extend(subrange(*range, first, range.last.into()));
     }
     rest
+}
+
+/// Returns the VLANs `first..=last` with the flags of `range`, or `None` if there are none.
+fn subrange(range: VlanRange, first: u64, last: u64) -> Option<VlanRange> {
+    if first > last {
+        return None;
+    }
+
+    Some(VlanRange {
+        first: VlanId::new(first).ok()?,
+        last: VlanId::new(last).ok()?,
+        ..range
+    })
 }
 
 /// Groups the ids of the VLAN interfaces by their parent interface.

@@ -69,8 +69,9 @@ impl<'a> Files<'a> {
         };
 
         let starts_all = configuration.interface("all").is_some_and(|all| all.auto);
-        let named = configuration.interfaces.iter();
-        let named: Vec<_> = named
+        let named: Vec<_> = configuration
+            .interfaces
+            .iter()
             .map(|interface| (running.resolve(&interface.name), interface))
             .collect();
         for &(name, interface) in named.iter().filter(|(_, interface)| interface.has_stanza) {
@@ -199,8 +200,13 @@ impl<'a> Files<'a> {
     fn vlan_kind(&self, name: &'a str, running: &Index<'a>) -> Option<Kind<'a>> {
         let declared = self.stanza(name).and_then(|stanza| stanza.vlan.as_ref());
         let by_name = name.rsplit_once('.');
-        let id = declared.and_then(|vlan| vlan.id);
-        let id = id.or_else(|| VlanId::new(by_name?.1.parse().ok()?).ok())?;
+        let id = match declared.and_then(|vlan| vlan.id) {
+            Some(id) => id,
+            None => {
+                let (_, suffix) = by_name?;
+                VlanId::new(suffix.parse().ok()?).ok()?
+            }
+        };
 
         let raw_device = match self.details(name) {
             Some(details) => details.vlan_raw_device.as_deref(),
@@ -280,10 +286,14 @@ impl<'a> Files<'a> {
         };
         self.is_predictable &= !has_patterns;
 
-        let listed = listed.iter().map(|port| running.resolve(port));
-        let members = self.members.remove(name).unwrap_or_default();
+        let mut ports: Vec<&'a str> = listed.iter().map(|port| running.resolve(port)).collect();
+        ports.extend(self.members.remove(name).unwrap_or_default());
+
         let mut seen = BTreeSet::new();
-        for port in listed.chain(members).filter(|port| seen.insert(*port)) {
+        for port in ports {
+            if !seen.insert(port) {
+                continue;
+            }
             if !self.bring_up(port, running, depth + 1) {
                 self.missing_ports.push((name, port));
                 continue;
@@ -318,12 +328,15 @@ impl<'a> Files<'a> {
             self.hooked.insert(name);
         }
 
-        let resolve = |name: &'a String| running.resolve(name);
-        self.hooked.extend(hooks.links.iter().map(resolve));
-        self.hooked_tables
-            .extend(hooks.vlan_tables.iter().map(resolve));
-        let mtus = hooks.mtus.iter().map(|(name, mtu)| (resolve(name), *mtu));
-        self.hooked_mtus.extend(mtus);
+        for name in &hooks.links {
+            self.hooked.insert(running.resolve(name));
+        }
+        for name in &hooks.vlan_tables {
+            self.hooked_tables.insert(running.resolve(name));
+        }
+        for (name, mtu) in &hooks.mtus {
+            self.hooked_mtus.insert(running.resolve(name), *mtu);
+        }
     }
 }
 

@@ -454,10 +454,9 @@ pub(super) fn derive_carriers<'a>(change: &Change<'a>, links: &mut Links<'a>) {
         let Some(link) = links.get(name).filter(|link| link.admin_up == Some(true)) else {
             continue;
         };
-        let parent = link.link.as_ref().filter(|_| link.vlan.is_some());
-        let lower: Vec<&str> = match parent {
-            Some(parent) => vec![parent.as_str()],
-            None => links.ports(name).to_vec(),
+        let lower: Vec<&str> = match &link.link {
+            Some(parent) if link.vlan.is_some() => vec![parent.as_str()],
+            _ => links.ports(name).to_vec(),
         };
         if has_unchanged_lower_links(change, links, link, &lower) {
             continue;
@@ -479,18 +478,22 @@ fn has_unchanged_lower_links(
     lower: &[&str],
 ) -> bool {
     let (running, name) = (change.running, link.name.as_str());
-    let has_same_ports = || {
-        lower.len() == running.ports(name).len()
-            && lower.iter().all(|port| running.master(port) == Some(name))
+    let Some(before) = running.link(name) else {
+        return false;
     };
-    let carrier = |link: &Link| link.carrier;
-    link.carrier.is_some()
-        && running
-            .link(name)
-            .is_some_and(|before| before.bond == link.bond)
-        && (link.vlan.is_some() || has_same_ports())
-        && (lower.iter())
-            .all(|below| running.link(below).map(carrier) == links.get(below).map(carrier))
+    if link.carrier.is_none() || before.bond != link.bond {
+        return false;
+    }
+
+    let has_same_ports = lower.len() == running.ports(name).len()
+        && lower.iter().all(|port| running.master(port) == Some(name));
+    if link.vlan.is_none() && !has_same_ports {
+        return false;
+    }
+
+    lower.iter().all(|below| {
+        running.link(below).map(|link| link.carrier) == links.get(below).map(|link| link.carrier)
+    })
 }
 
 /// Returns whether enough `lower` links have a carrier to give this virtual link one, or `None` if

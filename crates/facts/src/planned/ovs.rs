@@ -95,9 +95,13 @@ fn planned_bridge<'a>(
     mut ports: Ports<'a>,
     running: Option<&'a OvsBridge>,
 ) -> OvsBridge {
-    let before = running.into_iter().flat_map(|bridge| &bridge.ports);
-    let before = before.filter_map(|port| Some((port.name.as_deref()?, port)));
-    for (port_name, port) in before.clone() {
+    let mut running_order = Vec::new();
+    for port in running.into_iter().flat_map(|bridge| &bridge.ports) {
+        let Some(port_name) = port.name.as_deref() else {
+            continue;
+        };
+        running_order.push(port_name);
+
         let is_declared = [&change.next, &change.current].iter().any(|files| {
             files.stanza(port_name).is_some_and(|stanza| stanza.is_ovs)
                 || files.masters.contains_key(port_name)
@@ -115,7 +119,7 @@ fn planned_bridge<'a>(
     );
     OvsBridge {
         name: Some(name.to_owned()),
-        ports: in_order(ports, before.map(|(name, _)| name)),
+        ports: in_order(ports, running_order.into_iter()),
         stp: stp.unwrap_or(false),
     }
 }
@@ -123,30 +127,6 @@ fn planned_bridge<'a>(
 /// Predicts a port's interfaces and VLAN settings from its `ovs_` options.
 fn planned_port(change: &Change<'_>, name: &str, conf: &ConfOvs) -> OvsPort {
     let running = change.running.ovs_ports.get(name).copied();
-    let kind = match conf.kind {
-        Some(OvsType::Bridge | OvsType::IntPort) => Some(OvsInterfaceKind::Internal),
-        Some(OvsType::PatchPort) => Some(OvsInterfaceKind::Patch),
-        Some(OvsType::Tunnel) => conf.tunnel_type.as_deref().map(OvsInterfaceKind::from_word),
-        _ => None,
-    };
-
-    let names: Vec<&str> = match conf.kind {
-        Some(OvsType::Bond) => conf
-            .members
-            .iter()
-            .map(|member| change.running.resolve(member))
-            .collect(),
-        _ => vec![name],
-    };
-    let mut interfaces = BTreeMap::new();
-    for member in names {
-        let interface = OvsInterface {
-            name: Some(member.to_owned()),
-            kind: kind.clone(),
-        };
-        interfaces.insert(member, interface);
-    }
-    let order = running.into_iter().flat_map(|port| &port.interfaces);
 
     let tag = change.strict_setting(
         name,
@@ -171,11 +151,42 @@ fn planned_port(change: &Change<'_>, name: &str, conf: &ConfOvs) -> OvsPort {
         trunks: trunks.unwrap_or_default(),
         // Without a `vlan_mode`, a tag makes an access port.
         is_access: is_access.unwrap_or(tag.is_some()),
-        interfaces: in_order(
-            interfaces,
-            order.filter_map(|interface| interface.name.as_deref()),
-        ),
+        interfaces: planned_interfaces(change, name, conf),
     }
+}
+
+/// Predicts a port's interfaces: the members of a bond, or else one with the port's own name.
+fn planned_interfaces(change: &Change<'_>, name: &str, conf: &ConfOvs) -> Vec<OvsInterface> {
+    let kind = match conf.kind {
+        Some(OvsType::Bridge | OvsType::IntPort) => Some(OvsInterfaceKind::Internal),
+        Some(OvsType::PatchPort) => Some(OvsInterfaceKind::Patch),
+        Some(OvsType::Tunnel) => conf.tunnel_type.as_deref().map(OvsInterfaceKind::from_word),
+        _ => None,
+    };
+    let names: Vec<&str> = match conf.kind {
+        Some(OvsType::Bond) => conf
+            .members
+            .iter()
+            .map(|member| change.running.resolve(member))
+            .collect(),
+        _ => vec![name],
+    };
+
+    let mut interfaces = BTreeMap::new();
+    for member in names {
+        let interface = OvsInterface {
+            name: Some(member.to_owned()),
+            kind: kind.clone(),
+        };
+        interfaces.insert(member, interface);
+    }
+
+    let running = change.running.ovs_ports.get(name).copied();
+    let running_order = running
+        .into_iter()
+        .flat_map(|port| &port.interfaces)
+        .filter_map(|interface| interface.name.as_deref());
+    in_order(interfaces, running_order)
 }
 
 fn planned_bonds(change: &Change<'_>, bridges: &[OvsBridge], running: &[OvsBond]) -> Vec<OvsBond> {
@@ -222,7 +233,8 @@ fn planned_bond(change: &Change<'_>, port: &OvsPort, running: Option<&OvsBond>) 
         .iter()
         .filter_map(|interface| interface.name.as_deref())
         .collect();
-    if let Some(running) = running.filter(|_| keeps_lacp)
+    if keeps_lacp
+        && let Some(running) = running
         && running.members.len() == members.len()
         && running
             .members
@@ -235,14 +247,10 @@ fn planned_bond(change: &Change<'_>, port: &OvsPort, running: Option<&OvsBond>) 
         });
     }
 
-    let member = |name: &str| OvsBondMember {
-        name: name.to_owned(),
-        enabled: match change.running.link(name) {
-            Some(link) => link.carrier,
-            None => Some(change.next.creates(name)),
-        },
-    };
-    let members: Vec<OvsBondMember> = members.into_iter().map(member).collect();
+    let members: Vec<OvsBondMember> = members
+        .into_iter()
+        .map(|member| new_member(change, member))
+        .collect();
     let active = members.iter().find(|member| member.enabled == Some(true));
     Some(OvsBond {
         name: name.to_owned(),
@@ -252,4 +260,14 @@ fn planned_bond(change: &Change<'_>, port: &OvsPort, running: Option<&OvsBond>) 
         active_member: active.map(|member| member.name.clone()),
         members,
     })
+}
+
+fn new_member(change: &Change<'_>, name: &str) -> OvsBondMember {
+    OvsBondMember {
+        name: name.to_owned(),
+        enabled: match change.running.link(name) {
+            Some(link) => link.carrier,
+            None => Some(change.next.creates(name)),
+        },
+    }
 }

@@ -95,39 +95,14 @@ pub(super) fn plan(change: &Change<'_>, links: &Links<'_>, running: Option<&Rout
 
     let mut routes = running.cloned().unwrap_or_default();
     routes.lookups = planner.unexplained_lookups(&routes);
-    routes.table.retain_mut(|route| {
-        let discards = route.next_hops.is_empty();
-        let hops = route
-            .next_hops
-            .iter()
-            .filter(|hop| planner.keeps_hop(route, hop));
-        route.next_hops = hops.cloned().collect();
-        discards || !route.next_hops.is_empty()
-    });
-    planner.add_connected_routes(
-        &mut routes.table,
-        running.is_some_and(|routes| !routes.table.is_empty()),
-    );
-
-    // The kernel refuses a second route with the same destination and metric.
-    let table = routes.table.iter();
-    let mut taken: BTreeSet<_> = table
-        .map(|route| (route.destination, route.metric))
-        .collect();
-    for (destination, metric, hop) in new {
-        if planner.is_up(&hop.interface) && taken.insert((destination, metric)) {
-            routes.table.push(Route {
-                destination,
-                metric,
-                origin: RouteOrigin::Static,
-                next_hops: vec![hop],
-            });
-        }
-    }
-
     routes
         .neighbours
         .retain(|entry| planner.is_up(&entry.interface));
+
+    let is_known = !routes.table.is_empty();
+    planner.remove_lost_routes(&mut routes.table);
+    planner.add_connected_routes(&mut routes.table, is_known);
+    planner.add_declared_routes(&mut routes.table, new);
     routes
 }
 
@@ -229,6 +204,21 @@ impl Planner<'_> {
             .is_some_and(|link| link.admin_up != Some(false))
     }
 
+    /// Removes the next hops that do not stay, and the routes that lose their last one.
+    fn remove_lost_routes(&self, table: &mut Vec<Route>) {
+        table.retain_mut(|route| {
+            // A route without a next hop discards packets, and rests on no interface.
+            if route.next_hops.is_empty() {
+                return true;
+            }
+
+            let mut hops = route.next_hops.clone();
+            hops.retain(|hop| self.keeps_hop(route, hop));
+            route.next_hops = hops;
+            !route.next_hops.is_empty()
+        });
+    }
+
     /// Whether a next hop of a running route stays.
     fn keeps_hop(&self, route: &Route, hop: &NextHop) -> bool {
         let (name, destination) = (hop.interface.as_str(), route.destination);
@@ -321,6 +311,26 @@ impl Planner<'_> {
                         interface: link.name.clone(),
                         gateway: None,
                     }],
+                });
+            }
+        }
+    }
+
+    /// Adds the declared routes whose interface is up.
+    fn add_declared_routes(&self, table: &mut Vec<Route>, declared: Vec<RouteKey>) {
+        // The kernel refuses a second route with the same destination and metric.
+        let mut taken: BTreeSet<_> = table
+            .iter()
+            .map(|route| (route.destination, route.metric))
+            .collect();
+
+        for (destination, metric, hop) in declared {
+            if self.is_up(&hop.interface) && taken.insert((destination, metric)) {
+                table.push(Route {
+                    destination,
+                    metric,
+                    origin: RouteOrigin::Static,
+                    next_hops: vec![hop],
                 });
             }
         }

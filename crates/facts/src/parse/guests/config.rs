@@ -398,11 +398,10 @@ fn parse_disk(slot: &str, value: &str, kind: &GuestKind) -> GuestDisk {
         Some(DiskOrigin::Host)
     } else if is_cloud_init_volume(place) {
         Some(DiskOrigin::CloudInit)
+    } else if is_linked_clone(place) {
+        Some(DiskOrigin::LinkedClone)
     } else {
-        // `base-100-disk-0/vm-101-disk-0`, or `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
-        let mut parents = place.rsplit([':', '/']).skip(1);
-        let is_template = |name: &str| name.starts_with("base") && name.contains("-disk-");
-        parents.any(is_template).then_some(DiskOrigin::LinkedClone)
+        None
     };
 
     let storage = place.split_once(':').map(|(storage, _)| storage);
@@ -422,16 +421,21 @@ fn is_cloud_init_volume(place: &str) -> bool {
     volume == "cloudinit" || (volume.starts_with("vm-") && volume.ends_with("-cloudinit"))
 }
 
+/// Whether the volume is below a template's disk, as in `base-100-disk-0/vm-101-disk-0` or
+/// `100/base-100-disk-0.qcow2/101/vm-101-disk-0.qcow2`.
+fn is_linked_clone(place: &str) -> bool {
+    let mut parents = place.rsplit([':', '/']).skip(1);
+    parents.any(|name| name.starts_with("base") && name.contains("-disk-"))
+}
+
 /// Parses a network card, such as `virtio=02:00:00:00:00:01,bridge=vmbr0,tag=10` or
 /// `name=eth0,bridge=vmbr0,tag=10`.
 fn parse_net(slot: &str, value: &str, line: Line<'_>, bad_lines: &mut BadLines) -> GuestNet {
-    let vlan = property(value, "tag").and_then(|tag| {
-        let read = tag.parse().ok().and_then(|id| VlanId::new(id).ok());
-        if read.is_none() {
-            bad_lines.push(BadLine::new(line, "the tag is not a VLAN id: 1 to 4094"));
-        }
-        read
-    });
+    let tag = property(value, "tag");
+    let vlan = tag.and_then(|tag| VlanId::new(tag.parse().ok()?).ok());
+    if tag.is_some() && vlan.is_none() {
+        bad_lines.push(BadLine::new(line, "the tag is not a VLAN id: 1 to 4094"));
+    }
 
     // A container uses `hwaddr`. A VM has the address in the first property, after the card model:
     // `virtio=02:…`.
@@ -490,10 +494,9 @@ fn parse_passthrough(slot: &str, value: &str) -> Option<Passthrough> {
     }
 
     let mapping = property(value, "mapping");
-    let plain = ["host", "path"]
-        .into_iter()
-        .find_map(|key| property(value, key));
-    let device = plain.or(property(value, ""));
+    let device = property(value, "host")
+        .or(property(value, "path"))
+        .or(property(value, ""));
 
     if mapping.is_none() && device.is_none_or(|device| matches!(device, "spice" | "socket")) {
         return None;
@@ -503,8 +506,11 @@ fn parse_passthrough(slot: &str, value: &str) -> Option<Passthrough> {
     }
 
     // `host=spice` takes precedence over the other properties.
-    let spice = properties(value).any(|(key, word)| key == "host" && word == "spice");
-    (!spice).then(|| Passthrough {
+    if properties(value).any(|(key, word)| key == "host" && word == "spice") {
+        return None;
+    }
+
+    Some(Passthrough {
         slot: slot.to_owned(),
         mapping: mapping.map(str::to_owned),
         device: device.map(str::to_owned),

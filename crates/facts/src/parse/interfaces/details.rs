@@ -134,16 +134,20 @@ pub(super) fn apply_ovs_stp(details: &mut Details, option: &str) {
 
 /// Parses `10,20,30-40` into sorted ids.
 fn parse_trunks(list: &str) -> Vec<u16> {
-    let range = |part: &str| {
+    let mut ranges: Vec<(u16, u16)> = Vec::new();
+    for part in list.split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some((first.parse::<u16>().ok()?, last.parse::<u16>().ok()?))
-    };
-    let mut ranges: Vec<_> = list.split(',').filter_map(range).collect();
+        if let (Ok(first), Ok(last)) = (first.parse::<u16>(), last.parse::<u16>()) {
+            ranges.push((first, last));
+        }
+    }
     ranges.sort_unstable();
+
     let mut ids: Vec<u16> = Vec::new();
     for (first, last) in ranges {
-        let unused = ids.last().map_or(0, |id| id + 1);
-        ids.extend(first.max(unused)..=last.min(4095));
+        // Ranges can overlap.
+        let first_unused = ids.last().map_or(0, |id| id + 1);
+        ids.extend(first.max(first_unused)..=last.min(4095));
     }
     ids
 }

@@ -30,14 +30,7 @@ fn is_harmless(word: &str) -> bool {
 pub(super) fn record_effects(details: &mut Details, own: &str, text: &str) {
     let text = text.split_once(" #").map_or(text, |(text, _)| text);
     for command in text.split([';', '&', '|']) {
-        let words = command.split_whitespace();
-        let words: Vec<&str> = words
-            .map(|word| match word.trim_matches(['"', '\'']) {
-                "$IFACE" | "${IFACE}" => own,
-                word => word,
-            })
-            .take_while(|word| !word.starts_with('>') && !word.starts_with("2>"))
-            .collect();
+        let words = command_words(command, own);
         let Some((program, arguments)) = words.split_first() else {
             continue;
         };
@@ -47,8 +40,8 @@ pub(super) fn record_effects(details: &mut Details, own: &str, text: &str) {
             "ip" => record_ip_command(hooks, arguments),
             "route" => record_route_command(hooks, arguments),
             "bridge" => record_bridge_command(hooks, arguments),
-            "echo" => (!command.contains("/sys/class/") && !command.contains("/sys/devices/"))
-                .then_some(()),
+            "echo" if command.contains("/sys/class/") || command.contains("/sys/devices/") => None,
+            "echo" => Some(()),
             "ovs-vsctl" => {
                 for option in arguments {
                     apply_ovs_stp(details, option);
@@ -61,6 +54,19 @@ pub(super) fn record_effects(details: &mut Details, own: &str, text: &str) {
         };
         details.hooks.has_unknown |= is_known.is_none();
     }
+}
+
+/// Returns a command's words up to its first redirection, without quotes and with `own` in place of
+/// `$IFACE`.
+fn command_words<'a>(command: &'a str, own: &'a str) -> Vec<&'a str> {
+    command
+        .split_whitespace()
+        .map(|word| match word.trim_matches(['"', '\'']) {
+            "$IFACE" | "${IFACE}" => own,
+            word => word,
+        })
+        .take_while(|word| !word.starts_with('>') && !word.starts_with("2>"))
+        .collect()
 }
 
 fn word_after<'a>(words: &[&'a str], key: &str) -> Option<&'a str> {
@@ -92,13 +98,7 @@ fn record_ip_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     let object_is = |full: &str| full.starts_with(object);
 
     if object_is("address") && adds {
-        let own = ConfAddress {
-            peer: word_after(rest, "peer").and_then(|peer| Some(parse_address(peer)?.address)),
-            ..rest.iter().find_map(|word| parse_address(word))?
-        };
-        hooks
-            .addresses
-            .push((interface_name(word_after(rest, "dev")?)?, own));
+        hooks.addresses.push(parse_ip_address(rest)?);
     } else if object_is("route") && adds {
         if word_after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
             hooks.has_policy = true;
@@ -118,17 +118,7 @@ fn record_ip_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
 /// Records the interface, master and MTU that an `ip link` command names. Returns `None` if it has
 /// other effects.
 fn record_ip_link_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
-    let unnamed = match words {
-        ["link", _, own, ..] | ["up" | "down", own, ..] | [own, ..] => Some(*own),
-        [] => None,
-    };
-    let named =
-        word_after(words, "dev").filter(|_| !words.contains(&"type") && !words.contains(&"remote"));
-    let head = words.split(|word| *word == "type").next()?;
-    let own = word_after(head, "name")
-        .or(named)
-        .or(unnamed.filter(|own| *own != "dev"));
-    let own = interface_name(own.or(word_after(head, "dev"))?)?;
+    let own = interface_name(link_operand(words)?)?;
 
     if let Some(mtu) = word_after(words, "mtu") {
         hooks.mtus.push((own.clone(), mtu.parse().ok()?));
@@ -139,6 +129,38 @@ fn record_ip_link_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
         .extend(word_after(words, "master").and_then(interface_name));
     // Settings such as `type bond mode 1` are not recorded.
     (!words.contains(&"type")).then_some(())
+}
+
+/// Returns the word that names the interface in the arguments of an `ip link` command.
+fn link_operand<'a>(words: &[&'a str]) -> Option<&'a str> {
+    let before_type = words.split(|word| *word == "type").next()?;
+    if let Some(name) = word_after(before_type, "name") {
+        return Some(name);
+    }
+
+    // When a device or tunnel is created, `dev` can be the interface below it.
+    let creates = words.contains(&"type") || words.contains(&"remote");
+    if !creates && let Some(name) = word_after(words, "dev") {
+        return Some(name);
+    }
+
+    let positional = match words {
+        ["link", _, own, ..] | ["up" | "down", own, ..] | [own, ..] => *own,
+        [] => return None,
+    };
+    if positional == "dev" {
+        return word_after(before_type, "dev");
+    }
+    Some(positional)
+}
+
+/// Parses the arguments of `ip address add` into the interface and its address.
+fn parse_ip_address(words: &[&str]) -> Option<(String, ConfAddress)> {
+    let interface = interface_name(word_after(words, "dev")?)?;
+    let mut address = words.iter().find_map(|word| parse_address(word))?;
+    let peer = word_after(words, "peer").and_then(parse_address);
+    address.peer = peer.map(|peer| peer.address);
+    Some((interface, address))
 }
 
 /// Parses the arguments of `ip route add`. Returns `None` for a multipath route.
@@ -191,7 +213,11 @@ fn build_route(
         Some(word) => Some(interface_name(word)?),
         None => None,
     };
-    (gateway.is_some() || interface.is_some()).then(|| ConfRoute {
+    if gateway.is_none() && interface.is_none() {
+        return None;
+    }
+
+    Some(ConfRoute {
         destination,
         gateway,
         interface,
@@ -217,8 +243,12 @@ fn record_other_command(hooks: &mut Hooks, program: &str, words: &[&str]) -> Opt
     let named = match (program, words) {
         ("ifup" | "ifenslave", names) | ("brctl", ["addbr" | "addif", names @ ..]) => names,
         ("ifconfig", [own, ..]) => {
-            let mtu = word_after(words, "mtu").and_then(|mtu| mtu.parse().ok());
-            hooks.mtus.extend(interface_name(own).zip(mtu));
+            if let Some(name) = interface_name(own)
+                && let Some(mtu) = word_after(words, "mtu")
+                && let Ok(mtu) = mtu.parse::<u32>()
+            {
+                hooks.mtus.push((name, mtu));
+            }
             std::slice::from_ref(own)
         }
         ("vconfig", ["add", parent, id]) => {

@@ -304,7 +304,11 @@ fn split_word(text: &str) -> (&str, &str) {
 fn vlan_by_name(name: &str) -> Option<ConfVlan> {
     let (device, id) = name.rsplit_once('.')?;
     let is_number = !id.is_empty() && id.bytes().all(|digit| digit.is_ascii_digit());
-    (is_number && !device.is_empty()).then(|| ConfVlan {
+    if !is_number || device.is_empty() {
+        return None;
+    }
+
+    Some(ConfVlan {
         id: id.parse().ok().and_then(|id| VlanId::new(id).ok()),
     })
 }

@@ -67,8 +67,6 @@ pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Optio
     let words: Vec<&str> = head.split(' ').take(3).collect();
     let is_driver = words.first().is_some_and(|word| DRIVERS.contains(word));
     let is_genuine = has_device || (is_driver && head.len() > PROCESS_NAME_BYTES);
-    let bus_address = words.get(1).filter(|word| is_genuine && word.contains(':'));
-    let bus_address = bus_address.map(|word| word.chars().take(MAX_NAME_BYTES).collect());
 
     let known = match Card::parse_with_bus_id(message).filter(|_| is_genuine) {
         Some(card) => card.meaning_and_port(),
@@ -76,7 +74,7 @@ pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Optio
         None if classify_without_bus_id(message.get(..PROCESS_NAME_BYTES)?).is_some() => None,
         None => classify_without_bus_id(message),
     };
-    let line = match known {
+    let mut line = match known {
         Some(known) => CardLine::from_meaning_and_port(known),
         None if is_driver && is_genuine => CardLine {
             meaning: is_error.then_some(Meaning::CardError),
@@ -85,10 +83,14 @@ pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Optio
         },
         None => return None,
     };
-    Some(CardLine {
-        bus_address,
-        ..line
-    })
+
+    line.bus_address = match words.get(1) {
+        Some(word) if is_genuine && word.contains(':') => {
+            Some(word.chars().take(MAX_NAME_BYTES).collect())
+        }
+        _ => None,
+    };
+    Some(line)
 }
 
 impl CardLine {
@@ -222,14 +224,13 @@ impl<'a> Card<'a> {
         let what = what.strip_prefix("is ").unwrap_or(what);
 
         // A line like "Link down for VF 3" is about another device.
-        let is_end = |rest: &str| {
-            !rest.starts_with(" for ") && !rest.starts_with(|next: char| next.is_alphanumeric())
-        };
-        if what.strip_prefix("down").is_some_and(is_end) {
-            return Some(Meaning::CarrierLost);
+        let end = what.find(|letter: char| !letter.is_alphanumeric());
+        let (state, rest) = what.split_at_checked(end.unwrap_or(what.len()))?;
+        match state {
+            _ if rest.starts_with(" for ") => None,
+            "down" => Some(Meaning::CarrierLost),
+            "up" => Some(Meaning::CardIsBack),
+            _ => None,
         }
-        what.strip_prefix("up")
-            .is_some_and(is_end)
-            .then_some(Meaning::CardIsBack)
     }
 }

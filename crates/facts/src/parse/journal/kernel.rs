@@ -184,13 +184,18 @@ fn is_about_process(text: &str) -> bool {
         return true;
     }
 
-    let brackets = text.match_indices('[').map(|(start, _)| start);
-    brackets
-        .take_while(|start| *start <= PROCESS_NAME_BYTES)
-        .any(|start| {
-            let inside = text.get(start + 1..).and_then(|rest| rest.split_once(']'));
-            inside.is_some_and(|(pid, _)| pid.parse::<u32>().is_ok())
-        })
+    for (start, _) in text.match_indices('[') {
+        if start > PROCESS_NAME_BYTES {
+            break;
+        }
+        if let Some(rest) = text.get(start + 1..)
+            && let Some((pid, _)) = rest.split_once(']')
+            && pid.parse::<u32>().is_ok()
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns the process of `pvestatd[1234]: segfault at …` or `traps: pvestatd[1234] trap …`.
