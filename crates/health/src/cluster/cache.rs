@@ -45,6 +45,21 @@ struct SearchInput {
     other: Box<dyn Any + Send>,
 }
 
+impl SearchInput {
+    /// Whether both have the same nodes, the very same facts, and an equal `other` of type `O`.
+    fn matches<O: Any + PartialEq>(&self, input: &Self) -> bool {
+        self.nodes == input.nodes
+            && self.other.downcast_ref::<O>() == input.other.downcast_ref::<O>()
+            && self.fact_addresses().eq(input.fact_addresses())
+    }
+
+    fn fact_addresses(&self) -> impl Iterator<Item = Option<*const Fact>> {
+        self.facts
+            .iter()
+            .map(|fact| fact.as_ref().map(Weak::as_ptr))
+    }
+}
+
 impl Cache {
     /// Returns the cached value, or computes it with `init`, which gets the last outdated value.
     /// Returns `None` if the cache holds a value of another type.
@@ -86,7 +101,9 @@ impl Cache {
     ) -> bool {
         let mut checked = self.lock_checked();
         let alike = checked.alike.entry(family).or_default();
-        let (mut known, mut new): (Option<&Fact>, Vec<&Fact>) = (None, Vec::new());
+
+        let mut known: Option<&Fact> = None;
+        let mut new: Vec<&Fact> = Vec::new();
         for &fact in facts {
             if alike.iter().any(|weak| weak.as_ptr() == Arc::as_ptr(fact)) {
                 known = Some(&**fact);
@@ -117,31 +134,31 @@ impl Cache {
         other: O,
         search: impl FnOnce() -> Vec<T>,
     ) -> Vec<T> {
-        let mut input = SearchInput {
+        let mut facts = Vec::with_capacity(nodes.len() * families.len());
+        for node in nodes {
+            for family in families {
+                facts.push(node.shared_fact(*family).map(Arc::downgrade));
+            }
+        }
+        let input = SearchInput {
             nodes: nodes.iter().map(|node| node.name().clone()).collect(),
-            facts: Vec::new(),
+            facts,
             other: Box::new(other),
         };
-        for node in nodes {
-            let facts = families.iter().map(|family| node.shared_fact(*family));
-            input
-                .facts
-                .extend(facts.map(|fact| fact.map(Arc::downgrade)));
-        }
-        let address = |fact: &Option<Weak<Fact>>| fact.as_ref().map(Weak::as_ptr);
-        let is_known = self.lock_checked().in_vain.get(name).is_some_and(|last| {
-            let addresses = last.facts.iter().map(address);
-            last.nodes == input.nodes
-                && last.other.downcast_ref::<O>() == input.other.downcast_ref()
-                && addresses.eq(input.facts.iter().map(address))
-        });
-        if is_known {
+
+        let was_in_vain = self
+            .lock_checked()
+            .in_vain
+            .get(name)
+            .is_some_and(|last| last.matches::<O>(&input));
+        if was_in_vain {
             #[cfg(any(test, feature = "testing"))]
             if super::testing::VERIFIES_CACHE.load(std::sync::atomic::Ordering::Relaxed) {
                 assert!(search().is_empty(), "{name} reads more than it declares");
             }
             return Vec::new();
         }
+
         let found = search();
         if found.is_empty() {
             self.lock_checked().in_vain.insert(name, input);

@@ -92,22 +92,19 @@ impl Cluster {
     /// Ages come from the node's own clock. A fact is left out if the agent has not read it yet, or
     /// if its timestamp is in the future.
     pub fn of_one(name: &NodeName, report: &NodeReport, now: Now) -> Self {
-        let held = |family: &Family| {
-            let fact = Some(report.fact(*family)).filter(|fact| *fact != family.never_heard())?;
-            let age_ms = match fact.read_state().at {
-                Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
-                None => 0,
-            };
-            let read_at_ms = now.mono_ms.cast_signed().checked_sub(age_ms)?;
-            let fact = Arc::new(fact);
-            (age_ms >= 0).then_some((*family, HeldFact { fact, read_at_ms }))
-        };
+        let mut facts = BTreeMap::new();
+        for &family in Family::ALL {
+            if let Some(held) = held_fact(report, family, now) {
+                facts.insert(family, held);
+            }
+        }
         let seen = NodeFacts {
             connection: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
-            facts: Arc::new(Family::ALL.iter().filter_map(held).collect()),
+            facts: Arc::new(facts),
             ..NodeFacts::never_heard()
         };
+
         let mut cluster = Self::default();
         cluster.apply(name, seen, now);
         cluster.recall_last_working(name, report);
@@ -195,6 +192,27 @@ impl Cluster {
         let found = entries.find(|entry| entry.node_id == Some(id.get()))?;
         NodeName::new(found.name.clone()?).ok()
     }
+}
+
+/// Returns one fact of a report with the time of its reading, unless it is unread or from the future.
+fn held_fact(report: &NodeReport, family: Family, now: Now) -> Option<HeldFact> {
+    let fact = report.fact(family);
+    if fact == family.never_heard() {
+        return None;
+    }
+
+    let age_ms = match fact.read_state().at {
+        Some(at) => now.unix_ms.checked_sub(at.as_millisecond())?,
+        None => 0,
+    };
+    if age_ms < 0 {
+        return None;
+    }
+
+    Some(HeldFact {
+        read_at_ms: now.mono_ms.cast_signed().checked_sub(age_ms)?,
+        fact: Arc::new(fact),
+    })
 }
 
 /// A view of a reporting node that exposes only its fresh facts.

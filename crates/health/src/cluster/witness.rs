@@ -13,7 +13,7 @@
 use std::borrow::Cow;
 use std::cmp::Reverse;
 
-use super::{FreshNode, Node};
+use super::{Cluster, FreshNode, Node};
 use crate::cluster::ConnectionState;
 use facts::ceph::{Ceph, DaemonKind};
 use facts::corosync_conf::CorosyncConf;
@@ -142,27 +142,39 @@ pub fn nodelist<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Cor
     let mut copies = accounts(nodes, local_conf);
     if copies.len() > 1 {
         let quorate = quorate(nodes);
-        let enrolled = || cluster.nodes.values().map(|node| &**node);
-        copies.sort_by_cached_key(|copy| {
-            let in_quorum = copy
-                .witnesses
-                .iter()
-                .filter(|node| is_among(node, &quorate))
-                .count();
-            let remembered = enrolled().filter(|node| last_reported_conf(node) == Some(copy.value));
-            Reverse((
-                (in_quorum >= NEEDED).then_some(in_quorum),
-                copy.witnesses.len(),
-                Reverse(count_nodelist_mismatches(copy.value, enrolled())),
-                remembered.count(),
-                in_quorum,
-                copy.value.totem.config_version,
-            ))
-        });
+        copies.sort_by_cached_key(|copy| Reverse(credibility(copy, &quorate, cluster)));
     }
 
     let agreed = copies.first()?;
     Some((agreed.witnesses.first()?.name(), agreed.value))
+}
+
+/// Returns a sort key for one version of corosync.conf. The most credible one has the highest.
+fn credibility(
+    copy: &Account<'_, &CorosyncConf>,
+    quorate: &[&FreshNode<'_>],
+    cluster: &Cluster,
+) -> impl Ord + use<> {
+    let in_quorum = copy
+        .witnesses
+        .iter()
+        .filter(|node| is_among(node, quorate))
+        .count();
+    let mismatches = count_nodelist_mismatches(copy.value, cluster);
+    let last_reports = cluster
+        .nodes
+        .values()
+        .filter(|node| last_reported_conf(node) == Some(copy.value))
+        .count();
+
+    (
+        (in_quorum >= NEEDED).then_some(in_quorum),
+        copy.witnesses.len(),
+        Reverse(mismatches),
+        last_reports,
+        in_quorum,
+        copy.value.totem.config_version,
+    )
 }
 
 /// Returns the nodes and the quorum settings that corosync runs with.
@@ -231,12 +243,9 @@ fn last_reported_conf(node: &Node) -> Option<&CorosyncConf> {
 }
 
 /// Counts the enrolled nodes that a nodelist lacks, and its entries that are not enrolled.
-fn count_nodelist_mismatches<'a>(
-    conf: &CorosyncConf,
-    enrolled: impl Iterator<Item = &'a Node>,
-) -> (usize, usize) {
+fn count_nodelist_mismatches(conf: &CorosyncConf, cluster: &Cluster) -> (usize, usize) {
     let (mut lacking, mut listed) = (0, 0);
-    for node in enrolled {
+    for node in cluster.nodes.values() {
         let mut names = conf.nodes.iter().map(|entry| entry.name.as_deref());
         if names.any(|name| name == Some(node.name.as_str())) {
             listed += 1;

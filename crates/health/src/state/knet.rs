@@ -452,11 +452,9 @@ impl Health<'_> {
         for peer in self.enrolled() {
             let is_running = running.iter().any(|node| *node.name() == peer.name);
             if !is_running && self.membership_status(&peer.name).state != State::Broken {
-                links.extend(
-                    running
-                        .iter()
-                        .map(|node| self.knet_status(node, &peer.name, link)),
-                );
+                for node in &running {
+                    links.push(self.knet_status(node, &peer.name, link));
+                }
             }
         }
 

@@ -14,7 +14,7 @@ use ipnet::IpNet;
 
 use super::{Guest, Health};
 use crate::cluster::Node;
-use crate::topology::{Need, Stack, network_of};
+use crate::topology::{Stack, network_of};
 
 /// How long the interfaces of a silent node still count. The conflict can have silenced its agent,
 /// but later its card may have been moved to another node.
@@ -74,24 +74,24 @@ impl Health<'_> {
     /// Returns the active interfaces through which the node sends its own traffic, each once.
     fn host_endpoints<'n>(&'n self, node: &'n Node) -> Vec<Endpoint<'n>> {
         let mut endpoints: Vec<Endpoint<'n>> = Vec::new();
-        let needs = self
-            .needs_of(&node.name)
-            .filter(|need| !need.purpose.is_guest_network());
-        for stack in needs
-            .flat_map(Need::stacks)
-            .filter(|stack| !stack.ports.is_empty())
-        {
-            let mut links = node.seen.links().into_iter().flatten();
-            if let Some(link) = links.find(|link| Some(&link.name) == stack.top())
-                && let Some(mac) = active_mac(link)
-                && endpoints.iter().all(|known| known.link.name != link.name)
-            {
-                endpoints.push(Endpoint {
-                    node: &node.name,
-                    link,
-                    mac,
-                    stack,
-                });
+        for need in self.needs_of(&node.name) {
+            if need.purpose.is_guest_network() {
+                continue;
+            }
+
+            for stack in need.stacks().filter(|stack| !stack.ports.is_empty()) {
+                let mut links = node.seen.links().into_iter().flatten();
+                if let Some(link) = links.find(|link| Some(&link.name) == stack.top())
+                    && let Some(mac) = active_mac(link)
+                    && endpoints.iter().all(|known| known.link.name != link.name)
+                {
+                    endpoints.push(Endpoint {
+                        node: &node.name,
+                        link,
+                        mac,
+                        stack,
+                    });
+                }
             }
         }
         endpoints
@@ -126,20 +126,38 @@ impl Health<'_> {
 
         for host in &self.nodes {
             for guest in host.guests().into_iter().flat_map(|guests| &guests.here) {
-                let cards = guest.config.iter().flat_map(|config| &config.nets);
-                let is_rival = cards
-                    .filter(|card| {
-                        !card.is_unplugged && card.hardware_address.as_ref() == Some(own.mac)
-                    })
-                    .filter_map(|card| self.graph.need(host.name(), &network_of(card)?))
-                    .flat_map(Need::stacks)
-                    .any(|stack| is_in_network_of(host.name(), stack, own.link, endpoints));
-                if is_rival && guest.running == Some(true) {
+                if guest.running == Some(true)
+                    && self.has_rival_card(host.name(), guest, own, endpoints)
+                {
                     rivals.push(Guest::new(host.name(), guest));
                 }
             }
         }
         rivals
+    }
+
+    /// Whether a guest on `host` has a plugged-in card with the hardware address of `own`, in its
+    /// network.
+    fn has_rival_card(
+        &self,
+        host: &NodeName,
+        guest: &facts::guests::Guest,
+        own: &Endpoint<'_>,
+        endpoints: &[Endpoint<'_>],
+    ) -> bool {
+        for card in guest.config.iter().flat_map(|config| &config.nets) {
+            if !card.is_unplugged
+                && card.hardware_address.as_ref() == Some(own.mac)
+                && let Some(network) = network_of(card)
+                && let Some(need) = self.graph.need(host, &network)
+                && need
+                    .stacks()
+                    .any(|stack| is_in_network_of(host, stack, own.link, endpoints))
+            {
+                return true;
+            }
+        }
+        false
     }
 }
 

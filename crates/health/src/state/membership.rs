@@ -107,7 +107,10 @@ pub fn peers_that_miss<'a>(
     // Of two nodes that miss each other, the one without quorum has left.
     let has_stayed =
         !has_quorate_peer && missing.len() == 1 && quorate.iter().any(|node| node.name() == name);
-    (!has_stayed && witness::is_fault(missing.len(), having)).then_some(missing)
+    if has_stayed {
+        return None;
+    }
+    witness::is_fault(missing.len(), having).then_some(missing)
 }
 
 /// Returns the longest time that corosync needs to drop a failed node from the membership: the sum

@@ -255,26 +255,27 @@ impl<'a> Health<'a> {
             }
         }
 
-        self.on_node(name, |node| {
-            let (state, words) = match node.power().map(|power| power.state) {
-                Some(PowerState::Booting) => (State::Degraded, "is booting"),
-                Some(PowerState::ShuttingDown) => (State::Degraded, "is shutting down"),
-                _ => (State::Working, "reports"),
-            };
-            let returned = node.node.past.last_return;
-            let since_ms = returned
-                .filter(|_| state == State::Working)
-                .map(|at| at.at_ms);
-            let mut status =
-                Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms);
-
-            if let Some(symptom) = host::symptoms(node).find(|symptom| host::degrades(symptom)) {
-                let words = host::describe(name, symptom);
-                status.include(Status::seen(State::Degraded, node, Family::Journal, words));
-            }
-            status
-        })
+        self.on_node(name, reporting_node_status)
     }
+}
+
+/// Judges a node that reports by its power state, and by the symptoms in its journal.
+fn reporting_node_status(node: &FreshNode<'_>) -> Status {
+    let name = node.name();
+    let returned_ms = node.node.past.last_return.map(|back| back.at_ms);
+    let (state, words, since_ms) = match node.power().map(|power| power.state) {
+        Some(PowerState::Booting) => (State::Degraded, "is booting", None),
+        Some(PowerState::ShuttingDown) => (State::Degraded, "is shutting down", None),
+        _ => (State::Working, "reports", returned_ms),
+    };
+    let mut status =
+        Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms);
+
+    if let Some(symptom) = host::symptoms(node).find(|symptom| host::degrades(symptom)) {
+        let words = host::describe(name, symptom);
+        status.include(Status::seen(State::Degraded, node, Family::Journal, words));
+    }
+    status
 }
 
 fn clock_status(node: &FreshNode<'_>) -> Status {

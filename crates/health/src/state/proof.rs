@@ -178,12 +178,10 @@ impl Health<'_> {
     fn misses_traffic_of_peers(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
         let traffic = self.traffic_on(node, stack);
         let knows_addresses = traffic.is_some_and(|traffic| traffic.addresses > 0);
-        let has_listened =
-            |time| receiving_interfaces(stack).all(|(port, _)| has_listened_for(node, port, time));
 
-        let is_silent = knows_addresses
-            || has_listened(SignedDuration::from_secs(Silence::LONG_S.cast_signed()));
-        let has_forgotten = !knows_addresses && has_listened(Bridge::AGEING);
+        let long_silence = SignedDuration::from_secs(Silence::LONG_S.cast_signed());
+        let is_silent = knows_addresses || has_stack_listened_for(node, stack, long_silence);
+        let has_forgotten = !knows_addresses && has_stack_listened_for(node, stack, Bridge::AGEING);
 
         for peer in self.nodes.iter().filter(|peer| peer.name() != node.name()) {
             if let Some(theirs) = self.graph.need(peer.name(), &need.purpose)
@@ -218,26 +216,30 @@ impl Health<'_> {
             return false;
         }
 
-        let hears_tags = receiving_interfaces(stack).any(|(port, _)| {
-            let mut heard = self.traffic_of(node).into_iter().flat_map(BTreeMap::keys);
-            heard.any(|(other, _)| other == port)
-        });
-        let hears_untagged = self.nodes.iter().any(|peer| {
-            let theirs = self.graph.need(peer.name(), &need.purpose);
-            let theirs = theirs.and_then(Need::only_stack);
-            theirs.is_some_and(|theirs| {
-                self.traffic_on(peer, theirs).is_some() || last_traffic_at(peer, theirs).is_some()
-            })
-        });
-        hears_tags && !hears_untagged
+        for peer in &self.nodes {
+            if let Some(theirs) = self.graph.need(peer.name(), &need.purpose)
+                && let Some(theirs) = theirs.only_stack()
+                && (self.traffic_on(peer, theirs).is_some()
+                    || last_traffic_at(peer, theirs).is_some())
+            {
+                return false;
+            }
+        }
+
+        let Some(traffic) = self.traffic_of(node) else {
+            return false;
+        };
+        receiving_interfaces(stack).any(|(port, _)| traffic.keys().any(|(other, _)| other == port))
     }
 
     /// Returns the best evidence that a network between nodes works: echo tests, frame tests,
     /// neighbours that answer, or traffic.
     fn peer_network_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
         let mut is_unanswered = false;
-        let with_peers = echoes(node).filter(|echo| echo.peer.is_some());
-        for echo in with_peers.filter(|echo| Some(echo.source) == need.address) {
+        for echo in echoes(node) {
+            if echo.peer.is_none() || Some(echo.source) != need.address {
+                continue;
+            }
             if echo.is_answered() || echo.is_filtered {
                 return Proof::Answer;
             }
@@ -435,6 +437,11 @@ pub(super) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
     let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
     let now_ms = node.now.unix_ms.saturating_add(skew_ms);
     SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
+}
+
+/// Whether all places at which the stack's frames arrive have been learning addresses for this long.
+fn has_stack_listened_for(node: &FreshNode<'_>, stack: &Stack, time: SignedDuration) -> bool {
+    receiving_interfaces(stack).all(|(port, _)| has_listened_for(node, port, time))
 }
 
 /// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of

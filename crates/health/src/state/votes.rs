@@ -70,8 +70,12 @@ pub fn listed_votes(conf: &CorosyncConf) -> Option<u32> {
     let is_on_purpose = quorum.last_man_standing == Some(true)
         || quorum.allow_downscale == Some(true)
         || quorum.expected_votes.is_some();
+    if is_on_purpose {
+        return None;
+    }
+
     let votes = conf.nodes.iter().map(|entry| entry.votes.unwrap_or(1));
-    (!is_on_purpose).then(|| votes.fold(0, u32::saturating_add))
+    Some(votes.fold(0, u32::saturating_add))
 }
 
 /// If the node has quorum only because its expected votes were lowered, returns the votes that it

@@ -121,12 +121,14 @@ fn lldp_far_end(
         }
     }
 
-    let past = reporter.node.past.ports.get(port);
-    let remembered = past
-        .filter(|past| past.lost_carrier_ms.is_some() && seen.is_empty())
-        .and_then(|past| past.chassis.as_ref());
-    if let Some(chassis) = remembered {
+    let mut remembered = None;
+    if seen.is_empty()
+        && let Some(past) = reporter.node.past.ports.get(port)
+        && past.lost_carrier_ms.is_some()
+        && let Some(chassis) = &past.chassis
+    {
         seen.insert((Some(chassis.id.as_str()), chassis.name.as_deref()));
+        remembered = Some(chassis);
     }
 
     let peer = seen
@@ -139,7 +141,7 @@ fn lldp_far_end(
 
     match chassis_on(neighbours, port) {
         Some((id, _)) => Some(FarEnd::Switch(id)),
-        None => Some(FarEnd::Switch(remembered?.id.clone())),
+        None => remembered.map(|chassis| FarEnd::Switch(chassis.id.clone())),
     }
 }
 

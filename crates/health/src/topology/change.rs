@@ -325,26 +325,22 @@ pub(super) fn compare(
             Some(planned) => comparison.harm_to_need(need, planned),
             None => Some(HarmKind::Defect(Defect::NoRoute)),
         };
-        harms.extend(kind.map(|kind| Harm {
-            is_fatal: kind.is_certain() && (need.is_vital() || need.purpose == Purpose::Management),
-            purpose: need.purpose.clone(),
-            kind,
-        }));
+        if let Some(kind) = kind {
+            let is_essential = need.is_vital() || need.purpose == Purpose::Management;
+            harms.push(Harm {
+                purpose: need.purpose.clone(),
+                is_fatal: is_essential && kind.is_certain(),
+                kind,
+            });
+        }
     }
 
     // The loss of a corosync link is fatal only if the node has none left.
-    let usable_links = node
-        .needs
-        .iter()
-        .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
-        .filter(|need| graph.state(name, need) != PathState::Down)
-        .count();
-    if harms
+    let broken_links = harms
         .iter()
         .filter(|harm| breaks_corosync_link(harm))
-        .count()
-        >= usable_links
-    {
+        .count();
+    if broken_links >= comparison.count_usable_corosync_links() {
         for harm in &mut harms {
             harm.is_fatal |= breaks_corosync_link(harm);
         }
@@ -413,15 +409,17 @@ fn harm_of_port_regrouping(old: &Stack, new: &Stack) -> Option<HarmKind> {
 /// Returns the planned path that takes the place of `old`. It prefers the same destination, and
 /// then the same interface.
 fn replacement_path<'a>(old: &Path, planned: &'a Need) -> Option<&'a Path> {
-    let mut same_destination = planned.paths.iter().filter(|new| {
-        new.destination == old.destination && new.next_nodes.is_superset(&old.next_nodes)
-    });
-
-    same_destination
-        .clone()
-        .find(|new| new.stack.top() == old.stack.top())
-        .or_else(|| same_destination.next())
-        .or_else(|| planned.paths.first())
+    let mut same_destination = None;
+    for new in &planned.paths {
+        if new.destination != old.destination || !new.next_nodes.is_superset(&old.next_nodes) {
+            continue;
+        }
+        if new.stack.top() == old.stack.top() {
+            return Some(new);
+        }
+        same_destination.get_or_insert(new);
+    }
+    same_destination.or(planned.paths.first())
 }
 
 struct Comparison<'a> {
@@ -432,17 +430,25 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    /// Returns the paths that other nodes have for the same purpose.
+    fn count_usable_corosync_links(&self) -> usize {
+        self.node
+            .needs
+            .iter()
+            .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
+            .filter(|need| self.graph.state(self.name, need) != PathState::Down)
+            .count()
+    }
+
+    /// Returns the traced paths with ports that other nodes have for the same purpose.
     fn peer_paths(&self, purpose: &Purpose) -> impl Iterator<Item = (&GraphNode, &Path)> {
-        let others = self
-            .graph
+        self.graph
             .nodes
             .iter()
-            .filter(|(name, _)| *name != self.name);
-        let needs = others.filter_map(|(_, node)| Some((node, node.need(purpose)?)));
-        let needs = needs.filter(|(_, need)| need.is_traced());
-        let paths = needs.flat_map(|(node, need)| need.paths.iter().map(move |path| (node, path)));
-        paths.filter(|(_, path)| !path.stack.ports.is_empty())
+            .filter(|(name, _)| *name != self.name)
+            .filter_map(|(_, node)| Some((node, node.need(purpose)?)))
+            .filter(|(_, need)| need.is_traced())
+            .flat_map(|(node, need)| need.paths.iter().map(move |path| (node, path)))
+            .filter(|(_, path)| !path.stack.ports.is_empty())
     }
 
     fn any_peer_path(&self, need: &Need, predicate: impl Fn(&Path) -> bool) -> bool {
@@ -597,18 +603,7 @@ impl Comparison<'_> {
 
     /// Whether the new ports carry other traffic now, on a switch that no node uses for this need.
     fn is_in_another_network(&self, need: &Need, old: &Stack, new: &Stack) -> bool {
-        let used: Option<Vec<&String>> = self
-            .peer_paths(&need.purpose)
-            .map(|(node, path)| (node, &path.stack))
-            .chain([(self.node, old)])
-            .flat_map(|(node, stack)| {
-                stack
-                    .ports
-                    .iter()
-                    .map(move |port| switch_behind(node, &port.name))
-            })
-            .collect();
-
+        let used = self.switches_in_use(need, old);
         new.ports.iter().all(|port| {
             let (Some(switch), Some(used)) = (switch_behind(self.node, &port.name), &used) else {
                 return false;
@@ -616,6 +611,21 @@ impl Comparison<'_> {
             let is_taken = self.node.needs_on(&port.name).next().is_some();
             is_taken && new.vlans.is_empty() && !used.contains(&switch)
         })
+    }
+
+    /// Returns the switches that carry a need for the other nodes, and for this node's `own` stack.
+    /// `None` if any port has no known switch.
+    fn switches_in_use(&self, need: &Need, own: &Stack) -> Option<Vec<&String>> {
+        let mut switches = Vec::new();
+        for (node, path) in self.peer_paths(&need.purpose) {
+            for port in &path.stack.ports {
+                switches.push(switch_behind(node, &port.name)?);
+            }
+        }
+        for port in &own.ports {
+            switches.push(switch_behind(self.node, &port.name)?);
+        }
+        Some(switches)
     }
 }
 

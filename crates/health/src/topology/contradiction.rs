@@ -69,8 +69,11 @@ fn unknown_names(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction>
     for declared in &site.switches {
         let mut errors = Vec::new();
         if topology.switch_called(&declared.name).is_some() {
-            for name in declared.servers.iter().filter(|_| !storages.is_empty()) {
-                if name.parse::<IpAddr>().is_err() && !storages.contains(name.as_str()) {
+            for name in &declared.servers {
+                if !storages.is_empty()
+                    && name.parse::<IpAddr>().is_err()
+                    && !storages.contains(name.as_str())
+                {
                     errors.push(UnknownName::new("storage", name, &storages));
                 }
             }

@@ -155,18 +155,6 @@ fn started_services<'r>(node: &'r Reporter<'_>) -> BTreeMap<u32, &'r str> {
 impl Directory {
     /// Collects the nodes' addresses, the networks between them and the qdevice's host.
     pub(super) fn new(nodes: Nodes<'_, '_>, guests: Arc<GuestIndex>) -> Self {
-        let mut nodes_by_address: BTreeMap<IpAddr, Option<NodeName>> = BTreeMap::new();
-        for (node, view) in nodes {
-            let links = view.iter().flat_map(|view| view.links);
-            for address in links.flat_map(|link| link.addresses.iter().flatten()) {
-                let owner = nodes_by_address.entry(address.address);
-                let owner = owner.or_insert_with(|| Some(node.name().clone()));
-                if owner.as_ref() != Some(node.name()) {
-                    *owner = None;
-                }
-            }
-        }
-
         let fresh: Vec<FreshNode<'_>> = nodes.iter().filter_map(|(node, _)| node.fresh).collect();
         let conf = witness::nodelist(&fresh).map(|(_, conf)| conf);
         let running = witness::running_conf(&fresh);
@@ -180,7 +168,7 @@ impl Directory {
         networks.truncate(MAX_NETWORKS);
 
         Self {
-            nodes_by_address,
+            nodes_by_address: address_owners(nodes),
             guests,
             networks,
             qdevice: device.map(|device| device.host.clone()),
@@ -272,6 +260,30 @@ fn allowed_nodes<'a>(
 
 type Nodes<'a, 'b> = &'b [(Reporter<'a>, Option<NodeView<'a>>)];
 
+/// Maps each address to the node that has it, or to `None` if several do.
+fn address_owners(nodes: Nodes<'_, '_>) -> BTreeMap<IpAddr, Option<NodeName>> {
+    let mut owners: BTreeMap<IpAddr, Option<NodeName>> = BTreeMap::new();
+    for (node, view) in nodes {
+        let Some(view) = view else {
+            continue;
+        };
+
+        for own in view
+            .links
+            .iter()
+            .flat_map(|link| link.addresses.iter().flatten())
+        {
+            let owner = owners
+                .entry(own.address)
+                .or_insert_with(|| Some(node.name().clone()));
+            if owner.as_ref() != Some(node.name()) {
+                *owner = None;
+            }
+        }
+    }
+    owners
+}
+
 /// Returns one network per corosync link. Each address comes from the node's running corosync, or
 /// else from the agreed nodelist.
 fn corosync_networks(
@@ -306,11 +318,11 @@ fn corosync_networks(
         for status in running {
             let members = links.entry(status.link).or_default();
             let address = members.entry(node.name().clone()).or_default();
-            let reported = status
-                .address
-                .as_deref()
-                .and_then(|host| resolve(nodes, host));
-            *address = reported.or(*address);
+            if let Some(host) = &status.address
+                && let Some(reported) = resolve(nodes, host)
+            {
+                *address = Some(reported);
+            }
         }
     }
 

@@ -180,18 +180,26 @@ pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
     let mut ports: BTreeMap<IpAddr, Option<u16>> = BTreeMap::new();
     for is_ipv4 in [true, false] {
         for hop in view.default_route(is_ipv4).active {
-            ports.extend(hop.gateway.map(|gateway| (gateway, None)));
+            if let Some(gateway) = hop.gateway {
+                ports.insert(gateway, None);
+            }
         }
     }
+
     for config in storage.configured.as_ref()? {
         if !config.is_for(node) {
             continue;
         }
 
         let mut addresses = Vec::from_iter(config.hosts().filter_map(|host| view.resolve(host)));
-        let mut targets = storage.iscsi_portals.iter();
-        let portals = targets.find(|portals| addresses.iter().any(|own| portals.contains(own)));
-        addresses.extend(portals.into_iter().flatten());
+        // An iSCSI target can have more portals than the one that is configured.
+        for portals in &storage.iscsi_portals {
+            if addresses.iter().any(|address| portals.contains(address)) {
+                addresses.extend_from_slice(portals);
+                break;
+            }
+        }
+
         for address in addresses {
             ports
                 .entry(address)

@@ -600,8 +600,10 @@ impl<'a> Local<'a> {
         }
 
         let breaks = |port: &StackPort| tested.breaks(self.name, &port.name, need, stack);
-        let mut ports = stack.ports.iter();
-        ports.any(|port| port.state != PathState::Down && !port.is_standby && !breaks(port))
+        let works_now = stack
+            .usable_ports()
+            .any(|port| !port.is_standby && !breaks(port));
+        works_now
             && self.carrying_ports(stack).next().is_some()
             && self.carrying_ports(stack).all(breaks)
     }
@@ -623,11 +625,13 @@ impl<'a> Local<'a> {
 
     /// Whether the port's cable leads to a node that is down, and that does not bridge it to a switch.
     fn is_dead_end(&self, port: &StackPort) -> bool {
-        let down_peer = port
-            .peer
-            .as_ref()
-            .filter(|peer| self.failures.is_down(peer));
-        let Some(peer) = down_peer.and_then(|peer| self.graph.nodes.get(peer)) else {
+        let Some(name) = &port.peer else {
+            return false;
+        };
+        if !self.failures.is_down(name) {
+            return false;
+        }
+        let Some(peer) = self.graph.nodes.get(name) else {
             return false;
         };
 
@@ -673,16 +677,16 @@ impl<'a> Local<'a> {
             return PathState::Unknown;
         };
 
+        let Some((_, network)) = &host.guest else {
+            return PathState::Up;
+        };
+        let Some(need) = node.need(network) else {
+            return PathState::Up;
+        };
+
         let local = Local::new(self.graph, &host.node, node, self.failures);
-        let card = host
-            .guest
-            .as_ref()
-            .and_then(|(_, network)| node.need(network));
-        let stacks = card
-            .into_iter()
-            .flat_map(Need::stacks)
-            .filter(|stack| !stack.is_untraced());
-        stacks
+        need.stacks()
+            .filter(|stack| !stack.is_untraced())
             .map(|stack| local.stack_state(stack, |_| true))
             .max()
             .unwrap_or(PathState::Up)
@@ -697,14 +701,16 @@ impl<'a> Local<'a> {
             return self.need_state(need);
         }
 
-        let leads_there =
-            |port: &StackPort| port.peer.as_ref().is_none_or(|far_end| far_end == peer);
-        let paths = need
-            .paths
-            .iter()
-            .filter(|path| path.next_nodes.contains(peer));
-        let states = paths.map(|path| self.stack_state(&path.stack, leads_there));
-        states.max().unwrap_or(PathState::Down)
+        let mut best = PathState::Down;
+        for path in &need.paths {
+            if path.next_nodes.contains(peer) {
+                let state = self.stack_state(&path.stack, |port| {
+                    port.peer.as_ref().is_none_or(|far_end| far_end == peer)
+                });
+                best = best.max(state);
+            }
+        }
+        best
     }
 
     /// Returns the condition of a port after the failures. It is down if the node at its far end
@@ -747,18 +753,16 @@ impl<'a> Local<'a> {
         }
 
         // A port that is down already carries nothing that could be lost.
-        let ports = || {
-            stack
-                .ports
-                .iter()
-                .filter(|port| port.state != PathState::Down && counts(port))
-        };
-        let count = |wanted| {
-            ports()
-                .filter(|port| self.port_condition(port) == wanted)
-                .count()
-        };
-        let (up, unknown) = (count(PortCondition::Up), count(PortCondition::Unknown));
+        let (mut up, mut unknown, mut mute, mut down) = (0_usize, 0_usize, 0_usize, 0_usize);
+        for port in stack.usable_ports().filter(|port| counts(port)) {
+            match self.port_condition(port) {
+                PortCondition::Up => up += 1,
+                PortCondition::Unknown => unknown += 1,
+                PortCondition::Mute => mute += 1,
+                PortCondition::Down => down += 1,
+            }
+        }
+
         let at_least = stack.bond().map_or(1, |bond| bond.at_least as usize);
         if up + unknown < at_least {
             return PathState::Down;
@@ -770,8 +774,8 @@ impl<'a> Local<'a> {
             PathState::Unknown
         };
         match &stack.grouping {
-            PortGrouping::Several if up < ports().count() => PathState::Unknown,
-            PortGrouping::Bond(bond) if count(PortCondition::Mute) > 0 => {
+            PortGrouping::Several if unknown + mute + down > 0 => PathState::Unknown,
+            PortGrouping::Bond(bond) if mute > 0 => {
                 by_carrier.min(self.bond_state_with_mute_port(stack, bond.failover))
             }
             _ => by_carrier,

@@ -7,7 +7,7 @@ use std::fmt;
 use super::PathState;
 use super::signal::{Signal, is_dropped_by_lacp};
 use super::view::NodeView;
-use facts::bond::{BondMode, LacpRate};
+use facts::bond::{Bond, BondMode, LacpRate};
 use facts::bridge::VlanRange;
 use facts::link::{BridgePortState, Link};
 use facts::name::{IfaceName, NodeName, VlanId};
@@ -174,11 +174,7 @@ impl Stack {
 
     /// Traces any interface, also a bond of Open vSwitch, which the kernel does not list.
     pub(super) fn of_interface(view: &NodeView<'_>, name: &IfaceName) -> Option<Self> {
-        let mut ovs_bonds = view
-            .ovs
-            .into_iter()
-            .flat_map(|ovs| ovs.bonds.iter().flatten());
-        if view.link(name.as_str()).is_some() && ovs_bonds.all(|bond| bond.name != name.as_str()) {
+        if view.link(name.as_str()).is_some() && view.ovs_bond(name).is_none() {
             return Some(Self::below(view, name));
         }
 
@@ -648,18 +644,7 @@ impl<'v, 'a> Search<'v, 'a> {
     /// Adds the ports of a Linux bond, and records how it fails over and how many ports it needs.
     fn descend_bond(&mut self, link: &'a Link) {
         let bond = self.view.bonds.iter().find(|bond| bond.name == link.name);
-        let details = link.bond.as_ref();
-        let lacp = bond.and_then(|bond| bond.lacp.as_ref());
-        let mode = bond.and_then(|bond| bond.mode.as_ref());
-        let mode = mode.or_else(|| details?.mode.as_ref());
-        let rate = lacp.and_then(|lacp| lacp.rate.as_ref());
-        let failover = match (mode, rate.or_else(|| details?.lacp_rate.as_ref())) {
-            (Some(BondMode::Ieee8023ad), Some(LacpRate::Fast)) => Failover::LacpFast,
-            (Some(BondMode::Ieee8023ad), _) => Failover::LacpSlow,
-            (Some(BondMode::ActiveBackup), _) => Failover::ActiveBackup,
-            (Some(BondMode::Broadcast), _) => Failover::Broadcast,
-            _ => Failover::Blind,
-        };
+        let failover = bond_failover(bond, link);
 
         let active = bond.and_then(|bond| bond.active_slave.as_ref());
         let active = active.filter(|_| failover == Failover::ActiveBackup);
@@ -672,21 +657,21 @@ impl<'v, 'a> Search<'v, 'a> {
         }
 
         // Without details of the bond, its minimum number of ports is unknown.
-        if bond.is_none() && details.is_none() {
+        if bond.is_none() && link.bond.is_none() {
             self.fork = Some(PortGrouping::Several);
             return;
         }
 
-        let at_least = lacp
-            .and_then(|lacp| lacp.min_links)
-            .or_else(|| details?.min_links);
-        let at_least = at_least.filter(|_| mode == Some(&BondMode::Ieee8023ad));
+        let at_least = match failover {
+            Failover::LacpFast | Failover::LacpSlow => lacp_min_links(bond, link),
+            _ => 1,
+        };
         let partner = bond.and_then(|bond| bond.partner_mac.as_ref());
         let policy = bond.and_then(|bond| bond.hash_policy.as_ref());
         self.bonds.push(BondRequirement {
             bond: link.name.clone(),
             failover,
-            at_least: at_least.unwrap_or(1).max(1),
+            at_least,
             has_partner: partner.is_some_and(|mac| !mac.is_zero()),
             hashes_addresses: policy.is_some_and(|policy| !policy.spreads_connections()),
         });
@@ -769,7 +754,7 @@ impl<'v, 'a> Search<'v, 'a> {
         top: &Link,
         bridge: &'a OvsBridge,
         own: &OvsPort,
-        tag: Option<VlanId>,
+        mut tag: Option<VlanId>,
     ) {
         // Guests do not pass through the bridge's own interface, which is often left down.
         if bridge.name.as_deref() != Some(top.name.as_str()) {
@@ -779,9 +764,10 @@ impl<'v, 'a> Search<'v, 'a> {
             }
         }
 
-        let own_tag = own.tag.and_then(|tag| VlanId::new(tag.into()).ok());
-        let own_tag = own_tag.filter(|_| tag.is_none());
-        self.stack.vlans.extend(own_tag);
+        if tag.is_none() {
+            tag = own.tag.and_then(|id| VlanId::new(id.into()).ok());
+            self.stack.vlans.extend(tag);
+        }
 
         let mut uplinks = self.ovs_uplinks(bridge);
         let Some(&(first, _)) = uplinks.first() else {
@@ -789,7 +775,7 @@ impl<'v, 'a> Search<'v, 'a> {
             return;
         };
 
-        if let Some(vlan) = tag.or(own_tag) {
+        if let Some(vlan) = tag {
             if uplinks.iter().any(|(port, _)| ovs_carries(port, vlan)) {
                 uplinks.retain(|(port, _)| ovs_carries(port, vlan));
             } else if let Some(interface) = ovs_name(first) {
@@ -813,11 +799,7 @@ impl<'v, 'a> Search<'v, 'a> {
 
     /// Adds the cards of an Open vSwitch bond as ports, and records how it fails over.
     fn add_ovs_bond(&mut self, name: IfaceName, cards: &[&Link]) {
-        let bonds = self.view.ovs.and_then(|ovs| ovs.bonds.as_ref());
-        let bond = bonds
-            .into_iter()
-            .flatten()
-            .find(|bond| bond.name == name.as_str());
+        let bond = self.view.ovs_bond(&name);
         let status = bond.and_then(|bond| bond.lacp_status.as_ref());
         let has_partner = status == Some(&OvsLacpStatus::Negotiated);
         let mode = bond.and_then(|bond| bond.mode.as_ref());
@@ -846,6 +828,32 @@ impl<'v, 'a> Search<'v, 'a> {
             hashes_addresses: mode == Some(&OvsBondMode::BalanceSlb),
         });
     }
+}
+
+/// Returns how a Linux bond fails over, by its own report or else by the details of its link.
+fn bond_failover(bond: Option<&Bond>, link: &Link) -> Failover {
+    let mut mode = bond.and_then(|bond| bond.mode.as_ref());
+    let mut rate = bond.and_then(|bond| bond.lacp.as_ref()?.rate.as_ref());
+    if let Some(details) = &link.bond {
+        mode = mode.or(details.mode.as_ref());
+        rate = rate.or(details.lacp_rate.as_ref());
+    }
+
+    match (mode, rate) {
+        (Some(BondMode::Ieee8023ad), Some(LacpRate::Fast)) => Failover::LacpFast,
+        (Some(BondMode::Ieee8023ad), _) => Failover::LacpSlow,
+        (Some(BondMode::ActiveBackup), _) => Failover::ActiveBackup,
+        (Some(BondMode::Broadcast), _) => Failover::Broadcast,
+        _ => Failover::Blind,
+    }
+}
+
+/// Returns the number of ports that an LACP bond needs, by its own report or else by the details of
+/// its link.
+fn lacp_min_links(bond: Option<&Bond>, link: &Link) -> u32 {
+    let of_bond = bond.and_then(|bond| bond.lacp.as_ref()?.min_links);
+    let of_link = link.bond.as_ref().and_then(|details| details.min_links);
+    of_bond.or(of_link).unwrap_or(1).max(1)
 }
 
 fn bridge_port_grouping(runs_stp: bool) -> PortGrouping {

@@ -200,8 +200,12 @@ fn lacp_system_id(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
         .flat_map(|bond| &bond.slaves);
     let port = slaves.find(|port| port.name == *iface)?;
 
-    let now = port.partner_mac.clone().filter(|mac| !mac.is_zero());
-    let past = fresh.node.past.ports.get(iface);
-    let mac = now.or_else(|| past.and_then(|port| port.lacp_partner.clone()));
-    mac.map(|mac| mac.to_string())
+    if let Some(partner) = &port.partner_mac
+        && !partner.is_zero()
+    {
+        return Some(partner.to_string());
+    }
+
+    let past = fresh.node.past.ports.get(iface)?;
+    past.lacp_partner.as_ref().map(ToString::to_string)
 }

@@ -389,12 +389,14 @@ impl Tracer<'_, '_> {
         let own = Vec::from_iter(own_storages(self.node));
         for (storage, users) in own.iter().zip(self.storages) {
             let purpose = users.purpose.clone();
-            let base = own
-                .iter()
-                .find(|other| Some(&other.id) == storage.base.as_ref());
-            let remote = Some(storage)
-                .filter(|storage| storage.server.is_some())
-                .or(base);
+            // A storage without a server of its own uses that of its base storage.
+            let remote = if storage.server.is_some() {
+                Some(storage)
+            } else {
+                own.iter()
+                    .find(|other| Some(&other.id) == storage.base.as_ref())
+            };
+
             let need = match (remote, &storage.kind) {
                 (Some(remote), _) => self.need_to_storage(purpose, remote),
                 (None, StorageKind::Rbd | StorageKind::Cephfs) => {
@@ -468,7 +470,7 @@ impl Tracer<'_, '_> {
                 if needs.len() < MAX_NEEDS || needs.contains_key(&purpose) {
                     let need = needs.entry(purpose).or_insert_with_key(trace);
                     add_once(&mut need.guests, guest.id);
-                    need.guest_mtu = need.guest_mtu.max(card.mtu_bytes.zip(Some(guest.id)));
+                    raise_guest_mtu(need, card.mtu_bytes, guest.id);
                 }
             }
         }
@@ -480,7 +482,7 @@ impl Tracer<'_, '_> {
                 let need = needs.entry(purpose.clone()).or_insert_with_key(trace);
                 need.arriving_guest = Some(first.id);
                 for guest in self.arriving_guests(purpose) {
-                    need.guest_mtu = need.guest_mtu.max(guest.mtu_bytes.zip(Some(guest.id)));
+                    raise_guest_mtu(need, guest.mtu_bytes, guest.id);
                 }
             }
         }
@@ -511,6 +513,13 @@ impl Tracer<'_, '_> {
             }
         }
         networks
+    }
+}
+
+/// Records the MTU of a guest's card in the need, if it is the largest so far.
+fn raise_guest_mtu(need: &mut Need, mtu_bytes: Option<u32>, guest: u32) {
+    if let Some(mtu_bytes) = mtu_bytes {
+        need.guest_mtu = need.guest_mtu.max(Some((mtu_bytes, guest)));
     }
 }
 

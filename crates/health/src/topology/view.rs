@@ -10,7 +10,7 @@ use facts::bridge::Bridge;
 use facts::interfaces::{Configuration, Interface};
 use facts::link::{Address, Link};
 use facts::name::{IfaceName, is_guest_interface};
-use facts::ovs::Ovs;
+use facts::ovs::{Ovs, OvsBond};
 use facts::planned::Running;
 use facts::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
 
@@ -57,23 +57,24 @@ impl<'a> NodeView<'a> {
             addresses: Vec::new(),
         };
 
-        for link in state
-            .links
-            .iter()
-            .filter(|link| !is_guest_interface(link.name.as_str()))
-        {
+        for link in state.links {
+            if is_guest_interface(link.name.as_str()) {
+                continue;
+            }
+
             view.by_name.insert(link.name.as_str(), link);
             if let Some(master) = &link.master {
                 view.members.entry(master).or_default().push(link);
             }
-            if let Some((parent, id)) = link.link.as_ref().zip(link.vlan) {
+            if let (Some(parent), Some(id)) = (&link.link, link.vlan) {
                 view.vlans.insert((parent, id.get()), link);
             }
 
-            let addresses = link.addresses.iter().flatten();
-            let global = addresses
-                .filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")));
-            view.addresses.extend(global.map(|address| (link, address)));
+            for address in link.addresses.iter().flatten() {
+                if !matches!(address.scope.as_deref(), Some("link" | "host")) {
+                    view.addresses.push((link, address));
+                }
+            }
         }
         view
     }
@@ -90,6 +91,11 @@ impl<'a> NodeView<'a> {
     /// Returns the VLAN interface with this id on `parent`.
     pub(super) fn vlan_on(&self, parent: &'a IfaceName, id: u16) -> Option<&'a Link> {
         self.vlans.get(&(parent, id)).copied()
+    }
+
+    pub(super) fn ovs_bond(&self, name: &IfaceName) -> Option<&'a OvsBond> {
+        let bonds = self.ovs?.bonds.as_ref()?;
+        bonds.iter().find(|bond| bond.name == name.as_str())
     }
 
     /// Returns the interface's entry in the node's network files.
@@ -227,17 +233,18 @@ impl<'a> NodeView<'a> {
 
         let is_dynamic = best.origin == RouteOrigin::Daemon;
         let fails_over = is_dynamic || self.routes.is_some_and(|routes| routes.ignores_dead_links);
-        // Nothing says that the default gateway leads into a private network.
-        let backups = others
-            .iter()
-            .filter(|route| fails_over && is_default(route) == is_default(best));
-        let backups = backups.flat_map(|route| &route.next_hops);
+        let mut backups = Vec::new();
+        for route in others {
+            // Nothing says that the default gateway leads into a private network.
+            if fails_over && is_default(route) == is_default(best) {
+                let via_routers = route.next_hops.iter().filter(|hop| hop.gateway.is_some());
+                backups.extend(via_routers.cloned());
+            }
+        }
+
         RouteChoice {
             active: best.next_hops.clone(),
-            backups: backups
-                .filter(|hop| hop.gateway.is_some())
-                .cloned()
-                .collect(),
+            backups,
             is_dynamic,
             is_default: is_default(best),
         }

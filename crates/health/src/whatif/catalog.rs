@@ -68,13 +68,11 @@ impl Catalog {
         });
 
         for (one, other) in switch_links(topology).into_iter().take(MAX_SWITCH_LINKS) {
-            let label = |id| {
-                topology
-                    .switches
-                    .get(id)
-                    .map_or("", |switch| switch.label.as_str())
-            };
-            let label = format!("{} and {}", label(one), label(other));
+            let label = format!(
+                "{} and {}",
+                label_of(topology, one),
+                label_of(topology, other)
+            );
             catalog.add(Element::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
         catalog.add_storages(cluster, now, StorageConfig::is_one_server);
@@ -85,16 +83,21 @@ impl Catalog {
             catalog.add(Element::Node(name.clone()), "").place = Some(place);
         }
         catalog.add_path_parts(topology, |_| true);
+        catalog.add_interfaces(cluster, now);
+        catalog
+    }
+
+    /// Adds the nodes' own interfaces and their VLANs, whether a path uses them or not.
+    fn add_interfaces(&mut self, cluster: &Cluster, now: Now) {
         for node in cluster.fresh(now) {
             let links = node.links().into_iter().flatten();
             for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
-                catalog.add(Element::Iface(node.name().clone(), link.name.clone()), "");
+                self.add(Element::Iface(node.name().clone(), link.name.clone()), "");
                 if let Some(vlan) = link.vlan {
-                    catalog.add(Element::SiteVlan(vlan), "");
+                    self.add(Element::SiteVlan(vlan), "");
                 }
             }
         }
-        catalog
     }
 
     /// Returns the item for this part, and adds it first if it is new.
@@ -221,21 +224,39 @@ impl Catalog {
 
         failures.is_outside =
             !(switches.is_empty() && failures.vlans.is_empty() && failures.splits.is_empty());
-        for ((node, port), switch) in topology.ports.iter().filter(|_| !switches.is_empty()) {
-            if let Some(failure) = port_failure(switch, &switches) {
-                failures.fail(node, port, failure);
-            }
+        if !switches.is_empty() {
+            fail_switches(topology, &switches, &mut failures);
         }
-
-        let mut ids = BTreeSet::new();
-        for (part, _) in &switches {
-            if let Element::Switch(name) = part {
-                ids.extend(topology.switches.keys().find(|id| id.0 == *name));
-            }
-        }
-        topology.fail_servers(&ids, &mut failures);
         failures
     }
+}
+
+/// Adds the ports and servers that fail with these switches, or might.
+fn fail_switches(
+    topology: &Topology,
+    switches: &[(&Element, PortFailure)],
+    failures: &mut Failures,
+) {
+    for ((node, port), switch) in &topology.ports {
+        if let Some(failure) = port_failure(switch, switches) {
+            failures.fail(node, port, failure);
+        }
+    }
+
+    let mut ids = BTreeSet::new();
+    for (part, _) in switches {
+        if let Element::Switch(name) = part {
+            ids.extend(topology.switches.keys().find(|id| id.0 == *name));
+        }
+    }
+    topology.fail_servers(&ids, failures);
+}
+
+fn label_of<'a>(topology: &'a Topology, id: &SwitchId) -> &'a str {
+    topology
+        .switches
+        .get(id)
+        .map_or("", |switch| switch.label.as_str())
 }
 
 fn ports_of(topology: &Topology, id: &str) -> BTreeSet<PortId> {
@@ -250,23 +271,35 @@ fn port_failure(switch: &SwitchOf, failed: &[(&Element, PortFailure)]) -> Option
     match switch {
         SwitchOf::None => None,
         SwitchOf::Known(id) => failure_of_switch(id, failed),
-        SwitchOf::System(id) => worst_failure(
-            failed,
-            |part| matches!(part, Element::LacpSystem(system) if *system == id.0),
-        )
-        .or_else(|| unknown_switch_failure(failed)),
-        SwitchOf::OneOf(ids) => {
-            // The port fails for certain only if all of these switches do.
-            let mut failures = ids.iter().map(|id| failure_of_switch(id, failed));
-            match failures.clone().min().flatten() {
-                Some(mildest) if ids.len() > 1 => Some(mildest),
-                _ => failures
-                    .any(|failure| failure.is_some())
-                    .then_some(PortFailure::Possible),
-            }
+        SwitchOf::System(id) => {
+            failure_of_system(id, failed).or_else(|| unknown_switch_failure(failed))
         }
+        SwitchOf::OneOf(ids) => failure_of_one_of(ids, failed),
         SwitchOf::Unknown => unknown_switch_failure(failed),
     }
+}
+
+/// Returns how a port is affected that is plugged into one of these switches. It fails for certain
+/// only if there are several, and all of them fail.
+fn failure_of_one_of(ids: &[SwitchId], failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    let mut mildest = PortFailure::NoCarrier;
+    let mut count = 0;
+    for failure in ids.iter().filter_map(|id| failure_of_switch(id, failed)) {
+        mildest = mildest.min(failure);
+        count += 1;
+    }
+
+    if count > 1 && count == ids.len() {
+        return Some(mildest);
+    }
+    (count > 0).then_some(PortFailure::Possible)
+}
+
+fn failure_of_system(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {
+    worst_failure(
+        failed,
+        |part| matches!(part, Element::LacpSystem(system) if *system == id.0),
+    )
 }
 
 fn failure_of_switch(id: &SwitchId, failed: &[(&Element, PortFailure)]) -> Option<PortFailure> {

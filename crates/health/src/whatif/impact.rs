@@ -341,33 +341,45 @@ impl<'a> LossGroup<'a> {
     /// Groups the losses. Guest networks share a group although their nodes differ, because each
     /// node has other guests.
     pub fn of<K: PartialEq>(losses: &'a [NeedLoss], key: impl Fn(&NeedLoss) -> K) -> Vec<Self> {
-        let is_of_guests = |loss: &NeedLoss| matches!(loss.purpose, Purpose::Guests { .. });
         let mut groups: Vec<Self> = Vec::new();
         for loss in losses {
-            let fits = |group: &Self| {
-                let first = group.first;
-                let same_nodes = group.nodes.iter().copied().eq(&loss.nodes);
-                (first.is_certain, &first.host, key(first))
-                    == (loss.is_certain, &loss.host, key(loss))
-                    && (same_nodes || (is_of_guests(first) && is_of_guests(loss)))
-            };
-
-            let index = groups.iter().position(fits).unwrap_or(groups.len());
-            if index == groups.len() {
-                let (purposes, nodes, guests) = Default::default();
-                groups.push(Self {
-                    first: loss,
-                    purposes,
-                    nodes,
-                    guests,
-                });
-            }
-            if let Some(group) = groups.get_mut(index) {
-                group.purposes.push(&loss.purpose);
-                group.nodes.extend(&loss.nodes);
-                group.guests.extend(&loss.guests);
+            let fitting = groups
+                .iter_mut()
+                .find(|group| group.fits(loss) && key(group.first) == key(loss));
+            match fitting {
+                Some(group) => group.add(loss),
+                None => groups.push(Self::starting_with(loss)),
             }
         }
         groups
+    }
+
+    fn starting_with(first: &'a NeedLoss) -> Self {
+        let mut group = Self {
+            first,
+            purposes: Vec::new(),
+            nodes: BTreeSet::new(),
+            guests: BTreeSet::new(),
+        };
+        group.add(first);
+        group
+    }
+
+    /// Whether the loss has the group's certainty and host, and also its nodes unless both concern
+    /// guest networks.
+    fn fits(&self, loss: &NeedLoss) -> bool {
+        if self.first.is_certain != loss.is_certain || self.first.host != loss.host {
+            return false;
+        }
+
+        let are_of_guests = matches!(self.first.purpose, Purpose::Guests { .. })
+            && matches!(loss.purpose, Purpose::Guests { .. });
+        are_of_guests || self.nodes.iter().copied().eq(&loss.nodes)
+    }
+
+    fn add(&mut self, loss: &'a NeedLoss) {
+        self.purposes.push(&loss.purpose);
+        self.nodes.extend(&loss.nodes);
+        self.guests.extend(&loss.guests);
     }
 }

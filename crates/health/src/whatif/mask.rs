@@ -61,17 +61,8 @@ impl NodeMask {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = usize> + use<> {
-        let words = self.0;
-        (0..4).flat_map(move |index| {
-            let mut left = words.get(index).copied().unwrap_or(0);
-            std::iter::from_fn(move || {
-                let bit = left.trailing_zeros() as usize;
-                (left != 0).then(|| {
-                    left &= left - 1;
-                    index * 64 + bit
-                })
-            })
-        })
+        let words = self.0.into_iter().enumerate();
+        words.flat_map(|(index, word)| set_bits(word).map(move |bit| index * 64 + bit))
     }
 
     /// Returns the subset with the `count` lowest node indices.
@@ -79,6 +70,19 @@ impl NodeMask {
     pub(crate) fn lowest(&self, count: usize) -> Self {
         Self::from_places(self.iter().take(count))
     }
+}
+
+/// Returns the positions of the bits that are set, the lowest first.
+fn set_bits(mut word: u64) -> impl Iterator<Item = usize> {
+    std::iter::from_fn(move || {
+        if word == 0 {
+            return None;
+        }
+
+        let lowest = word.trailing_zeros() as usize;
+        word &= word - 1;
+        Some(lowest)
+    })
 }
 
 #[cfg(test)]

@@ -93,6 +93,28 @@ impl Reachability {
     }
 }
 
+/// Corosync reports whose memberships overlap.
+struct ReportGroup<'a> {
+    members: NodeMask,
+    reports: Vec<&'a Corosync>,
+    /// Whether all reports list the same members.
+    agree: bool,
+}
+
+impl ReportGroup<'_> {
+    /// Merges `other` into this group if they have a member in common, and returns whether they do.
+    fn merge_if_overlapping(&mut self, other: &Self) -> bool {
+        if self.members.and(&other.members).is_empty() {
+            return false;
+        }
+
+        self.agree &= other.agree && other.members == self.members;
+        self.members = self.members.or(&other.members);
+        self.reports.extend_from_slice(&other.reports);
+        true
+    }
+}
+
 #[derive(Debug, Clone)]
 pub(crate) struct Present {
     pub(crate) config: QuorumConfig,
@@ -179,13 +201,13 @@ impl Present {
     /// Groups the nodes' corosync reports into memberships. Reports with a common member are
     /// merged.
     fn read_memberships(&mut self, nodes: &[FreshNode<'_>]) {
-        let mut groups: Vec<(NodeMask, Vec<&Corosync>, bool)> = Vec::new();
+        let mut groups: Vec<ReportGroup<'_>> = Vec::new();
         for node in nodes {
             let Some(corosync) = node.corosync() else {
                 continue;
             };
             let rows = corosync.members.iter().flatten();
-            let mut members =
+            let members =
                 NodeMask::from_places(rows.filter_map(|row| self.place_of_id(row.node_id)));
             let is_in = self
                 .place(node.name())
@@ -195,23 +217,18 @@ impl Present {
             }
 
             // A node in two memberships at once is moving from one to the other.
-            let mut reports = vec![corosync];
-            let mut agree = true;
-            groups.retain(|(others, theirs, agreed)| {
-                let is_apart = others.and(&members).is_empty();
-                if !is_apart {
-                    agree &= *agreed && *others == members;
-                    members = members.or(others);
-                    reports.extend(theirs.iter().copied());
-                }
-                is_apart
-            });
-            groups.push((members, reports, agree));
+            let mut group = ReportGroup {
+                members,
+                reports: vec![corosync],
+                agree: true,
+            };
+            groups.retain(|other| !group.merge_if_overlapping(other));
+            groups.push(group);
         }
 
-        groups.sort_by_key(|(members, _, _)| members.iter().next());
-        for (members, reports, agree) in groups {
-            let membership = self.merge_reports(members, &reports, agree);
+        groups.sort_by_key(|group| group.members.iter().next());
+        for group in groups {
+            let membership = self.merge_reports(group.members, &group.reports, group.agree);
             self.memberships.push(membership);
         }
     }
@@ -377,19 +394,33 @@ fn unanimous_value<T: Copy + PartialEq>(
 /// Returns whether the node has the qdevice's vote: its own report or a peer's says so, and none
 /// denies it.
 fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
-    let own = reports
+    let mut is_confirmed = false;
+    if let Some(own) = reports
         .iter()
-        .find(|report| report.node_id == Some(id.get()));
-    let own = own.and_then(|report| Some(report.qdevice.as_ref()?.votes? > 0));
+        .find(|report| report.node_id == Some(id.get()))
+        && let Some(qdevice) = &own.qdevice
+        && let Some(votes) = qdevice.votes
+    {
+        if votes == 0 {
+            return false;
+        }
+        is_confirmed = true;
+    }
 
-    let rows = reports
+    for row in reports
         .iter()
-        .flat_map(|corosync| corosync.members.iter().flatten());
-    let flags = rows
-        .filter(|row| row.node_id == id.get())
-        .filter_map(|row| row.qdevice_flags.as_deref());
-    let accounts = flags.map(|flags| flags.split(',').any(|flag| flag == "V"));
-    accounts.chain(own).min().unwrap_or(false)
+        .flat_map(|report| report.members.iter().flatten())
+    {
+        if row.node_id == id.get()
+            && let Some(flags) = &row.qdevice_flags
+        {
+            if !flags.split(',').any(|flag| flag == "V") {
+                return false;
+            }
+            is_confirmed = true;
+        }
+    }
+    is_confirmed
 }
 
 /// Returns the sum of corosync's token and consensus timeouts on this node.
@@ -404,25 +435,31 @@ fn membership_reform_ms(fresh: &FreshNode<'_>) -> Option<u64> {
 /// nodes. One report that it is armed is enough.
 fn watchdog_state(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
     // HA's files are cluster-wide, so the others can also speak for a node whose agent is silent.
-    let has_no_ha =
-        |fresh: &&FreshNode<'_>| matches!(fresh.fact(Family::Ha), Some(Fact::Ha(Reading::Absent)));
-    if quorate.len() >= witness::NEEDED && quorate.iter().all(has_no_ha) {
+    if quorate.len() >= witness::NEEDED && quorate.iter().all(|fresh| has_no_ha(fresh)) {
         return Armed::No;
     }
 
-    let reports = quorate
-        .iter()
-        .filter_map(|fresh| match fresh.fact(Family::Ha)? {
-            Fact::Ha(Reading::Known { value, at, .. })
-                if has_recent_lrm_status(value, node, *at) =>
-            {
-                Some(value.armed(node))
-            }
-            // No HA manager on the node itself.
-            Fact::Ha(Reading::Absent) if fresh.name() == node => Some(Armed::No),
-            _ => None,
-        });
-    witness::armed(reports)
+    witness::armed(
+        quorate
+            .iter()
+            .filter_map(|fresh| reported_watchdog(fresh, node)),
+    )
+}
+
+fn has_no_ha(node: &FreshNode<'_>) -> bool {
+    matches!(node.fact(Family::Ha), Some(Fact::Ha(Reading::Absent)))
+}
+
+/// Returns the state of the watchdog of `node` according to `reporter`, if that knows a recent one.
+fn reported_watchdog(reporter: &FreshNode<'_>, node: &NodeName) -> Option<Armed> {
+    match reporter.fact(Family::Ha)? {
+        Fact::Ha(Reading::Known { value, at, .. }) if has_recent_lrm_status(value, node, *at) => {
+            Some(value.armed(node))
+        }
+        // No HA manager on the node itself.
+        Fact::Ha(Reading::Absent) if reporter.name() == node => Some(Armed::No),
+        _ => None,
+    }
 }
 
 fn has_recent_lrm_status(ha: &Ha, node: &NodeName, read_at: Timestamp) -> bool {

@@ -151,37 +151,38 @@ impl WhatIf {
 
     /// Names the first few guests of a group, and counts the rest.
     pub fn guest_names(&self, group: &LossGroup<'_>) -> String {
-        let names = group.guests.iter().map(|id| {
-            let mut nodes = group.nodes.iter().filter_map(|name| self.nodes.get(*name));
-            let guest = nodes.find_map(|node| {
-                let report = node
-                    .seen
-                    .guests()?
-                    .here
-                    .iter()
-                    .find(|guest| guest.id == *id)?;
-                Some(Guest::new(&node.name, report))
-            });
-            guest.map_or_else(|| format!("guest {id}"), |guest| guest.to_string())
-        });
+        let names = group.guests.iter().map(|id| self.guest_name(*id, group));
         Guest::name_some(names, group.guests.len())
+    }
+
+    /// Names a guest as one of the group's nodes reports it, or else by its id alone.
+    fn guest_name(&self, id: u32, group: &LossGroup<'_>) -> String {
+        for name in &group.nodes {
+            if let Some(node) = self.nodes.get(*name)
+                && let Some(guests) = node.seen.guests()
+                && let Some(guest) = guests.here.iter().find(|guest| guest.id == id)
+            {
+                return Guest::new(&node.name, guest).to_string();
+            }
+        }
+        format!("guest {id}")
     }
 
     /// Describes the nodes that lose each other on a corosync link that both still have.
     fn lost_peer_clauses(&self, result: &PlayResult) -> Vec<String> {
         let mut clauses = Vec::new();
         for (index, state) in self.present.links.iter().enumerate() {
-            let cuts = || result.affected.cuts.iter().filter(|cut| cut.link == index);
-            let nodes = NodeMask::from_places(cuts().map(|cut| cut.from));
-            let verb = if cuts().all(|cut| cut.is_certain) {
-                "lose"
-            } else {
-                "might lose"
-            };
+            let mut nodes = NodeMask::default();
+            let mut is_certain = true;
+            for cut in result.affected.cuts.iter().filter(|cut| cut.link == index) {
+                nodes.set(cut.from);
+                is_certain &= cut.is_certain;
+            }
             if nodes.is_empty() {
                 continue;
             }
 
+            let verb = if is_certain { "lose" } else { "might lose" };
             let (who, link) = (self.name_nodes(&nodes), state.link);
             match nodes.len() {
                 2 => clauses.push(format!("{who} {verb} each other on corosync link {link}")),
@@ -380,10 +381,12 @@ impl WhatIf {
             trace.extend(self.failed_part_sentence(*id, *mode));
         }
 
-        let needs = self.lost_needs(result);
-        let needs = needs.iter().map(|loss| self.loss_clause(loss));
-        let paths = needs.chain(self.lost_peer_clauses(result));
-        trace.extend(paths.map(|clause| clause + "."));
+        for loss in self.lost_needs(result) {
+            trace.push(self.loss_clause(&loss) + ".");
+        }
+        for clause in self.lost_peer_clauses(result) {
+            trace.push(clause + ".");
+        }
         trace.extend(self.lost_link_sentences(outcome));
 
         for partition in &result.partitions {
@@ -403,11 +406,9 @@ impl WhatIf {
                 self.quorum_reason(partition)
             ));
         }
-        trace.extend(
-            self.fencing_clauses(result)
-                .into_iter()
-                .map(|clause| clause + "."),
-        );
+        for clause in self.fencing_clauses(result) {
+            trace.push(clause + ".");
+        }
 
         if let Some(reforming) = outcome.reforming {
             let mut words = format!(
@@ -499,11 +500,11 @@ impl WhatIf {
 
     /// Describes the missing information that makes the result uncertain, and how to provide it.
     pub(super) fn missing_information(&self, result: &PlayResult) -> Vec<String> {
-        let is_open = partition_with_quorum(result, Certainty::Unknown).is_some();
-        let is_struck = result.affected.unknown.iter().any(|mask| !mask.is_empty());
+        let is_quorum_unknown = partition_with_quorum(result, Certainty::Unknown).is_some();
+        let has_unknown_link = result.affected.unknown.iter().any(|mask| !mask.is_empty());
         let is_in_doubt = |purpose: &Purpose| match purpose {
-            Purpose::Corosync(_) => is_struck,
-            Purpose::Qdevice => !result.affected.qdevice_unknown.is_empty() && is_open,
+            Purpose::Corosync(_) => has_unknown_link,
+            Purpose::Qdevice => !result.affected.qdevice_unknown.is_empty() && is_quorum_unknown,
             _ => result
                 .affected
                 .needs
@@ -521,27 +522,17 @@ impl WhatIf {
                 "Servers and routers count as being on either of the two switches.".to_owned(),
             );
         }
-        unknown.extend(self.unknown_path_notes(is_in_doubt, is_struck));
+        unknown.extend(self.unknown_path_notes(is_in_doubt, has_unknown_link));
         unknown.extend(self.unknown_switch_note(is_in_doubt));
 
-        if is_open
-            && result
-                .partitions
-                .iter()
-                .any(|partition| partition.doubt == Some(UnknownReason::NoClique))
-        {
+        if is_quorum_unknown && has_doubt(result, UnknownReason::NoClique) {
             unknown.push(
                 "Corosync is unpredictable when some nodes do not reach each other. Repair the link that is down between \
                  them first (`corosync-cfgtool -n` shows it)."
                     .to_owned(),
             );
         }
-        if result
-            .partitions
-            .iter()
-            .any(|partition| partition.doubt == Some(UnknownReason::Qdevice))
-            && self.qdevice.is_none()
-        {
+        if has_doubt(result, UnknownReason::Qdevice) && self.qdevice.is_none() {
             unknown.push(
                 "The qdevice runs at an unknown place, so its votes do not count: declare it as [[dependency]] in \
                  collector.toml, with the node or the guest that it runs on, or \"external\"."
@@ -566,16 +557,17 @@ impl WhatIf {
         with_corosync: bool,
     ) -> Vec<String> {
         let mut unknown = Vec::new();
-        for name in self
-            .present
-            .names
-            .iter()
-            .filter(|name| !self.absent.contains(*name))
-        {
-            let node = self.topology.graph.nodes.get(name);
-            let needs = node.into_iter().flat_map(|node| &node.needs);
-            let mut needs = needs.filter(|need| counts(&need.purpose));
-            if node.is_some_and(|node| node.is_current) {
+        for name in &self.present.names {
+            if self.absent.contains(name) {
+                continue;
+            }
+
+            let (is_current, needs) = match self.topology.graph.nodes.get(name) {
+                Some(node) => (node.is_current, node.needs.as_slice()),
+                None => (false, &[][..]),
+            };
+            let mut needs = needs.iter().filter(|need| counts(&need.purpose));
+            if is_current {
                 let untraced = needs
                     .filter(|need| !has_known_ports(need))
                     .map(|need| &need.purpose);
@@ -603,14 +595,13 @@ impl WhatIf {
     ) -> BTreeSet<(&NodeName, &IfaceName)> {
         let mut ports = BTreeSet::new();
         for (name, node) in self.topology.graph.current() {
-            let needs = node.needs.iter().filter(|need| counts(&need.purpose));
-            let paths = needs.flat_map(|need| &need.paths);
-            ports.extend(
-                paths
-                    .flat_map(|path| &path.stack.ports)
-                    .map(|port| (name, &port.name)),
-            );
+            for need in node.needs.iter().filter(|need| counts(&need.purpose)) {
+                for port in need.paths.iter().flat_map(|path| &path.stack.ports) {
+                    ports.insert((name, &port.name));
+                }
+            }
         }
+
         ports.retain(|(node, port)| {
             !matches!(
                 self.topology.switch_of(node, port),
@@ -736,6 +727,14 @@ fn partition_with_quorum(result: &PlayResult, quorate: Certainty) -> Option<&Raw
         .partitions
         .iter()
         .find(|partition| partition.vote.quorate == quorate)
+}
+
+/// Whether the quorum of any partition is unknown for this reason.
+fn has_doubt(result: &PlayResult, reason: UnknownReason) -> bool {
+    result
+        .partitions
+        .iter()
+        .any(|partition| partition.doubt == Some(reason))
 }
 
 /// Describes a result in which no partition has quorum.

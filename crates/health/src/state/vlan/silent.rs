@@ -78,7 +78,9 @@ impl<'a> Listener<'a> {
             link.carrier == Some(true)
                 && matches!(port.state, None | Some(BridgePortState::Forwarding))
         });
-        uplinks.first()?;
+        if uplinks.is_empty() {
+            return None;
+        }
 
         let mut addresses: BTreeMap<Segment, u32> = BTreeMap::new();
         for row in bridge.seen.as_ref()? {
@@ -154,17 +156,19 @@ impl<'a> Listener<'a> {
         }
 
         let silent_for = self.silent_for(segment);
-        let mut witnesses = others.iter().filter(|other| other.is_bystander(segment));
         if guests > 0 && is_busy {
             let has_stopped = silent_for.is_some_and(|time| time < RECENT);
-            Some(if has_stopped { 0 } else { GUEST_BOOTS_MS })
-        } else if silent_for.is_some()
-            && witnesses.any(|other| other.address_count(segment) >= QUIET_ADDRESSES)
-        {
-            Some(AGEING_MS)
-        } else {
-            (guests > 0).then_some(GUEST_IDLES_MS)
+            return Some(if has_stopped { 0 } else { GUEST_BOOTS_MS });
         }
+
+        let mut bystanders = others.iter().filter(|other| other.is_bystander(segment));
+        if silent_for.is_some()
+            && bystanders.any(|other| other.address_count(segment) >= QUIET_ADDRESSES)
+        {
+            return Some(AGEING_MS);
+        }
+
+        (guests > 0).then_some(GUEST_IDLES_MS)
     }
 
     /// Whether the bridge's uplinks are configured to pass this segment.

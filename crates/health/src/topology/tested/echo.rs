@@ -11,7 +11,7 @@ use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, T
 use crate::purpose::Purpose;
 use crate::topology::stack::is_loopback;
 use crate::topology::view::{NodeView, covers};
-use crate::topology::{Graph, PathState, Stack};
+use crate::topology::{Graph, PathState, Stack, StackPort};
 
 /// The maximum number of results that count per node.
 const MAX_ECHOES: usize = 64;
@@ -141,35 +141,18 @@ impl Tested {
     /// Blames ports and servers for the failed echo tests. Returns the groups of ports that do not
     /// reach each other although no single one is to blame.
     pub(super) fn locate_echoes(&mut self, echoes: &[Observation<Station>]) -> Vec<Split> {
-        let is_spread = |station: &Station| {
-            let end = station.end();
-            end.is_some_and(|end| self.spread.contains(&end.port_id()))
-        };
-
-        // The passes of one overlay say nothing about another.
-        let mut located = Located::default();
-        for overlay in BTreeSet::from_iter(echoes.iter().map(|echo| &echo.overlay)) {
-            let own = Vec::from_iter(
-                echoes
-                    .iter()
-                    .filter(|echo| echo.overlay == *overlay)
-                    .cloned(),
-            );
-            let found = locate::locate(&own, is_spread);
-            located.drops.extend(found.drops);
-            located.splits.extend(found.splits);
-        }
-
+        let located = self.locate_per_overlay(echoes);
         for (station, loss) in located.drops {
             match station {
                 Station::Node(end) => drop(self.drops.insert(end, loss)),
                 Station::Server(address) => self.add_server_fault(echoes, address, loss, true),
             }
         }
-        for echo in echoes
-            .iter()
-            .filter(|echo| echo.delivery != Delivery::Passed)
-        {
+
+        for echo in echoes {
+            if echo.delivery == Delivery::Passed {
+                continue;
+            }
             for station in [&echo.from, &echo.to] {
                 self.figures
                     .entry(station.clone())
@@ -189,21 +172,53 @@ impl Tested {
             }
         }
 
-        // A fault between the nodes explains their tests with a server too.
-        for Split { loss, sides } in with_servers {
-            let stations = Vec::from_iter(sides.iter().flatten());
-            let mut ends = stations.iter().filter_map(|station| station.end());
-            if ends.any(|end| splits.iter().any(|split| split.has(end))) {
-                continue;
-            }
-
-            for side in sides.iter().filter(|side| side.len() == 1) {
-                if let Some(Station::Server(address)) = side.first() {
-                    self.add_server_fault(echoes, *address, loss, false);
-                }
-            }
+        for split in with_servers {
+            self.blame_servers(echoes, &split, &splits);
         }
         splits
+    }
+
+    /// Locates the faults of each overlay separately, because its passes say nothing about another.
+    fn locate_per_overlay(&self, echoes: &[Observation<Station>]) -> Located<Station> {
+        let mut located = Located::default();
+        for overlay in BTreeSet::from_iter(echoes.iter().map(|echo| &echo.overlay)) {
+            let own = echoes.iter().filter(|echo| echo.overlay == *overlay);
+            let own = Vec::from_iter(own.cloned());
+
+            let found = locate::locate(&own, |station: &Station| self.is_spread(station));
+            located.drops.extend(found.drops);
+            located.splits.extend(found.splits);
+        }
+        located
+    }
+
+    /// Whether the station is a bond that spreads echo tests over several ports.
+    fn is_spread(&self, station: &Station) -> bool {
+        station
+            .end()
+            .is_some_and(|end| self.spread.contains(&end.port_id()))
+    }
+
+    /// Records a possible fault of each server that is alone on its side of a split.
+    fn blame_servers(
+        &mut self,
+        echoes: &[Observation<Station>],
+        split: &Split<Station>,
+        between_nodes: &[Split],
+    ) {
+        // A fault between the nodes explains their tests with a server too.
+        let mut ends = split.sides.iter().flatten().filter_map(Station::end);
+        if ends.any(|end| between_nodes.iter().any(|other| other.has(end))) {
+            return;
+        }
+
+        for side in &split.sides {
+            if side.len() == 1
+                && let Some(Station::Server(address)) = side.first()
+            {
+                self.add_server_fault(echoes, *address, split.loss, false);
+            }
+        }
     }
 
     /// Records that a server loses packets, together with the ends whose tests with it fail.
@@ -281,9 +296,16 @@ fn trace_exit(
     let (stack, scope, detour) = match &echo.bridge {
         Some(bridge) => {
             let mut addresses = view.link(bridge.as_str())?.addresses.iter().flatten();
-            addresses.find(|known| known.address == own)?;
+            if !addresses.any(|known| known.address == own) {
+                return None;
+            }
+
             let stack = Stack::below(view, bridge);
-            let scope = stack.tunnel.as_ref().map_or(Scope::All, |_| Scope::Overlay);
+            let scope = if stack.tunnel.is_some() {
+                Scope::Overlay
+            } else {
+                Scope::All
+            };
             (stack, scope, None)
         }
         None => {
@@ -291,7 +313,11 @@ fn trace_exit(
             let route = view.route_to(other, Some(own));
             let hop = route.active.first()?;
             let detour = find_detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);
-            let scope = detour.as_ref().map_or(Scope::All, |_| Scope::Own);
+            let scope = if detour.is_some() {
+                Scope::Own
+            } else {
+                Scope::All
+            };
             (Stack::below(view, &hop.interface), scope, detour)
         }
     };
@@ -299,17 +325,7 @@ fn trace_exit(
         return None;
     }
 
-    let mut live = Vec::from_iter(&stack.ports);
-    live.retain(|port| port.state == PathState::Up && !port.is_standby);
-
-    // A bridge with several uplinks, as in a mesh, has learnt which one leads to the other end.
-    if let Some(entry) = stack.top().and_then(|top| view.neighbour(other, top))
-        && let Some(learnt) = &entry.bridge_port
-        && live.iter().any(|port| port.name == *learnt)
-    {
-        live.retain(|port| port.name == *learnt);
-    }
-
+    let live = ports_towards(view, &stack, other);
     let port = match live.as_slice() {
         // The ports below a tunnel over a routed fabric are unknown.
         [] if scope == Scope::Overlay && stack.is_untraced() => stack.card()?,
@@ -330,18 +346,33 @@ fn trace_exit(
     })
 }
 
+/// Returns the stack's active ports that packets to `destination` can leave by.
+fn ports_towards<'s>(
+    view: &NodeView<'_>,
+    stack: &'s Stack,
+    destination: IpAddr,
+) -> Vec<&'s StackPort> {
+    let mut live = Vec::from_iter(&stack.ports);
+    live.retain(|port| port.state == PathState::Up && !port.is_standby);
+
+    // A bridge with several uplinks, as in a mesh, has learnt which one leads to the other end.
+    if let Some(entry) = stack.top().and_then(|top| view.neighbour(destination, top))
+        && let Some(learnt) = &entry.bridge_port
+        && live.iter().any(|port| port.name == *learnt)
+    {
+        live.retain(|port| port.name == *learnt);
+    }
+    live
+}
+
 /// Returns a detour if the node sends by `used`, although another interface is in the destination's
 /// subnet. The ports of a mesh have one address in common, and are no detour.
 fn find_detour(view: &NodeView<'_>, destination: IpAddr, used: &IfaceName) -> Option<Detour> {
     let near = Vec::from_iter(view.addresses().filter(|(_, own)| covers(own, destination)));
-    let is_on_used = |address: IpAddr| {
-        view.interfaces_with(address)
-            .any(|(link, _)| link.name == *used)
-    };
-
     let (home, own) = near
         .iter()
-        .find(|(link, own)| !is_loopback(link) && !is_on_used(own.address))?;
+        .find(|(link, own)| !is_loopback(link) && !view.has_address(used, own.address))?;
+
     Some(Detour {
         address: own.address,
         home: home.name.clone(),

@@ -71,6 +71,11 @@ pub struct Split<P = End> {
 }
 
 impl Split {
+    /// Returns the ends on both sides.
+    fn ends(&self) -> impl Iterator<Item = &End> {
+        self.sides.iter().flatten()
+    }
+
     fn has(&self, end: &End) -> bool {
         self.sides.iter().any(|side| side.contains(end))
     }
@@ -306,27 +311,17 @@ impl Tested {
     fn discard_explained_overlay_faults(&mut self) {
         let mut failing = self.drops.clone();
         for split in &self.splits {
-            failing.extend(
-                split
-                    .sides
-                    .iter()
-                    .flatten()
-                    .map(|end| (end.clone(), split.loss)),
-            );
+            for end in split.ends() {
+                failing.insert(end.clone(), split.loss);
+            }
         }
-        let is_explained = |end: &End, loss: Loss| {
-            let below = failing.get(&end.with_scope(Scope::All));
-            end.scope == Scope::Overlay
-                && below.is_some_and(|below| *below == Loss::All || loss != Loss::All)
-        };
 
-        self.drops.retain(|end, loss| !is_explained(end, *loss));
+        self.drops
+            .retain(|end, loss| !is_explained_by_underlay(end, *loss, &failing));
         self.splits.retain(|split| {
             !split
-                .sides
-                .iter()
-                .flatten()
-                .any(|end| is_explained(end, split.loss))
+                .ends()
+                .any(|end| is_explained_by_underlay(end, split.loss, &failing))
         });
     }
 
@@ -344,28 +339,20 @@ impl Tested {
         };
 
         let limit = self.frames.len() + MAX_ARRIVALS;
-        for arrival in frames
-            .arrivals
-            .iter()
-            .filter(|arrival| arrival.flow.to.0 == *name)
-        {
+        for arrival in &frames.arrivals {
             let flow = &arrival.flow;
-            let from =
-                active_test_port(graph, testers, &flow.from).filter(|_| flow.from.0 != *name);
-            let Some((from, to)) = from.zip(active_test_port(graph, testers, &flow.to)) else {
+            if flow.to.0 != *name || flow.from.0 == *name {
+                continue;
+            }
+            let (Some(from), Some(to)) = (
+                active_test_port(graph, testers, &flow.from),
+                active_test_port(graph, testers, &flow.to),
+            ) else {
                 continue;
             };
 
-            for (id, port) in [(&flow.from, from), (&flow.to, to)] {
-                let aggregate = port.aggregate.clone();
-                if port.has_received {
-                    let names = aggregate.iter().chain([&port.name]);
-                    self.once_working
-                        .extend(names.map(|port| (id.0.clone(), port.clone())));
-                }
-                self.aggregates
-                    .extend(aggregate.map(|bond| (id.clone(), bond)));
-            }
+            self.add_test_port(&flow.from, from);
+            self.add_test_port(&flow.to, to);
 
             let room = limit.saturating_sub(self.frames.len());
             let vlans = flow.vlans.iter().take(room);
@@ -380,6 +367,19 @@ impl Tested {
                 loss_permille: arrival.loss_permille,
                 overlay: None,
             }));
+        }
+    }
+
+    /// Records the bond of a port in a frame test, and whether the two have ever received frames.
+    fn add_test_port(&mut self, id: &PortId, port: &TestPort) {
+        if port.has_received {
+            let (node, _) = id;
+            for name in port.aggregate.iter().chain([&port.name]) {
+                self.once_working.insert((node.clone(), name.clone()));
+            }
+        }
+        if let Some(bond) = &port.aggregate {
+            self.aggregates.insert(id.clone(), bond.clone());
         }
     }
 
@@ -399,16 +399,16 @@ impl Tested {
     /// Forgets the frames of ports that pass echoes but no frame at all. Their switch ports accept
     /// only known MAC addresses, so the frames say nothing about them.
     fn discard_mac_filtered_frames(&mut self) {
-        let passing = working_ports(&self.frames);
-        let senders = self
-            .frames
-            .iter()
-            .filter(|frame| frame.delivery != Delivery::Lost);
-        let senders =
-            BTreeSet::from_iter(senders.map(|frame| self.receiver(&frame.from).port_id()));
+        let mut passing = working_ports(&self.frames);
+        for frame in &self.frames {
+            // A frame that one port of a bond has sent counts for the bond too.
+            if frame.delivery != Delivery::Lost {
+                passing.insert(self.receiver(&frame.from).port_id());
+            }
+        }
 
         let mut filtered = self.working.clone();
-        filtered.retain(|port| !passing.contains(port) && !senders.contains(port));
+        filtered.retain(|port| !passing.contains(port));
 
         let mut frames = std::mem::take(&mut self.frames);
         let is_filtered = |end: &End| filtered.contains(&self.receiver(end).port_id());
@@ -419,7 +419,7 @@ impl Tested {
     /// Whether all ports of the split used to pass frames, and now pass nothing. That is how a hung
     /// switch looks if no other switch is left to compare it with.
     fn has_gone_silent(&self, split: &Split) -> bool {
-        let mut ports = split.sides.iter().flatten().map(End::port_id);
+        let mut ports = split.ends().map(End::port_id);
         ports.all(|port| self.once_working.contains(&port) && !self.works(&port))
     }
 
@@ -431,18 +431,19 @@ impl Tested {
             return true;
         }
 
-        let ends = Vec::from_iter(split.sides.iter().flatten());
-        if ends.iter().any(|end| self.drops.contains_key(end)) {
+        if split.ends().any(|end| self.drops.contains_key(end)) {
             return false;
         }
-        if split.loss == Loss::Some && ends.iter().any(|end| self.has_lossy_card(end)) {
+        if split.loss == Loss::Some && split.ends().any(|end| self.has_lossy_card(end)) {
             return false;
         }
-        has_addresses
-            || split.loss != Loss::All
-            || ends
-                .iter()
-                .all(|end| end.vlan.is_some() && self.works(&end.port_id()))
+        if has_addresses || split.loss != Loss::All {
+            return true;
+        }
+
+        split
+            .ends()
+            .all(|end| end.vlan.is_some() && self.works(&end.port_id()))
     }
 
     /// Whether the port or bond is blamed for a partial loss, in any VLAN.
@@ -542,8 +543,9 @@ impl Tested {
     /// Whether some of a need's frames are lost on the way to other nodes, at no single port.
     pub fn is_split(&self, node: &NodeName, need: &Need, stack: &Stack) -> bool {
         self.splits.iter().any(|split| {
-            let mut ends = split.sides.iter().flatten();
-            ends.any(|end| end.node == *node && self.loss_affects(end, split.loss, need, stack))
+            split
+                .ends()
+                .any(|end| end.node == *node && self.loss_affects(end, split.loss, need, stack))
         })
     }
 
@@ -638,16 +640,25 @@ impl Tested {
             return Some(false);
         }
 
-        let size = Loss::Large(stack.mtu_bytes().filter(|_| stack.vlans.len() <= 1)?);
-        let recent = self.frames.iter().filter(|frame| frame.is_recent);
-        let mut passed = recent.filter(|frame| frame.passes(size) == Some(true));
-
+        if stack.vlans.len() > 1 {
+            return None;
+        }
+        let size = Loss::Large(stack.mtu_bytes()?);
         let receiver = self.receiver(&end);
-        let sends = passed
-            .clone()
-            .any(|frame| frame.from == end && stays(&frame.to));
-        let receives = passed.any(|frame| frame.to == receiver && stays(&frame.from));
-        (sends && receives).then_some(true)
+
+        let (mut sends, mut receives) = (false, false);
+        for frame in &self.frames {
+            if !frame.is_recent || frame.passes(size) != Some(true) {
+                continue;
+            }
+
+            sends = sends || (frame.from == end && stays(&frame.to));
+            receives = receives || (frame.to == receiver && stays(&frame.from));
+            if sends && receives {
+                return Some(true);
+            }
+        }
+        None
     }
 }
 
@@ -676,6 +687,16 @@ impl Graph {
         let mut ports = needs.flat_map(Need::stacks).flat_map(|stack| &stack.ports);
         ports.any(|own| own.name == *port && own.is_standby)
     }
+}
+
+/// Whether `end` is in a tunnel, and a fault of its port among `failing` explains this loss.
+fn is_explained_by_underlay(end: &End, loss: Loss, failing: &BTreeMap<End, Loss>) -> bool {
+    if end.scope != Scope::Overlay {
+        return false;
+    }
+
+    let below = failing.get(&end.with_scope(Scope::All));
+    below.is_some_and(|below| *below == Loss::All || loss != Loss::All)
 }
 
 /// Whether the need's traffic is sure to use the largest frames that its interfaces allow.
