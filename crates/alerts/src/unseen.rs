@@ -112,27 +112,33 @@ pub fn outages(
     lines
 }
 
-/// Pairs each loss with its end, and keeps those that the collector did not see. Oldest first.
-fn unmerged_outages<'a>(
-    changes: &'a [StoredChange],
-    skews_ms: &BTreeMap<NodeName, i64>,
-) -> Vec<Outage<'a>> {
+/// Pairs each loss with its end, if that was reported.
+fn losses_with_ends(changes: &[StoredChange]) -> Vec<(&StoredChange, Option<&StoredChange>)> {
     let mut pairs = Vec::new();
     let mut lost = BTreeMap::new();
     for change in changes {
         // A second loss follows a reboot, which reports no end of the first.
         let key = (&change.node, &change.what);
         if let Some(begin) = lost.remove(&key) {
-            pairs.push((begin, (!change.is_lost).then_some(change)));
+            let end = if change.is_lost { None } else { Some(change) };
+            pairs.push((begin, end));
         }
         if change.is_lost {
             lost.insert(key, change);
         }
     }
-    pairs.extend(lost.into_values().map(|begin| (begin, None)));
 
+    pairs.extend(lost.into_values().map(|begin| (begin, None)));
+    pairs
+}
+
+/// Returns one outage for each loss that the collector did not see. Oldest first.
+fn unmerged_outages<'a>(
+    changes: &'a [StoredChange],
+    skews_ms: &BTreeMap<NodeName, i64>,
+) -> Vec<Outage<'a>> {
     let mut outages = Vec::new();
-    for (begin, end) in pairs {
+    for (begin, end) in losses_with_ends(changes) {
         let skew_ms = skews_ms.get(&begin.node).copied().unwrap_or(0);
         let from_unix_ms = begin.at_unix_ms.saturating_sub(skew_ms);
         let to_unix_ms = end.map(|end| end.at_unix_ms.saturating_sub(skew_ms));

@@ -87,8 +87,11 @@ impl Composer<'_> {
     /// Describes what a message lists besides its headline: the other leads, and urgent effects.
     fn other_fault_sentences(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
         let mut faults = Vec::from_iter(leads.iter().map(|lead| lead.fault));
-        let alarms = leads.iter().flat_map(|lead| &lead.alarms);
-        faults.extend(alarms.filter(|alarm| alarm.place.under.is_some()));
+        for alarm in leads.iter().flat_map(|lead| &lead.alarms) {
+            if alarm.place.under.is_some() {
+                faults.push(*alarm);
+            }
+        }
 
         let mut listed = vec![top.fault];
         let mut sentences = Vec::new();
@@ -118,17 +121,10 @@ impl Composer<'_> {
         } else {
             MessageKind::Over
         };
-        let incidents = self.input.incidents;
 
-        // The last message can have been about a detail of the incident.
-        let ended = members.iter().copied().filter(|fault| {
-            fault.id == last.fault
-                || (fault.place.incident == last.incident
-                    && fault.closed_unix_ms >= Some(last.at_unix_ms))
-        });
-        let fault = ended.max_by_key(|fault| fault.precedence());
-        let incident = fault.and_then(|fault| incidents.incident(fault.place.incident));
-        let Some((fault, incident)) = fault.zip(incident) else {
+        let fault = resolved_headline_fault(last, members);
+        let incident = fault.and_then(|fault| self.input.incidents.incident(fault.place.incident));
+        let (Some(fault), Some(incident)) = (fault, incident) else {
             // The fault is forgotten, so its duration is unknown.
             return self.closing_message(kind, &last.text.under("ended"), thread);
         };
@@ -220,6 +216,16 @@ impl Message {
         self.remedy = remedy;
         self.evidence = found.as_ref().map(evidence_lines).unwrap_or_default();
     }
+}
+
+/// Returns the fault that a RESOLVED message is about. The last message can have been about a detail
+/// of the incident, so the faults that have closed since then count too.
+fn resolved_headline_fault<'a>(last: &Message, members: &[&'a Fault]) -> Option<&'a Fault> {
+    let ended = members.iter().copied().filter(|fault| {
+        let has_closed_since = fault.closed_unix_ms >= Some(last.at_unix_ms);
+        fault.id == last.fault || (fault.place.incident == last.incident && has_closed_since)
+    });
+    ended.max_by_key(|fault| fault.precedence())
 }
 
 /// Collects the urgent faults of all leads.

@@ -173,12 +173,14 @@ impl Alerts {
         let mut related = Vec::from_iter(self.mutes(now_unix_ms));
         related.retain(|mute| incident.open_faults().any(|fault| mute.has_fault(fault)));
 
+        // Every open fault needs a mute that covers it.
         let mut needed = Vec::new();
         for fault in incident.open_faults() {
-            let covering = related
+            let longest = related
                 .iter()
-                .filter(|mute| mute.covers(fault, incident, findings));
-            needed.push(*covering.max_by_key(|mute| mute.until_unix_ms)?);
+                .filter(|mute| mute.covers(fault, incident, findings))
+                .max_by_key(|mute| mute.until_unix_ms)?;
+            needed.push(*longest);
         }
         needed.into_iter().min_by_key(|mute| mute.until_unix_ms)
     }
@@ -194,14 +196,16 @@ impl Alerts {
             return vec![exact];
         }
 
+        let Some(incident) = incidents.incident(number) else {
+            return Vec::new();
+        };
         // An old number does not stand for the larger incident that it has merged into.
-        let incident = incidents
-            .incident(number)
-            .filter(|incident| incident.number == number);
-        let faults = incident.map(|incident| incident.faults).unwrap_or_default();
+        if incident.number != number {
+            return Vec::new();
+        }
 
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
-        mutes.retain(|mute| faults.iter().any(|fault| mute.has_fault(fault)));
+        mutes.retain(|mute| incident.faults.iter().any(|fault| mute.has_fault(fault)));
         mutes
     }
 

@@ -411,12 +411,7 @@ impl Planner<'_> {
 
     /// Whether an urgent fault tells the receiver more than those that were already sent.
     fn is_new_alarm(&self, fault: &Fault, thread: &ThreadView<'_>) -> bool {
-        let is_elsewhere = self.threads.values().any(|other| {
-            other.head != thread.head
-                && !other.sent.is_over
-                && other.sent.members.contains(&fault.id)
-        });
-        if is_elsewhere {
+        if self.is_in_other_thread(fault, thread) {
             return false;
         }
 
@@ -438,10 +433,21 @@ impl Planner<'_> {
         if is_listed || is_cause_or_bystander {
             return false;
         }
-        !(is_of_node
-            && self.has_similar_alarm(fault, thread, is_cluster_wide, |alarm| {
-                alarm.rule == fault.rule
-            }))
+        if !is_of_node {
+            return true;
+        }
+        !self.has_similar_alarm(fault, thread, is_cluster_wide, |alarm| {
+            alarm.rule == fault.rule
+        })
+    }
+
+    /// Whether an open thread other than `thread` is about the fault.
+    fn is_in_other_thread(&self, fault: &Fault, thread: &ThreadView<'_>) -> bool {
+        self.threads.values().any(|other| {
+            other.head != thread.head
+                && !other.sent.is_over
+                && other.sent.members.contains(&fault.id)
+        })
     }
 
     /// Whether the thread had such an alarm about the same event. One event can affect several nodes
@@ -547,15 +553,16 @@ impl Planner<'_> {
 
     /// Ends a thread that no lead needs: its faults are over, or are now part of another incident.
     fn end_thread(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
-        let mut open = thread.members.iter().filter(|fault| fault.is_open());
-        let Some(first) = open.clone().next() else {
+        let mut open = thread.members.clone();
+        open.retain(|fault| fault.is_open());
+        let Some(first) = open.first() else {
             return self.resolve_thread(thread);
         };
 
-        if open.clone().all(|fault| self.muted.contains(&fault.id)) {
+        if open.iter().all(|fault| self.muted.contains(&fault.id)) {
             // Worse news that came through the mute must also be resolved.
             let last = thread.last.filter(|last| !last.is_open())?;
-            if open.any(|fault| fault.is_same_or_counterpart(last)) {
+            if open.iter().any(|fault| fault.is_same_or_counterpart(last)) {
                 return None;
             }
             return self.resolve_thread(thread);
@@ -572,12 +579,14 @@ impl Planner<'_> {
         }
 
         // Other faults are only muted, or outside the hours of their route.
-        let is_part_of_another = open.all(|fault| {
-            let mut incidents = leads.iter().map(|lead| lead.fault.place.incident);
-            fault.place.under.is_some() || incidents.any(|number| number == fault.place.incident)
-        });
-        if !is_part_of_another {
-            return None;
+        for fault in &open {
+            let incident = fault.place.incident;
+            let has_lead = leads
+                .iter()
+                .any(|lead| lead.fault.place.incident == incident);
+            if fault.place.under.is_none() && !has_lead {
+                return None;
+            }
         }
 
         let incident = self.input.incidents.incident(first.place.incident)?;

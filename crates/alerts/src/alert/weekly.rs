@@ -73,19 +73,15 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let mut weak_points = Vec::new();
     let mut short_faults = Vec::new();
     for incident in input.incidents.all() {
-        if !incident.is_open() {
-            let mut faults = incident.faults.iter();
-            let was_alerted = faults.any(|fault| week.alerted.contains(&fault.id));
-            let is_new = incident.closed_unix_ms() >= Some(week.since_unix_ms);
-            if is_new && !was_alerted && !incident.is_weak_point() {
-                short_faults.push(describe_short_fault(&incident));
+        if incident.is_weak_point() {
+            let is_new = incident.opened_unix_ms() >= week.since_unix_ms;
+            if incident.is_open() && is_new && incident.lead.rule != collector_upkeep::RULE {
+                weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
             }
-        } else if !incident.is_weak_point() {
+        } else if incident.is_open() {
             still_open += 1;
-        } else if incident.opened_unix_ms() >= week.since_unix_ms
-            && incident.lead.rule != collector_upkeep::RULE
-        {
-            weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
+        } else if ended_without_alert(&incident, week) {
+            short_faults.push(describe_short_fault(&incident));
         }
     }
 
@@ -103,6 +99,15 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         message.link = format!("{page}/?cluster={}", input.cluster_id);
     }
     message
+}
+
+/// Whether the incident closed in this week, and no alert was about it.
+fn ended_without_alert(incident: &Incident<'_>, week: &Week) -> bool {
+    let was_alerted = incident
+        .faults
+        .iter()
+        .any(|fault| week.alerted.contains(&fault.id));
+    !was_alerted && incident.closed_unix_ms() >= Some(week.since_unix_ms)
 }
 
 /// Returns the work on the collector that is due. It is repeated each week until it is done.

@@ -91,9 +91,12 @@ impl FindingPast {
             .map(|times| times.since_ms)
             .max()?;
 
-        self.vanished_roots(incidents, found)
-            .find(|(_, (last, at_ms))| began_ms <= *at_ms && last.explains(finding))
-            .map(|(id, _)| id)
+        for (id, (last, last_found_ms)) in self.vanished_roots(incidents, found) {
+            if began_ms <= *last_found_ms && last.explains(finding) {
+                return Some(id);
+            }
+        }
+        None
     }
 
     /// The open faults that are no longer found because their rule now reports all of their

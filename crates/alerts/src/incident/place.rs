@@ -33,8 +33,10 @@ impl Placer<'_> {
     pub(super) fn place_new(&self, finding: &Finding, earlier: Option<&Fault>) -> Place {
         let cause = self
             .finder
-            .current_or_past_cause(finding, self.incidents, self.past);
-        let cause = cause.and_then(|cause| self.incidents.get(cause));
+            .current_or_past_cause(finding, self.incidents, self.past)
+            .and_then(|id| self.incidents.get(id));
+
+        // The incident that takes the fault in, as an effect or as a bystander.
         let host = match cause {
             Some(cause) => Some(cause.place.incident),
             // The cause of a cluster-wide fault is no bystander, and keeps the incident after it.
@@ -42,12 +44,14 @@ impl Placer<'_> {
                 .cluster_wide_incident_for(finding, self.now_unix_ms)
                 .filter(|number| self.incident_explained_by(finding) != Some(*number)),
         };
-        let own = earlier.filter(|fault| !fault.is_attached());
+        let own_place = earlier
+            .filter(|fault| !fault.is_attached())
+            .map(|fault| fault.place);
 
-        let place = match (host, own) {
-            (Some(host), Some(own)) if host == own.place.incident => own.place,
+        let place = match (host, own_place) {
+            (Some(host), Some(own)) if host == own.incident => own,
             (Some(host), _) => Place::new(host, Role::Attached),
-            (None, Some(own)) => own.place,
+            (None, Some(own)) => own,
             (None, None) => self.join_or_open(self.incident_of_same_problem(finding)),
         };
         Place {

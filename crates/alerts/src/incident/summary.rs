@@ -49,11 +49,15 @@ impl Incidents {
 
     /// Returns the incident with this number, or the one that it has become part of.
     pub fn incident(&self, number: Number) -> Option<Incident<'_>> {
-        let own = self.faults().find(|fault| fault.place.incident == number);
-        let known = own.or_else(|| self.faults().find(|fault| fault.is_part_of(number)))?;
+        let member = self
+            .faults()
+            .find(|fault| fault.place.incident == number)
+            .or_else(|| self.faults().find(|fault| fault.is_part_of(number)))?;
 
-        let faults = self.faults();
-        let faults = faults.filter(|fault| fault.place.incident == known.place.incident);
+        let current = member.place.incident;
+        let faults = self
+            .faults()
+            .filter(|fault| fault.place.incident == current);
         Incident::new(self, faults.collect())
     }
 }

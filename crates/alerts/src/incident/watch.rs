@@ -406,21 +406,17 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Vec<&'a Finding> {
         let now_ms = scene.now.mono_ms;
-        let before = std::mem::take(&mut self.found_ms);
-        for finding in finder.findings {
-            let key = (finding.rule, finding.subject.clone());
-            let since_ms = before.get(&key).copied().unwrap_or(now_ms);
-            self.found_ms.insert(key, since_ms);
-        }
+        self.record_found_times(finder.findings, now_ms);
 
         let mut new = Vec::from_iter(finder.findings);
         new.retain(|finding| incidents.open_fault_for(finding).is_none());
         self.intermittent.update(new.iter().copied(), now_ms);
 
-        let waits = new
+        let shortest_ms = new
             .iter()
-            .map(|finding| self.remaining_delay_ms(finding, scene));
-        let shortest_ms = waits.filter(|left_ms| *left_ms > 0).min();
+            .map(|finding| self.remaining_delay_ms(finding, scene))
+            .filter(|left_ms| *left_ms > 0)
+            .min();
         self.settled_ms = shortest_ms.map(|left_ms| now_ms.saturating_add(left_ms));
 
         new.retain(|finding| self.is_ready_to_open(finding, incidents, finder, scene));
@@ -438,6 +434,16 @@ impl IncidentWatch {
             }
         }
         admitted
+    }
+
+    /// Records since when each finding has been found, and forgets those that are gone.
+    fn record_found_times(&mut self, findings: &[Finding], now_ms: u64) {
+        let before = std::mem::take(&mut self.found_ms);
+        for finding in findings {
+            let key = (finding.rule, finding.subject.clone());
+            let since_ms = before.get(&key).copied().unwrap_or(now_ms);
+            self.found_ms.insert(key, since_ms);
+        }
     }
 
     /// The time until a finding is old enough to open a fault.
@@ -494,6 +500,7 @@ impl IncidentWatch {
             let Some(fault) = incidents.get(id) else {
                 continue;
             };
+
             let timers = self.timers.entry(id).or_default();
             let since_ms = *timers.leaves_ms.get_or_insert(now_ms);
             if fault.place.under.is_some() && now_ms < since_ms.saturating_add(LEAVES_MS) {
@@ -501,13 +508,15 @@ impl IncidentWatch {
             }
             timers.leaves_ms = None;
 
-            let cause = under.and_then(|cause| incidents.get(cause));
-            let is_cycle =
-                cause.is_some_and(|cause| incidents.cause_chain(cause).any(|above| above.id == id));
-            if !is_cycle {
-                let place = cause.map_or(fault.place, |cause| fault.place_in(cause.place.incident));
-                draft.push(id, Place { under, ..place }, IncidentStep::Moved);
+            let mut place = fault.place;
+            if let Some(cause) = under.and_then(|cause| incidents.get(cause)) {
+                let is_cycle = incidents.cause_chain(cause).any(|above| above.id == id);
+                if is_cycle {
+                    continue;
+                }
+                place = fault.place_in(cause.place.incident);
             }
+            draft.push(id, Place { under, ..place }, IncidentStep::Moved);
         }
     }
 
@@ -548,10 +557,11 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Option<CloseReason> {
         let timers = self.timers.get(&fault.id)?;
+        // A fault that is still found has no recovery state.
         timers.recovery.as_ref()?;
 
-        let mut reporters = fault.said.rests_on.iter().map(|(node, _)| node).peekable();
-        if reporters.peek().is_some() && reporters.all(|node| scene.cluster.gone.contains(node)) {
+        let (inputs, gone) = (&fault.said.rests_on, &scene.cluster.gone);
+        if !inputs.is_empty() && inputs.iter().all(|(node, _)| gone.contains(node)) {
             return Some(CloseReason::NodeGone);
         }
 
@@ -566,12 +576,21 @@ impl IncidentWatch {
         } else {
             MIN_ABSENCE_MS
         };
-        let has_ending_effect = incidents.under(fault.id).any(|effect| {
-            let timers = self.timers.get(&effect.id);
-            timers.is_some_and(|timers| timers.recovery.is_some())
-        });
-        let waits = has_ending_effect && missing_for_ms < OUTLIVES_MS;
-        (missing_for_ms >= min_absence_ms && !waits).then_some(CloseReason::NotFoundAnyMore)
+        if missing_for_ms < min_absence_ms {
+            return None;
+        }
+        if missing_for_ms < OUTLIVES_MS && self.has_ending_effect(fault, incidents) {
+            return None;
+        }
+        Some(CloseReason::NotFoundAnyMore)
+    }
+
+    /// Whether an effect of the fault is still open, but no longer found.
+    fn has_ending_effect(&self, fault: &Fault, incidents: &Incidents) -> bool {
+        incidents
+            .under(fault.id)
+            .filter_map(|effect| self.timers.get(&effect.id))
+            .any(|timers| timers.recovery.is_some())
     }
 
     /// Computes how long a closing fault lasted, and the node restarts and guest downtime that it
