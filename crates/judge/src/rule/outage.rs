@@ -224,9 +224,12 @@ pub(super) fn forecast_guests_of(
     };
 
     let mut nodes = reporting.clone();
-    for name in lost.iter().filter(|name| scene.node(name).is_none()) {
-        let last = scene.cluster.nodes.get(name);
-        nodes.extend(last.map(|node| FreshNode { node, ..witness }));
+    for name in &lost {
+        if scene.node(name).is_none()
+            && let Some(node) = scene.cluster.nodes.get(name)
+        {
+            nodes.push(FreshNode { node, ..witness });
+        }
     }
 
     let crash = Crash {

@@ -10,14 +10,14 @@ use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bond::{Bond, BondMode, BondPort};
-use facts::name::{IfaceName, NodeName};
+use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::{ConnectionState, FreshNode, Node};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{impact, knet, lacp};
-use health::topology::Need;
+use health::topology::{Graph, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bond-no-lacp-partner",
@@ -73,26 +73,43 @@ fn lost_peers_finding(scene: &Scene<'_>, node: &FreshNode<'_>, bond: &Bond) -> O
 
     let name = node.name();
     let graph = scene.cluster.graph(scene.now);
-    let peer_counts = knet::peer_counts(node.corosync()?);
-    let (_, link, _) = knet::all_transitions(node).find(|(_, link, times)| {
-        let need = graph.need(name, &Purpose::Corosync(*link));
-        need.is_some_and(|need| depends_on(need, &bond.name))
-            && times.latest_ms().is_some_and(|ms| follows(ms, left_ms))
-            && matches!(peer_counts.get(link), Some((0, _)))
-    })?;
+    let link = link_lost_with_lacp(&graph, node, &bond.name, left_ms)?;
 
     let lost = impact::of_interface(node, &bond.name);
     let to_peer = lost
         .iter()
-        .find(|element| matches!(element, Element::Knet { link: own, .. } if *own == link));
+        .find(|element| matches!(element, Element::Knet { link: own, .. } if *own == link))?;
+
     let effect = format!("corosync link {link} lost its peers");
     let mut found = left_lacp_finding(name, &bond.name, bond.mode.as_ref()?, &effect)
         .with_evidence(name, Family::Corosync, format!("link {link}: disconnected"))
-        .ends_with(to_peer?.clone());
+        .ends_with(to_peer.clone());
 
-    let needs = graph.needs_of(name).iter();
-    found.severity = Damage(needs.filter(|need| depends_on(need, &bond.name)).collect()).severity();
+    let mut broken = Vec::from_iter(graph.needs_of(name));
+    broken.retain(|need| depends_on(need, &bond.name));
+    found.severity = Damage(broken).severity();
     Some(found.impact(lost))
+}
+
+/// Returns a corosync link over the bond that has had no peer since the bond left LACP at `left_ms`.
+fn link_lost_with_lacp(
+    graph: &Graph,
+    node: &FreshNode<'_>,
+    bond: &IfaceName,
+    left_ms: u64,
+) -> Option<LinkNumber> {
+    let peer_counts = knet::peer_counts(node.corosync()?);
+    for (_, link, times) in knet::all_transitions(node) {
+        if let Some(need) = graph.need(node.name(), &Purpose::Corosync(link))
+            && depends_on(need, bond)
+            && let Some(changed_ms) = times.latest_ms()
+            && follows(changed_ms, left_ms)
+            && matches!(peer_counts.get(&link), Some((0, _)))
+        {
+            return Some(link);
+        }
+    }
+    None
 }
 
 /// Blames the bond if an agent that reports over it fell silent when it left LACP.

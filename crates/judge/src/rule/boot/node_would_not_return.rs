@@ -5,7 +5,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::name::IfaceName;
+use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -46,31 +46,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
     }
 
     let name = node.name();
-    let description: Vec<&str> = reasons
-        .iter()
-        .map(|(_, description)| description.as_str())
-        .collect();
-    let text = Text::new(
-        format!("{name} would not come back from a reboot as it is"),
-        description.join("; "),
-    );
-    let found = Finding::new(Severity::Warning, Element::Node(name.clone()), text).remedy(format!(
-        "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
-         `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
-    ));
-    let mut found = found.undo(
-        "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
-    );
-    for (family, description) in &reasons {
-        found = found.with_evidence(name, *family, description);
-    }
-
-    let is_upgrade = reasons
-        .iter()
-        .all(|(family, _)| *family == Family::Packages);
-    if is_upgrade {
-        found = found.delay(Delay::timer(UPGRADE_MS));
-    }
+    let mut found = would_not_return_finding(name, &reasons);
 
     // If missing ports are the only reason, a finding about their bond or bridge explains this one.
     if reasons.len() == 1 && !missing.is_empty() && !has_pending_network_change(node) {
@@ -81,6 +57,38 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         found = found.with_symptoms(owners);
     }
     vec![found]
+}
+
+/// Lists the reasons in one finding. It is delayed if a running upgrade can explain them all.
+fn would_not_return_finding(name: &NodeName, reasons: &[Reason]) -> Finding {
+    let descriptions: Vec<&str> = reasons
+        .iter()
+        .map(|(_, description)| description.as_str())
+        .collect();
+    let text = Text::new(
+        format!("{name} would not come back from a reboot as it is"),
+        descriptions.join("; "),
+    );
+
+    let mut found = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .remedy(format!(
+            "Fix this before you reboot {name}: `ifquery -a -c` and `ifreload -a -s` check the network configuration, \
+             `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
+        ))
+        .undo(
+            "`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.",
+        );
+    for (family, description) in reasons {
+        found = found.with_evidence(name, *family, description);
+    }
+
+    let is_upgrade = reasons
+        .iter()
+        .all(|(family, _)| *family == Family::Packages);
+    if is_upgrade {
+        found = found.delay(Delay::timer(UPGRADE_MS));
+    }
+    found
 }
 
 fn has_pending_network_change(node: &FreshNode<'_>) -> bool {

@@ -121,11 +121,10 @@ fn flapping_and_known_pairs(
             };
 
             // A reboot takes a node's links down and up again. Those changes are not flapping.
-            let peer = scene.cluster.nodes.get(&name).map(|peer| &peer.past);
-            let boots = [Some(&node.node.past), peer].into_iter().flatten();
-            let boots: usize = boots
-                .map(|past| past.boots.within(window_ms, scene.now))
-                .sum();
+            let mut boots = node.node.past.boots.within(window_ms, scene.now);
+            if let Some(peer) = scene.cluster.nodes.get(&name) {
+                boots += peer.past.boots.within(window_ms, scene.now);
+            }
 
             let pair = NodePair::new(number, node.name().clone(), name);
             let past = transitions(node, id, number);

@@ -15,6 +15,7 @@ use crate::rule::outage::{
 };
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
 use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
@@ -57,15 +58,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     if missing.is_empty() {
         return Vec::new();
     }
-    let mut guests = forecast_guests_of(
-        scene,
-        missing.iter().map(|(_, name, _)| name.clone()).collect(),
-    );
+
+    let lost = missing.iter().map(|(_, name, _)| name.clone()).collect();
+    let mut guests = forecast_guests_of(scene, lost);
 
     let mut found = Vec::new();
     for (id, name, peers) in missing {
         let own = Vec::from_iter(guests.extract_if(.., |forecast| forecast.guest.node == name));
         let mut left = node_left_finding(scene, &name, &peers, &nodes, &own);
+
         let is_member_somewhere = quorate
             .iter()
             .any(|peer| *peer.name() != name && has_member(peer, id) == Some(true));
@@ -74,34 +75,41 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
             left = left.delay(PINGS_NOTICE);
         }
 
-        let Some(itself) = nodes.iter().find(|node| *node.name() == name) else {
-            found.push(left.impact([Element::Node(name)]));
-            continue;
-        };
-
-        // The node still runs, so its other findings may be the cause and must stay visible. This
-        // finding explains only its links to the peers that miss it, because it may share a
-        // partition with other nodes.
-        let mut links = links_across(conf, &BTreeSet::from([name.clone()]));
-        links.retain(|link| match link {
-            Element::Knet { from, to, .. } => peers.contains(&from) || peers.contains(&to),
-            _ => false,
-        });
-        let symptoms = if links.is_empty() {
-            BTreeSet::from([Element::Node(name)])
-        } else {
-            links.clone()
-        };
-
-        // If the node itself reports no quorum, the quorum finding explains its links instead.
-        let left = left.with_symptoms(symptoms);
-        found.push(if lacks_quorum(itself) {
-            left
-        } else {
-            left.impact(links)
+        found.push(match nodes.iter().find(|node| *node.name() == name) {
+            Some(itself) => with_cut_links(left, itself, &peers, conf),
+            None => left.impact([Element::Node(name)]),
         });
     }
     found
+}
+
+/// Limits the finding about a node that still runs to its links to the `peers` that miss it. Its
+/// other findings may be the cause and must stay visible, and it may share a partition with other
+/// nodes.
+fn with_cut_links(
+    found: Finding,
+    node: &FreshNode<'_>,
+    peers: &[&NodeName],
+    conf: &CorosyncConf,
+) -> Finding {
+    let name = node.name();
+    let mut links = links_across(conf, &BTreeSet::from([name.clone()]));
+    links.retain(|link| match link {
+        Element::Knet { from, to, .. } => peers.contains(&from) || peers.contains(&to),
+        _ => false,
+    });
+
+    let found = if links.is_empty() {
+        found.with_symptoms([Element::Node(name.clone())])
+    } else {
+        found.with_symptoms(links.clone())
+    };
+
+    // If the node itself reports no quorum, the quorum finding explains its links instead.
+    if lacks_quorum(node) {
+        return found;
+    }
+    found.impact(links)
 }
 
 /// Reports that `peers` miss the node `name` in their membership. `nodes` are all that report.
@@ -113,13 +121,16 @@ fn node_left_finding(
     guests: &[GuestForecast],
 ) -> Finding {
     let itself = nodes.iter().find(|node| node.name() == name);
-    let (what, remedy) = state_and_remedy(name, itself);
+    let (what, mut remedy) = state_and_remedy(name, itself);
+    let lack_of_memory = guests
+        .iter()
+        .filter_map(|guest| guest.effect.obstacle())
+        .find(|obstacle| matches!(obstacle.cause, Cause::Memory { .. }));
+    if let Some(obstacle) = lack_of_memory {
+        remedy = format!("Free memory on {}. {remedy}", obstacle.node);
+    }
+
     let resets = Resets::among(scene, itself);
-
-    let mut obstacles = guests.iter().filter_map(|guest| guest.effect.obstacle());
-    let lack = obstacles.find(|obstacle| matches!(obstacle.cause, Cause::Memory { .. }));
-    let make_room = lack.map(|lack| format!("Free memory on {}.", lack.node));
-
     let mut more = Vec::from_iter(resets.as_ref().map(Resets::clause));
     more.extend(describe_votes_left(nodes));
     more.extend(clauses(guests));
@@ -133,7 +144,7 @@ fn node_left_finding(
     let mut found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .ends_with(Element::Membership(name.clone()))
         .recovers_as(format!("{name} is back in the cluster"))
-        .remedy(Vec::from_iter(make_room.into_iter().chain([remedy])).join(" "));
+        .remedy(remedy);
     for peer in peers {
         let words = format!("{name} is not among the members");
         found = found.with_evidence(peer, Family::Corosync, words);

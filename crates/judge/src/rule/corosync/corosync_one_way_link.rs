@@ -72,35 +72,45 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let (mut ways, mut known) = (BTreeSet::new(), BTreeSet::new());
-    for from in &nodes {
-        for to in nodes.iter().filter(|to| to.name() != from.name()) {
-            let links = from
-                .corosync()
-                .and_then(|corosync| corosync.links.as_deref());
-            for link in links.unwrap_or_default() {
-                let way = OneWay {
-                    from: from.name().clone(),
-                    to: to.name().clone(),
-                    link: link.link,
-                };
-                let there = reports_connected(from, to, link.link);
-                let back = reports_connected(to, from, link.link);
-                if there.is_some() && back.is_some() {
-                    known.insert(way.pair());
-                }
-                if there == Some(false) && back == Some(true) {
-                    ways.insert(way);
-                }
-            }
-        }
-    }
-
+    let (ways, known) = one_way_links_and_known_pairs(&nodes);
     let bad: BTreeSet<NodePair> = ways.iter().map(OneWay::pair).collect();
     groups(&bad, &known)
         .into_iter()
         .map(|group| one_way_finding(scene, &group, &ways))
         .collect()
+}
+
+/// Returns the one-way links, and all pairs whose state both ends report.
+fn one_way_links_and_known_pairs(
+    nodes: &[FreshNode<'_>],
+) -> (BTreeSet<OneWay>, BTreeSet<NodePair>) {
+    let (mut ways, mut known) = (BTreeSet::new(), BTreeSet::new());
+    for from in nodes {
+        let Some(corosync) = from.corosync() else {
+            continue;
+        };
+
+        for to in nodes.iter().filter(|to| to.name() != from.name()) {
+            for link in corosync.links.iter().flatten() {
+                let there = reports_connected(from, to, link.link);
+                let back = reports_connected(to, from, link.link);
+                let (Some(is_up_there), Some(is_up_back)) = (there, back) else {
+                    continue;
+                };
+
+                let way = OneWay {
+                    from: from.name().clone(),
+                    to: to.name().clone(),
+                    link: link.link,
+                };
+                known.insert(way.pair());
+                if !is_up_there && is_up_back {
+                    ways.insert(way);
+                }
+            }
+        }
+    }
+    (ways, known)
 }
 
 /// Returns whether `from` reports this link to `to` as connected.

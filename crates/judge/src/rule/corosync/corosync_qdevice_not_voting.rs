@@ -5,6 +5,7 @@ use crate::rule::Scene;
 use crate::rule::outage::is_shutting_down;
 use crate::rule_spec::*;
 use crate::text::Text;
+use facts::corosync_conf::CorosyncConf;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
@@ -100,18 +101,7 @@ fn text_and_remedy(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Te
         None => "qnetd".to_owned(),
     };
 
-    // A qnetd that works votes for half of the nodes or more. It refuses fewer on purpose.
-    let deserves_vote = conf.is_some_and(|conf| {
-        affected
-            .iter()
-            .filter_map(|lacking| witness::member_ids(lacking.node))
-            .any(|members| members.len() * 2 >= conf.nodes.len())
-    });
-    let reporting = nodes
-        .iter()
-        .filter(|node| node.corosync().is_some())
-        .count();
-    if deserves_vote && affected.len() == reporting {
+    if conf.is_some_and(|conf| is_qnetd_down(conf, nodes, affected)) {
         let headline = format!("{qnetd} is down or unreachable");
         return (
             Text::new(headline, "no node gets the qdevice's vote"),
@@ -127,6 +117,21 @@ fn text_and_remedy(nodes: &[FreshNode<'_>], affected: &[WithoutVote<'_>]) -> (Te
         format!("{qnetd} is unreachable from there, or prefers other nodes"),
     );
     (text, CONNECT)
+}
+
+/// Whether no node gets the vote, although a partition deserves it. A qnetd that works votes for
+/// half of the nodes or more, and refuses fewer on purpose.
+fn is_qnetd_down(
+    conf: &CorosyncConf,
+    nodes: &[FreshNode<'_>],
+    affected: &[WithoutVote<'_>],
+) -> bool {
+    let deserves_vote = affected
+        .iter()
+        .filter_map(|lacking| witness::member_ids(lacking.node))
+        .any(|members| members.len() * 2 >= conf.nodes.len());
+    let reporting = nodes.iter().filter(|node| node.corosync().is_some());
+    deserves_vote && affected.len() == reporting.count()
 }
 
 fn list_nodes_with_fault(fault: Fault, affected: &[WithoutVote<'_>]) -> String {

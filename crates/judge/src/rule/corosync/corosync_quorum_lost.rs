@@ -243,14 +243,25 @@ fn cluster_finding(
         1 => String::new(),
         parts => format!(" in the largest of {parts} parts"),
     };
-    let votes = largest
-        .map(|largest| largest.describe_votes(&parts))
-        .unwrap_or_default();
+    let votes = match largest {
+        Some(largest) => largest.describe_votes(&parts),
+        None => String::new(),
+    };
     let text = Text::new("no quorum", votes);
 
     let reporters: Vec<&NodeName> = partitions.values().flatten().copied().collect();
     let links = cut_links(nodes, partitions.keys());
+    let resets = Resets::among(scene, nodes);
 
+    let found = quorum_lost_finding(Element::Cluster, text, resets, &reporters, nodes);
+    as_symptom_of(found, &links, scene, nodes)
+        .delay(cluster_delay(scene, nodes, &reporters))
+        .impact(links)
+        .impact(silent_nodes(nodes))
+}
+
+/// Returns how long to wait before reporting that the whole cluster has no quorum.
+fn cluster_delay(scene: &Scene<'_>, nodes: &[FreshNode<'_>], reporters: &[&NodeName]) -> Delay {
     // A node that still claims quorum may be right, and not have noticed a restart yet.
     let is_disputed = nodes
         .iter()
@@ -266,14 +277,10 @@ fn cluster_finding(
     if is_disputed && !has_waited {
         delay = delay.max(Delay::SPREAD);
     }
-    if is_network_returning(scene, &reporters) {
+    if is_network_returning(scene, reporters) {
         delay = delay.max(Delay::timer(NETWORK_RETURNS_MS));
     }
-
-    let resets = Resets::among(scene, nodes);
-    let found = quorum_lost_finding(Element::Cluster, text, resets, &reporters, nodes);
-    let found = as_symptom_of(found, &links, scene, nodes).delay(delay);
-    found.impact(links).impact(silent_nodes(nodes))
+    delay
 }
 
 /// Returns whether the loss dates from an outage of all nodes that was alerted and is just ending.
@@ -381,16 +388,23 @@ fn as_symptom_of(
     }
 
     let lossy = lossy_corosync_needs(scene);
-    let is_lossy = |node, link| lossy.contains(&Element::Need(node, Purpose::Corosync(link)));
-    let (_, down) = known_and_down_pairs(nodes);
-    let has_other_fault = down
-        .into_iter()
-        .any(|pair| !is_lossy(pair.one, pair.link) && !is_lossy(pair.other, pair.link));
-
-    if lossy.is_empty() || has_other_fault {
+    if lossy.is_empty() || has_down_link_without_loss(nodes, &lossy) {
         return found.with_symptoms(links.iter().cloned());
     }
     found.with_symptoms(lossy)
+}
+
+/// Whether a corosync link is down although neither of its ends is among the `lossy` needs.
+fn has_down_link_without_loss(nodes: &[FreshNode<'_>], lossy: &BTreeSet<Element>) -> bool {
+    let (_, down) = known_and_down_pairs(nodes);
+    for pair in down {
+        let one = Element::Need(pair.one, Purpose::Corosync(pair.link));
+        let other = Element::Need(pair.other, Purpose::Corosync(pair.link));
+        if !lossy.contains(&one) && !lossy.contains(&other) {
+            return true;
+        }
+    }
+    false
 }
 
 /// Returns the corosync links of the ports in use that lose some test packets.
@@ -474,30 +488,45 @@ fn quorum_lost_finding(
     nodes: &[FreshNode<'_>],
 ) -> Finding {
     let text = text.and(&resets.as_ref().map(Resets::clause).unwrap_or_default());
-    let element = subject
-        .node()
-        .cloned()
-        .map_or(Element::Cluster, Element::Membership);
+    let element = match subject.node() {
+        Some(node) => Element::Membership(node.clone()),
+        None => Element::Cluster,
+    };
+
     let found = Finding::new(Severity::Critical, subject, text).ends_with(element);
-    let mut found = with_reset_prediction(found, resets).recovers_as("quorum is back").remedy(
+    let found = with_reset_prediction(found, resets).recovers_as("quorum is back").remedy(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     );
+    let found = with_stopped_corosync(found, nodes);
+    with_quorum_evidence(found, reporters, nodes)
+}
 
+/// Adds why corosync has exited and a first step that starts it, if it is stopped on any node.
+fn with_stopped_corosync(mut found: Finding, nodes: &[FreshNode<'_>]) -> Finding {
     let stopped = Vec::from_iter(nodes.iter().filter(|node| lacks_corosync(node)));
+    if stopped.is_empty() {
+        return found;
+    }
+
     let quote = stopped
         .iter()
         .map(|node| quote_exit_reason(node, Daemon::Corosync))
         .find(|quote| !quote.is_empty());
     found.text = found.text.and(&quote.unwrap_or_default());
-    if !stopped.is_empty() {
-        let step = format!(
-            "On {}, run `systemctl start corosync` now.",
-            listed(stopped.iter().map(|node| node.name()))
-        );
-        found.remedy.insert(0, step);
-    }
 
+    let names = listed(stopped.iter().map(|node| node.name()));
+    let step = format!("On {names}, run `systemctl start corosync` now.");
+    found.remedy.insert(0, step);
+    found
+}
+
+/// Adds what each of the `reporters` says about its quorum, and names those where it was forced.
+fn with_quorum_evidence(
+    mut found: Finding,
+    reporters: &[&NodeName],
+    nodes: &[FreshNode<'_>],
+) -> Finding {
     let mut forced = Vec::new();
     for name in reporters {
         let Some(node) = nodes.iter().find(|node| node.name() == *name) else {

@@ -35,21 +35,27 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let needs = graph.needs_of(node.name()).iter();
-        let mut diverted: BTreeMap<&IfaceName, Vec<(&Need, &Path)>> = BTreeMap::new();
-        for need in needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))) {
-            for path in need.paths.iter().filter(|path| path.is_diverted) {
-                if let Some(top) = path.stack.top() {
-                    diverted.entry(top).or_default().push((need, path));
-                }
-            }
-        }
-
-        for (top, paths) in diverted {
+        for (top, paths) in diverted_paths(graph.needs_of(node.name())) {
             found.push(diverted_route_finding(&node, top, &paths));
         }
     }
     found
+}
+
+/// Groups corosync's diverted paths by the interface that they leave by.
+fn diverted_paths(needs: &[Need]) -> BTreeMap<&IfaceName, Vec<(&Need, &Path)>> {
+    let mut diverted: BTreeMap<&IfaceName, Vec<(&Need, &Path)>> = BTreeMap::new();
+    for need in needs {
+        if !matches!(need.purpose, Purpose::Corosync(_)) {
+            continue;
+        }
+        for path in need.paths.iter().filter(|path| path.is_diverted) {
+            if let Some(top) = path.stack.top() {
+                diverted.entry(top).or_default().push((need, path));
+            }
+        }
+    }
+    diverted
 }
 
 fn diverted_route_finding(

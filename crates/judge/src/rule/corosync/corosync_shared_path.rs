@@ -35,17 +35,23 @@ type Sharing = BTreeMap<LinkNumber, BTreeMap<String, BTreeSet<NodeName>>>;
 /// Returns one finding if corosync shares ports with heavy traffic, unless its preferred link has
 /// dedicated ports.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let (mut sharing, mut links, mut nodes) = (Sharing::new(), BTreeSet::new(), BTreeSet::new());
     let graph = scene.cluster.graph(scene.now);
+
+    let mut sharing = Sharing::new();
+    let mut links = BTreeSet::new();
+    let mut nodes = BTreeSet::new();
     for node in scene.nodes() {
         let Some(traced) = graph.nodes.get(node.name()) else {
             continue;
         };
-        for (link, with) in shared_links(&node, traced, &mut links) {
+        for (link, kinds) in shared_links(&node, traced, &mut links) {
             nodes.insert(node.name().clone());
-            let who = sharing.entry(link).or_default();
-            for traffic in with {
-                who.entry(traffic).or_default().insert(node.name().clone());
+            let by_traffic = sharing.entry(link).or_default();
+            for traffic in kinds {
+                by_traffic
+                    .entry(traffic)
+                    .or_default()
+                    .insert(node.name().clone());
             }
         }
     }

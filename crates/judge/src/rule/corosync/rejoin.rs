@@ -288,44 +288,48 @@ impl<'a> RunningConfig<'a> {
     fn new(nodes: &[FreshNode<'a>]) -> Self {
         let mut running = Self::default();
         let quorate = witness::quorate(nodes);
-        for node in nodes
-            .iter()
-            .filter(|node| witness::is_among(node, &quorate))
-        {
-            running
-                .members
-                .extend(witness::member_ids(node).unwrap_or_default());
-
-            let cmap = node
-                .cmap()
-                .filter(|cmap| cmap.get("totem.version").is_some());
-            if let Some(cmap) = cmap {
-                running.add_settings(cmap);
-            }
-
-            let Some(corosync) = node.corosync() else {
-                continue;
-            };
-            if let Some(version) = corosync.config_version {
-                running.versions.push((version, node.name()));
-            }
-            for (index, link) in corosync.links.iter().flatten().enumerate() {
-                running.add_link(node, cmap, link.link);
-                for (id, address) in link_addresses(corosync, link) {
-                    let address = address.and_then(|text| {
-                        let literal = text.parse::<IpAddr>().ok();
-                        literal.or_else(|| resolved_address(node, nodes, id, index))
-                    });
-                    running
-                        .addresses
-                        .entry((id, link.link))
-                        .or_default()
-                        .extend(address);
-                    running.listed.insert(id);
-                }
+        for node in nodes {
+            if witness::is_among(node, &quorate) {
+                running.add_witness(node, nodes);
             }
         }
         running
+    }
+
+    /// Adds what one quorate node runs with. `nodes` are all that report.
+    fn add_witness(&mut self, node: &FreshNode<'a>, nodes: &[FreshNode<'_>]) {
+        self.members
+            .extend(witness::member_ids(node).unwrap_or_default());
+
+        let cmap = node
+            .cmap()
+            .filter(|cmap| cmap.get("totem.version").is_some());
+        if let Some(cmap) = cmap {
+            self.add_settings(cmap);
+        }
+
+        let Some(corosync) = node.corosync() else {
+            return;
+        };
+        if let Some(version) = corosync.config_version {
+            self.versions.push((version, node.name()));
+        }
+
+        for (index, link) in corosync.links.iter().flatten().enumerate() {
+            self.add_link(node, cmap, link.link);
+
+            for (id, address) in link_addresses(corosync, link) {
+                self.listed.insert(id);
+                let reports = self.addresses.entry((id, link.link)).or_default();
+                let Some(address) = address else {
+                    continue;
+                };
+                match address.parse::<IpAddr>() {
+                    Ok(literal) => reports.push(literal),
+                    Err(_) => reports.extend(resolved_address(node, nodes, id, index)),
+                }
+            }
+        }
     }
 
     fn add_settings(&mut self, cmap: &Cmap) {
@@ -467,14 +471,16 @@ fn interface_addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
 /// Whether the address is known to be neither on an interface nor in the network configuration. The
 /// rule `node-would-not-return` covers an address that only the configuration lacks.
 fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
-    let is_configured = node
-        .interfaces()
-        .and_then(|files| files.pending.as_ref().or(files.current.as_ref()))
-        .into_iter()
-        .flat_map(|network| &network.interfaces)
-        .any(|interface| interface.addresses.contains(&address));
-
-    !is_configured && interface_addresses(node).is_some_and(|all| !all.contains(&address))
+    if let Some(files) = node.interfaces()
+        && let Some(network) = files.pending.as_ref().or(files.current.as_ref())
+        && network
+            .interfaces
+            .iter()
+            .any(|interface| interface.addresses.contains(&address))
+    {
+        return false;
+    }
+    interface_addresses(node).is_some_and(|all| !all.contains(&address))
 }
 
 /// The problems of one node, by whether they certainly keep it out of the cluster.
@@ -657,14 +663,20 @@ fn check_settings(
         problems.extend(running.changed_setting(conf, CLUSTER_NAME));
     }
 
-    // Without explicit ids, corosync derives them from the addresses.
-    let ids: Option<BTreeSet<u32>> = conf.nodes.iter().map(|entry| entry.node_id).collect();
-    if let Some(ids) = ids.filter(|ids| !ids.is_empty()) {
+    if let Some(ids) = explicit_node_ids(conf)
+        && !ids.is_empty()
+    {
         for id in running.members.difference(&ids) {
             problems.push(Problem::LacksMember(*id));
         }
     }
     problems
+}
+
+/// Returns the ids in the nodelist, or `None` if a node has none. Corosync then derives its id from
+/// its address.
+fn explicit_node_ids(conf: &CorosyncConf) -> Option<BTreeSet<u32>> {
+    conf.nodes.iter().map(|entry| entry.node_id).collect()
 }
 
 /// Compares the ring addresses in one node's file with those that the cluster runs with.
@@ -755,10 +767,8 @@ fn boots_with_cluster_conf(scene: &Scene<'_>, name: &NodeName) -> bool {
     let Some(own) = nodes.get(name).and_then(|node| last_known_conf_files(node)) else {
         return false;
     };
-    if own
-        .start
-        .as_ref()
-        .is_some_and(|start| start.copy == ConfCopy::Cluster)
+    if let Some(start) = &own.start
+        && start.copy == ConfCopy::Cluster
     {
         return true;
     }
@@ -808,14 +818,17 @@ fn is_partly_unchecked(node: &FreshNode<'_>, running: &RunningConfig<'_>) -> boo
         return false;
     };
 
-    let entries = files.at_boot().into_iter().flat_map(|conf| &conf.nodes);
-    let ids: Option<BTreeSet<u32>> = entries.map(|entry| entry.node_id).collect();
+    if let Some(start) = &files.start
+        && !start.errors.is_empty()
+    {
+        return true;
+    }
+
     // A node that the file lacks is noticed only while it is a member.
-    ids.is_some_and(|ids| !running.listed.is_subset(&ids))
-        || files
-            .start
-            .as_ref()
-            .is_some_and(|start| !start.errors.is_empty())
+    let Some(conf) = files.at_boot() else {
+        return !running.listed.is_empty();
+    };
+    explicit_node_ids(conf).is_some_and(|ids| !running.listed.is_subset(&ids))
 }
 
 /// Returns one finding for the problems in the cluster's file, and one for each other node.

@@ -68,13 +68,11 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return vec![found];
     }
 
-    let written = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
-    let reset = (written.map(jiff::Timestamp::as_millisecond), 60);
+    let written_at = ha.lrm.get(name).and_then(|lrm| lrm.timestamp);
+    let written_unix_ms = written_at.map(jiff::Timestamp::as_millisecond);
     let detail = "its HA manager has stopped, and the watchdog is armed";
-    vec![mark_as_fencing(
-        with_reset_countdown(found, node, reset, detail),
-        node,
-    )]
+    let found = with_reset_countdown(found, node, (written_unix_ms, 60), detail);
+    vec![mark_as_fencing(found, node)]
 }
 
 #[cfg(test)]

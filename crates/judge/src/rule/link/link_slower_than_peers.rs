@@ -63,12 +63,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut found = Vec::new();
     for ((name, ..), ports) in comparable_ports(scene) {
-        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
-        for port in &ports {
-            *counts.entry(port.best_mbps).or_default() += 1;
-        }
-        // Among equally common speeds, this is the highest.
-        let Some((usual, agree)) = counts.into_iter().max_by_key(|(_, count)| *count) else {
+        let Some((usual, agree)) = commonest_speed(&ports) else {
             continue;
         };
         if !ports
@@ -87,6 +82,16 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         }
     }
     found
+}
+
+/// Returns the most common best speed in Mbps, and the number of ports that have it. Among equally
+/// common speeds, it is the highest.
+fn commonest_speed(ports: &[Port<'_>]) -> Option<(u32, usize)> {
+    let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
+    for port in ports {
+        *counts.entry(port.best_mbps).or_default() += 1;
+    }
+    counts.into_iter().max_by_key(|(_, count)| *count)
 }
 
 /// Returns whether the slow speed is what a gigabit link falls back to with a damaged cable.

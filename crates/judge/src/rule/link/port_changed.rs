@@ -95,10 +95,11 @@ fn detect_card_change<'a>(
     links: &'a [Link],
     card: &'a WorkingCard,
 ) -> Option<ChangedCard<'a>> {
-    let has_mac = |link: &Link| own_mac(link, links, node.boot()).map(|mac| *mac == card.mac);
     let new_name = physical(links)
-        .find(|link| has_mac(link) == Some(true))
+        .find(|link| own_mac(link, links, node.boot()) == Some(&card.mac))
         .map(|link| &link.name);
+    let are_all_macs_known =
+        physical(links).all(|link| own_mac(link, links, node.boot()).is_some());
 
     let is_changed = match configured::find_link(links, card.name.as_str()) {
         // Another card has the name. That is in order if it replaces this one, or if it works.
@@ -107,7 +108,7 @@ fn detect_card_change<'a>(
             new_name.is_some_and(|name| *name != link.name)
                 && (!Signal::of(link).is_up() || is_cut_off)
         }
-        None => new_name.is_some() || physical(links).all(|link| has_mac(link).is_some()),
+        None => new_name.is_some() || are_all_macs_known,
     };
     is_changed.then_some(ChangedCard { card, new_name })
 }

@@ -3,6 +3,8 @@
 //! The ports of a Linux bond have their own rules, unless they lead straight to another node. Both
 //! ends of a cable between two nodes are one finding.
 
+use std::collections::BTreeSet;
+
 use crate::finding::Finding;
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
@@ -249,23 +251,17 @@ fn cable_peer<'a>(traced: &'a GraphNode, node: &FreshNode<'_>, name: &'a IfaceNa
         return port.far_end.node().map_or(Peer::NotANode, Peer::Known);
     }
 
-    let mut reached = traced
-        .needs_on(name)
-        .flat_map(|need| &need.paths)
-        .filter(|path| path.stack.has_port(name))
-        .flat_map(|path| &path.next_nodes);
-    let Some(first) = reached.next() else {
-        return if was_routed(node, name) {
-            Peer::Unknown
-        } else {
-            Peer::NotANode
-        };
-    };
+    let mut reached: BTreeSet<&NodeName> = BTreeSet::new();
+    for path in traced.needs_on(name).flat_map(|need| &need.paths) {
+        if path.stack.has_port(name) {
+            reached.extend(&path.next_nodes);
+        }
+    }
 
-    if reached.all(|next| next == first) {
-        Peer::Known(first)
-    } else {
-        Peer::NotANode
+    match reached.first().copied() {
+        Some(peer) if reached.len() == 1 => Peer::Known(peer),
+        None if was_routed(node, name) => Peer::Unknown,
+        _ => Peer::NotANode,
     }
 }
 

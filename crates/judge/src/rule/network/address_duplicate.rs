@@ -282,6 +282,7 @@ fn node_address_conflict(
     } else {
         foreign.retain(|mac| !has_mac(node, mac));
     }
+    // A card of a node must be among those that answer.
     if foreign.len() == claims.macs.len() {
         return None;
     }

@@ -156,9 +156,16 @@ fn loses_packets(scene: &Scene<'_>, flood: &Finding) -> bool {
     let mut faults = corosync_faults(scene);
     faults.extend(path_test_failed::evaluate(scene));
 
-    let is_witness = |node| flood.nodes.contains(node) && scene.node(node).is_some();
     for symptom in faults.iter().flat_map(|fault| &fault.symptoms) {
-        if flood.is_taken(symptom) && symptom.nodes().into_iter().all(is_witness) {
+        if !flood.is_taken(symptom) {
+            continue;
+        }
+
+        let is_between_witnesses = symptom
+            .nodes()
+            .into_iter()
+            .all(|node| flood.nodes.contains(node) && scene.node(node).is_some());
+        if is_between_witnesses {
             return true;
         }
     }
@@ -490,17 +497,30 @@ impl<'a> Sighting<'a> {
             return true;
         }
 
-        let links = self.node.seen.links();
-        let link_of = |name: &IfaceName| links?.iter().find(|link| link.name == *name);
-
         let mut carriers = vec![nic.iface];
-        carriers.extend(link_of(nic.iface).and_then(|link| link.master.as_ref()));
+        if let Some(link) = self.link(nic.iface) {
+            carriers.extend(link.master.as_ref());
+        }
 
-        self.ports.iter().any(|port| {
-            let vlan = link_of(port).filter(|link| link.vlan.is_some());
-            let parent = vlan.and_then(|vlan| vlan.link.as_ref());
-            carriers.contains(&port) || parent.is_some_and(|parent| carriers.contains(&parent))
-        })
+        for port in &self.ports {
+            if carriers.contains(&port) {
+                return true;
+            }
+            if let Some(link) = self.link(port)
+                && link.vlan.is_some()
+                && let Some(parent) = &link.link
+                && carriers.contains(&parent)
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Returns the node's interface of this name, as last reported.
+    fn link(&self, name: &IfaceName) -> Option<&Link> {
+        let links = self.node.seen.links()?;
+        links.iter().find(|link| link.name == *name)
     }
 }
 

@@ -64,11 +64,16 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
 /// Returns the first gateway in use that does not answer, and the interface that leads to it.
 fn failed_gateway<'a>(need: &'a Need, routes: &Routes) -> Option<(IpAddr, &'a IfaceName)> {
-    need.paths
-        .iter()
-        .filter(|path| !path.is_backup)
-        .filter(|path| path.neighbour(routes).is_some_and(|entry| entry.has_failed))
-        .find_map(|path| path.gateway.zip(path.stack.top()))
+    for path in &need.paths {
+        if !path.is_backup
+            && path.neighbour(routes).is_some_and(|entry| entry.has_failed)
+            && let Some(gateway) = path.gateway
+            && let Some(interface) = path.stack.top()
+        {
+            return Some((gateway, interface));
+        }
+    }
+    None
 }
 
 fn gateway_down_finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness<'_>]) -> Finding {

@@ -187,22 +187,7 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         _ => format!("about {} % of the test packets", permille.div_ceil(10)),
     };
 
-    let (name, remedy) = match place.carrier_only_bond(graph) {
-        Some((node, bond)) => (
-            format!("{bond} of {node}"),
-            "This bond does not negotiate with the switch. Check that its mode fits the switch \
-             ports, and that each member passes traffic. 802.3ad and active-backup are safer.",
-        ),
-        None if permille == 0 && place.loses_only_vxlan() => {
-            let nodes = BTreeSet::from_iter(place.ports.keys().map(|(node, _)| node));
-            (format!("VXLAN on {}", listed(nodes)), VXLAN_REMEDY)
-        }
-        None => (
-            place.name.clone(),
-            "Check the cables and the error counters at both ends, and look for traffic that fills \
-             a port. In a bond, one bad member is enough.",
-        ),
-    };
+    let (name, remedy) = lossy_name_and_remedy(graph, place, permille);
     let mut text = Text::new(format!("{name} loses packets"), share).and(&place.detail);
     if !purposes.is_empty() {
         text = text.and(&format!("it carries {}", purpose::listed(purposes)));
@@ -241,6 +226,26 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
         found.subject = link;
     }
     found
+}
+
+/// Names what loses some packets (a bond, VXLAN, or else the place), and returns its remedy.
+fn lossy_name_and_remedy(graph: &Graph, place: &Place, permille: u32) -> (String, &'static str) {
+    match place.carrier_only_bond(graph) {
+        Some((node, bond)) => (
+            format!("{bond} of {node}"),
+            "This bond does not negotiate with the switch. Check that its mode fits the switch \
+             ports, and that each member passes traffic. 802.3ad and active-backup are safer.",
+        ),
+        None if permille == 0 && place.loses_only_vxlan() => {
+            let nodes = BTreeSet::from_iter(place.ports.keys().map(|(node, _)| node));
+            (format!("VXLAN on {}", listed(nodes)), VXLAN_REMEDY)
+        }
+        None => (
+            place.name.clone(),
+            "Check the cables and the error counters at both ends, and look for traffic that fills \
+             a port. In a bond, one bad member is enough.",
+        ),
+    }
 }
 
 /// Returns the corosync connection whose two ends are these needs, if there are no others.

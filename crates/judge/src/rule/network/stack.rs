@@ -112,7 +112,10 @@ fn faulty_interface(node: &GraphNode, faulty: &[Purpose]) -> Option<IfaceName> {
         .filter(|need| !faulty.contains(&need.purpose))
         .any(|need| need.stacks().any(|stack| stack.shares_a_port_with(first)));
     if is_card_working {
-        return first.top().filter(|_| others.is_empty()).cloned();
+        if !others.is_empty() {
+            return None;
+        }
+        return first.top().cloned();
     }
 
     let card = first.card()?;

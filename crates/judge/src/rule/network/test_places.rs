@@ -305,8 +305,11 @@ fn places_at_servers(
     selection: Selection,
     blamed: &BTreeMap<PortId, Losses>,
 ) -> Vec<Place> {
+    if !selection.is_needed {
+        return Vec::new();
+    }
     let mut faults = Vec::from_iter(&graph.tested.server_faults);
-    faults.retain(|(_, fault)| selection.is_needed && selection.matches_frame_size(fault.loss));
+    faults.retain(|(_, fault)| selection.matches_frame_size(fault.loss));
 
     let mut named = BTreeSet::from_iter(blamed.keys().cloned());
     let mut places: Vec<Place> = Vec::new();
@@ -332,8 +335,11 @@ fn places_at_servers(
     }
 
     for (address, fault) in faults {
-        let place = place_at_gateway(graph, *address, fault);
-        places.extend(place.filter(|place| !place.ports.keys().any(|port| named.contains(port))));
+        if let Some(place) = place_at_gateway(graph, *address, fault)
+            && !place.ports.keys().any(|port| named.contains(port))
+        {
+            places.push(place);
+        }
     }
     places
 }
@@ -536,11 +542,9 @@ fn has_gateway(need: &Need, gateway: IpAddr) -> bool {
 
 /// Returns one place for all splits: one link between two switches usually explains them.
 fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> {
-    let [from, to] = splits.first()?.sides.each_ref().map(ports_of);
-
     let mut ports: BTreeMap<PortId, Losses> = BTreeMap::new();
     let mut switches = BTreeSet::new();
-    let mut is_by_switch = true;
+    let mut has_one_switch_per_side = true;
     for split in splits {
         for side in &split.sides {
             let mut own_switches = BTreeSet::new();
@@ -549,24 +553,14 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
                 let losses = ports.entry(end.port_id()).or_default();
                 losses.insert((split.loss, end.vlan, end.scope));
             }
-            is_by_switch &= own_switches.len() == 1;
+            has_one_switch_per_side &= own_switches.len() == 1;
             switches.extend(own_switches);
         }
     }
 
-    let (from, to) = (list_ports(from.iter()), list_ports(to.iter()));
-    let has_only_pairs = splits
-        .iter()
-        .flat_map(|split| &split.sides)
-        .all(|side| side.len() == 1);
-    let detail = match (has_only_pairs, ports.len()) {
-        (false, _) => format!("tests fail from {from} to {to}"),
-        (true, 2) => format!("the fault is at {from}, at {to}, or between them"),
-        (true, _) => format!("tests fail between {}", list_ports(ports.keys())),
-    };
-
+    let detail = describe_splits(splits, &ports)?;
     let (subject, name) = match Vec::from_iter(switches).as_slice() {
-        [Some(first), Some(second)] if is_by_switch && ports.len() > 2 => {
+        [Some(first), Some(second)] if has_one_switch_per_side && ports.len() > 2 => {
             let (first, second) = (
                 switch_label(topology, first),
                 switch_label(topology, second),
@@ -598,6 +592,23 @@ fn place_between_ports(topology: &Topology, splits: &[&Split]) -> Option<Place> 
         ports,
         is_at_ports: false,
         server: None,
+    })
+}
+
+/// Says between which of the `ports` the tests fail. `None` if there is no split.
+fn describe_splits(splits: &[&Split], ports: &BTreeMap<PortId, Losses>) -> Option<String> {
+    let [from, to] = &splits.first()?.sides;
+    let from = list_ports(ports_of(from).iter());
+    let to = list_ports(ports_of(to).iter());
+
+    let has_only_pairs = splits
+        .iter()
+        .flat_map(|split| &split.sides)
+        .all(|side| side.len() == 1);
+    Some(match (has_only_pairs, ports.len()) {
+        (false, _) => format!("tests fail from {from} to {to}"),
+        (true, 2) => format!("the fault is at {from}, at {to}, or between them"),
+        (true, _) => format!("tests fail between {}", list_ports(ports.keys())),
     })
 }
 

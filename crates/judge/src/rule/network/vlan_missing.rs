@@ -198,22 +198,34 @@ fn blamed_interface(node: &FreshNode<'_>, missing: &MissingVlan, all: &[MissingV
         }
         VlanEvidence::Silent { .. } => port.clone(),
         VlanEvidence::NotAnnounced { .. } => {
-            let master = node.link(port).and_then(|link| link.master.as_ref());
-            let graph = node.cluster.graph(node.now);
-            let stack = master.and_then(|master| graph.interface_stack(node, master));
-            let Some(stack) = stack.filter(|stack| stack.bond().is_some()) else {
-                return port.clone();
-            };
-
-            let all_lack_it = stack.ports.iter().all(|member| {
-                all.iter().any(|other| {
-                    (&other.node, other.vlan) == (&missing.node, missing.vlan)
-                        && other.interface == member.name
-                })
-            });
-            stack.card().filter(|_| all_lack_it).unwrap_or(port).clone()
+            bond_without_vlan(node, missing, all).unwrap_or_else(|| port.clone())
         }
     }
+}
+
+/// Returns the bond of the port that lacks the VLAN, if its other ports lack that VLAN too.
+fn bond_without_vlan(
+    node: &FreshNode<'_>,
+    missing: &MissingVlan,
+    all: &[MissingVlan],
+) -> Option<IfaceName> {
+    let master = node.link(&missing.interface)?.master.as_ref()?;
+    let graph = node.cluster.graph(node.now);
+    let stack = graph
+        .interface_stack(node, master)
+        .filter(|stack| stack.bond().is_some())?;
+
+    for member in &stack.ports {
+        let lacks_vlan = all.iter().any(|other| {
+            other.node == missing.node
+                && other.vlan == missing.vlan
+                && other.interface == member.name
+        });
+        if !lacks_vlan {
+            return None;
+        }
+    }
+    stack.card().cloned()
 }
 
 impl MissingVlanGroup<'_> {

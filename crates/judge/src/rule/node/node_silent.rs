@@ -123,13 +123,14 @@ fn agent_card_without_corosync(scene: &Scene<'_>, name: &NodeName) -> Option<Ifa
     let node = graph.nodes.get(name)?;
     let agent = node.need(&Purpose::Collector)?.only_stack()?;
 
-    let is_watched = node
-        .needs
-        .iter()
-        .filter(|need| matches!(need.purpose, Purpose::Corosync(_)))
-        .flat_map(|need| need.stacks())
-        .any(|stack| stack.shares_a_port_with(agent));
-    agent.card().filter(|_| !is_watched).cloned()
+    for need in &node.needs {
+        if matches!(need.purpose, Purpose::Corosync(_))
+            && need.stacks().any(|stack| stack.shares_a_port_with(agent))
+        {
+            return None;
+        }
+    }
+    agent.card().cloned()
 }
 
 /// Returns whether the peer's corosync state was read at or after `at_ms`.

@@ -177,17 +177,24 @@ pub(crate) fn is_configured(node: &FreshNode<'_>, card: &str) -> bool {
 
 /// Whether the files use this card. A port or the parent of a VLAN needs no stanza of its own.
 fn mentions_card(network: &Configuration, card: &str) -> bool {
-    network.interfaces.iter().any(|interface| {
-        let slaves = interface.bond.iter().flat_map(|bond| &bond.slaves);
-        let ports = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
-        let others = interface
-            .details
-            .iter()
-            .flat_map(|details| details.ovs.members.iter().chain(&details.vlan_raw_device));
+    let mut names: Vec<&String> = Vec::new();
+    for interface in &network.interfaces {
+        names.push(&interface.name);
+        if let Some(bond) = &interface.bond {
+            names.extend(&bond.slaves);
+        }
+        if let Some(bridge) = &interface.bridge {
+            names.extend(&bridge.ports);
+        }
+        if let Some(details) = &interface.details {
+            names.extend(&details.ovs.members);
+            names.extend(&details.vlan_raw_device);
+        }
+    }
 
-        let mut names = slaves.chain(ports).chain(others).chain([&interface.name]);
-        names.any(|name| name == card || name.split('.').next() == Some(card))
-    })
+    names
+        .into_iter()
+        .any(|name| name == card || name.split('.').next() == Some(card))
 }
 
 /// Finds cards with a custom name that nothing assigns any more.

@@ -1,5 +1,7 @@
 //! Checks that the Ceph daemons that run on this node would start again.
 
+use core::net::IpAddr;
+
 use super::Outlook::MightFail;
 use super::{Problem, next_boot_network_config};
 use facts::ceph::DaemonKind;
@@ -27,21 +29,12 @@ pub(super) fn ceph_problems(node: &FreshNode<'_>) -> Vec<Problem> {
     }
 
     // A monitor takes its address from the monitor map.
-    let Some(links) = node.links().filter(|_| has_osds) else {
+    if !has_osds {
+        return problems;
+    }
+    let Some(addresses) = running_and_configured_addresses(node) else {
         return problems;
     };
-
-    // The check of the network files finds an address that the boot removes.
-    let running = links
-        .iter()
-        .flat_map(|link| link.addresses.iter().flatten());
-    let mut addresses = Vec::from_iter(running.map(|own| own.address));
-    let configured = next_boot_network_config(node)
-        .into_iter()
-        .flat_map(|network| &network.interfaces);
-    for interface in configured.filter(|interface| interface.auto) {
-        addresses.extend(&interface.addresses);
-    }
 
     for (key, networks) in [
         ("public_network", &local.networks.public),
@@ -63,4 +56,20 @@ pub(super) fn ceph_problems(node: &FreshNode<'_>) -> Vec<Problem> {
         }
     }
     problems
+}
+
+/// Returns the addresses that the node has now or gets at boot, or `None` if its interfaces are
+/// unknown. The check of the network files finds an address that the boot removes.
+fn running_and_configured_addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
+    let mut addresses: Vec<IpAddr> = Vec::new();
+    for link in node.links()? {
+        addresses.extend(link.addresses.iter().flatten().map(|own| own.address));
+    }
+
+    if let Some(network) = next_boot_network_config(node) {
+        for interface in network.interfaces.iter().filter(|interface| interface.auto) {
+            addresses.extend(&interface.addresses);
+        }
+    }
+    Some(addresses)
 }

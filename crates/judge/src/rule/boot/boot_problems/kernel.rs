@@ -3,7 +3,7 @@
 use super::Outlook::{self, Fails, MightFail};
 use super::Problem;
 use facts::boot::{Boot, FileSystem};
-use facts::kernel::{Kernels, LoaderKind, NextKernel};
+use facts::kernel::{Kernels, Loader, LoaderKind, NextKernel};
 use facts::shell;
 
 /// An initrd is suspect if that of the running kernel is this many times larger.
@@ -11,14 +11,7 @@ const MAX_SHRINKAGE: u64 = 3;
 
 pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
     let Some(next) = &kernels.next else {
-        let remedy = match kernels.loader.kind {
-            LoaderKind::Grub => "Check the kernels in /boot, and run `update-grub`.",
-            _ => "Install a kernel, and run `proxmox-boot-tool refresh`.",
-        };
-        return vec![match kernels.loader.is_menu_empty {
-            true => Fails.problem("/boot/grub/grub.cfg is empty", remedy),
-            false => MightFail.problem("the boot loader starts no kernel from /boot", remedy),
-        }];
+        return vec![no_kernel_problem(&kernels.loader)];
     };
 
     let version = &next.version;
@@ -36,18 +29,9 @@ pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
         ));
     }
 
-    let mut all = boot.file_systems.iter().flatten();
-    let root = all.find(|mounted| mounted.mount_point == "/");
-    let lack = if next.image_bytes.is_none_or(|bytes| bytes == 0) {
-        Some("is missing from /boot")
-    } else if !next.has_modules {
-        Some("has no modules")
-    } else if !next.has_zfs && root.is_some_and(|root| root.kind == "zfs") {
-        Some("has no ZFS for the root file system")
-    } else {
-        None
-    };
-    match lack {
+    let mut file_systems = boot.file_systems.iter().flatten();
+    let root = file_systems.find(|mounted| mounted.mount_point == "/");
+    match describe_missing_part(next, root) {
         Some(lack) => problems.push(Fails.problem(
             format!("the next kernel, {version}, {lack}"),
             "Install that kernel again, or choose another with `proxmox-boot-tool kernel pin`.",
@@ -55,6 +39,33 @@ pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<Problem> {
         None => problems.extend(initrd_problem(kernels, next, root)),
     }
     problems
+}
+
+/// Reports a boot loader that has no kernel to start.
+fn no_kernel_problem(loader: &Loader) -> Problem {
+    let remedy = match loader.kind {
+        LoaderKind::Grub => "Check the kernels in /boot, and run `update-grub`.",
+        _ => "Install a kernel, and run `proxmox-boot-tool refresh`.",
+    };
+
+    if loader.is_menu_empty {
+        Fails.problem("/boot/grub/grub.cfg is empty", remedy)
+    } else {
+        MightFail.problem("the boot loader starts no kernel from /boot", remedy)
+    }
+}
+
+/// Says what the kernel lacks to boot, apart from its initrd: `has no modules`.
+fn describe_missing_part(next: &NextKernel, root: Option<&FileSystem>) -> Option<&'static str> {
+    if next.image_bytes.is_none_or(|bytes| bytes == 0) {
+        Some("is missing from /boot")
+    } else if !next.has_modules {
+        Some("has no modules")
+    } else if !next.has_zfs && root.is_some_and(|root| root.kind == "zfs") {
+        Some("has no ZFS for the root file system")
+    } else {
+        None
+    }
 }
 
 fn initrd_problem(

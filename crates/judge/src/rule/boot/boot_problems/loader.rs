@@ -26,8 +26,8 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Pr
 
     // The node has booted with this GRUB, unless it was upgraded since.
     let booted_at = node.power().and_then(|power| power.booted_at);
-    let grub_outlook = match loader.grub_installed_at.zip(booted_at) {
-        Some((installed_at, booted_at)) if installed_at < booted_at => WeakPoint,
+    let grub_outlook = match (loader.grub_installed_at, booted_at) {
+        (Some(installed_at), Some(booted_at)) if installed_at < booted_at => WeakPoint,
         _ => MightFail,
     };
     if loader.has_stale_fallback {
@@ -72,14 +72,22 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Pr
 
 /// Reports the EFI system partitions that proxmox-boot-tool lists but cannot find.
 fn missing_esp_problem(loader: &Loader) -> Option<Problem> {
-    let missing = loader.esps.iter().filter(|esp| esp.exists == Some(false));
-    let missing = Vec::from_iter(missing.map(|esp| &esp.uuid));
+    let mut missing = Vec::new();
+    for esp in &loader.esps {
+        if esp.exists == Some(false) {
+            missing.push(&esp.uuid);
+        }
+    }
+
     let remedy = "Run `proxmox-boot-tool status`. Set up new disks with its `format` and `init`, then run its `clean`.";
     if loader.kind == LoaderKind::BootTool && missing.len() == loader.esps.len() {
         let text = "none of the boot partitions of proxmox-boot-tool exists";
         return Some(MightFail.problem(text, remedy));
     }
+    if missing.is_empty() {
+        return None;
+    }
 
     let text = format!("proxmox-boot-tool cannot find {}", enumerated(&missing));
-    (!missing.is_empty()).then(|| WeakPoint.problem(text, remedy))
+    Some(WeakPoint.problem(text, remedy))
 }

@@ -21,26 +21,33 @@ pub(super) fn unit_problems(node: &FreshNode<'_>, units: &Units) -> Vec<Problem>
         problems.extend(skipped_unit_problem(node, units, name, start));
     }
 
-    // The other cycles usually have the same cause, and show once this one is gone.
+    problems.extend(ordering_cycle_problem(units));
+
+    for unit in &units.unread {
+        problems.push(WeakPoint.problem(
+            format!("the agent cannot read {unit}, so it was not checked"),
+            "Move the unit's files to /etc/systemd/system, and let everyone read them.",
+        ));
+    }
+    problems
+}
+
+/// Reports one ordering cycle, if possible one with an essential unit. The other cycles usually
+/// have the same cause, and show once this one is gone.
+fn ordering_cycle_problem(units: &Units) -> Option<Problem> {
     let harmful = units
         .cycles
         .iter()
         .find(|cycle| cycle.iter().any(|unit| is_essential(unit)));
-    if let Some(cycle) = harmful.or(units.cycles.first()) {
-        let outlook = harmful.map_or(WeakPoint, |_| MightFail);
-        problems.push(outlook.problem(
-            format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
-            "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
-        ));
-    }
+    let (outlook, cycle) = match harmful {
+        Some(cycle) => (MightFail, cycle),
+        None => (WeakPoint, units.cycles.first()?),
+    };
 
-    problems.extend(units.unread.iter().map(|unit| {
-        WeakPoint.problem(
-            format!("the agent cannot read {unit}, so it was not checked"),
-            "Move the unit's files to /etc/systemd/system, and let everyone read them.",
-        )
-    }));
-    problems
+    Some(outlook.problem(
+        format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
+        "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
+    ))
 }
 
 /// Returns the problem if the next boot does not start this systemd unit, and the node needs it.
@@ -104,22 +111,24 @@ fn skipped_unit_problem(
 
 /// Returns the outlook of a boot without this unit, or `None` if the node does not need it.
 fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Option<Outlook> {
-    let mut interfaces = next_boot_network_config(node)
-        .into_iter()
-        .flat_map(|network| &network.interfaces)
-        .filter(|interface| interface.auto && interface.name != "lo");
+    let mut interfaces = match next_boot_network_config(node) {
+        Some(network) => Vec::from_iter(&network.interfaces),
+        None => Vec::new(),
+    };
+    interfaces.retain(|interface| interface.auto && interface.name != "lo");
+
     let corosync = node
         .corosync_conf()
         .and_then(|files| files.local.as_ref().or(files.cluster.as_ref()));
     let ha = node.ha().filter(|ha| ha.has_services());
 
     let is_needed = match name.trim_end_matches(".service") {
-        "networking" => {
+        "networking" if !interfaces.is_empty() => {
             let has_other = starts_at_boot(units, "systemd-networkd.service")
                 || starts_at_boot(units, "NetworkManager.service");
-            return interfaces.next().map(|_| Outlook::fails_if(!has_other));
+            return Some(Outlook::fails_if(!has_other));
         }
-        "corosync" => return corosync.map(|_| Fails),
+        "corosync" if corosync.is_some() => return Some(Fails),
         "pve-cluster" => return Some(Fails),
         "pve-ha-lrm" => {
             let mut services = ha?.services();
@@ -128,7 +137,7 @@ fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Opti
         }
         "pve-ha-crm" | "watchdog-mux" => ha.is_some(),
         "corosync-qdevice" => corosync?.quorum.device.is_some(),
-        "openvswitch-switch" => interfaces.any(|interface| interface.is_ovs),
+        "openvswitch-switch" => interfaces.iter().any(|interface| interface.is_ovs),
         // Proxmox VE 9 comes with a disabled FRR.
         "frr" if starts_at_boot(units, "bird.service") => false,
         "frr" => {
@@ -167,9 +176,13 @@ fn stops_ceph_daemon(node: &FreshNode<'_>, unit: &str, is_masked: bool) -> bool 
     }
 
     // OSDs are enabled at run time, so only a mask counts. `ceph-osd@` masks all of them.
-    let id = unit.strip_prefix("ceph-osd@").filter(|id| !id.is_empty());
-    is_masked
-        && daemons
-            .filter(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()))
-            .any(|osd| id.is_none_or(|id| osd.id == id))
+    if !is_masked {
+        return false;
+    }
+    let mut osds =
+        daemons.filter(|daemon| daemon.kind == DaemonKind::Osd && daemon.is_on(node.name()));
+    match unit.strip_prefix("ceph-osd@") {
+        None | Some("") => osds.next().is_some(),
+        Some(id) => osds.any(|osd| osd.id == id),
+    }
 }

@@ -10,6 +10,7 @@ use crate::rule::Scene;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule_spec::{GatePolicy, When};
 use crate::text::Text;
+use facts::corosync::LinkPeer;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
@@ -141,42 +142,53 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
 
     let mut narrow: BTreeMap<LinkNumber, Vec<NarrowPath<'a>>> = BTreeMap::new();
     for node in scene.nodes().filter(measures_path_mtu) {
-        let from = node.name();
-        let links = node.corosync().and_then(|corosync| corosync.links.as_ref());
-        for link in links.into_iter().flatten() {
-            let Some(here) = link_mtu_bytes(graph, from, link.link) else {
-                continue;
-            };
+        let Some(corosync) = node.corosync() else {
+            continue;
+        };
 
+        for link in corosync.links.iter().flatten() {
             for peer in link.peers.iter().flatten() {
                 let to = names.get(&peer.node_id).copied();
-                let Some(passes) = peer.mtu_bytes.filter(|mtu| *mtu > UNMEASURED_BYTES) else {
-                    continue;
-                };
-                let is_own = peer.local == Some(true) || to == Some(from);
-                let with_headers = passes.saturating_add(KNET_HEADERS_BYTES);
-                if is_own
-                    || with_headers >= here
-                    || knet::is_connected(&node, peer.node_id, link.link) != Some(true)
-                {
-                    continue;
-                }
-
-                let there = to.and_then(|to| link_mtu_bytes(graph, to, link.link));
-                let allowed = there.map_or(here, |there| there.min(here));
-                if with_headers < allowed {
-                    let path = NarrowPath {
-                        from,
-                        to,
-                        passes,
-                        allowed,
-                    };
+                if let Some(path) = narrow_path(graph, &node, link.link, peer, to) {
                     narrow.entry(link.link).or_default().push(path);
                 }
             }
         }
     }
     narrow
+}
+
+/// Returns the path to one connected peer if it is narrow. `to` is the peer's name, if known.
+fn narrow_path<'a>(
+    graph: &Graph,
+    node: &FreshNode<'a>,
+    link: LinkNumber,
+    peer: &LinkPeer,
+    to: Option<&'a NodeName>,
+) -> Option<NarrowPath<'a>> {
+    let from = node.name();
+    if peer.local == Some(true) || to == Some(from) {
+        return None;
+    }
+
+    let passes = peer.mtu_bytes.filter(|mtu| *mtu > UNMEASURED_BYTES)?;
+    let with_headers = passes.saturating_add(KNET_HEADERS_BYTES);
+    let here = link_mtu_bytes(graph, from, link)?;
+    if with_headers >= here || knet::is_connected(node, peer.node_id, link) != Some(true) {
+        return None;
+    }
+
+    let there = to.and_then(|to| link_mtu_bytes(graph, to, link));
+    let allowed = there.map_or(here, |there| there.min(here));
+    if with_headers >= allowed {
+        return None;
+    }
+    Some(NarrowPath {
+        from,
+        to,
+        passes,
+        allowed,
+    })
 }
 
 /// Whether `totem.knet_mtu` is unset. If it is set, knet's MTU says nothing about the path.

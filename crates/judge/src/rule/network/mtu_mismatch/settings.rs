@@ -205,6 +205,7 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
                 }
             }
         } else if agreeing.len() + awaited <= half {
+            // Even the nodes that have not reported yet cannot make a majority.
             let mut found = segment.with_peer_evidence(no_majority_finding(&segment));
             let mut peers = segment.peers.keys();
             found.warns_after = peers.find_map(|(node, top)| early_warning(graph, node, top));
@@ -229,7 +230,21 @@ fn count_awaited_nodes(scene: &Scene<'_>, graph: &Graph) -> usize {
 /// Returns the networks between nodes, and the groups of nodes that have the same server or router as
 /// their first hop. One that is part of another is left out.
 fn layer2_segments<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> {
-    let mut all = Vec::new();
+    let mut all = segments_between_nodes(scene, graph);
+    all.extend(segments_by_first_hop(scene, graph));
+
+    all.sort_by_key(|segment| std::cmp::Reverse(segment.peers.len()));
+    let mut distinct: Vec<Segment<'a>> = Vec::new();
+    for segment in all {
+        if !distinct.iter().any(|larger| larger.contains(&segment)) {
+            distinct.push(segment);
+        }
+    }
+    distinct
+}
+
+fn segments_between_nodes<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> {
+    let mut segments = Vec::new();
     for members in graph.peer_networks() {
         let Some((_, first)) = members.first() else {
             continue;
@@ -241,9 +256,12 @@ fn layer2_segments<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> 
                 segment.add(scene, graph, node, &path.stack);
             }
         }
-        all.push(segment);
+        segments.push(segment);
     }
+    segments
+}
 
+fn segments_by_first_hop<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> {
     let mut by_first_hop: BTreeMap<IpAddr, Segment<'a>> = BTreeMap::new();
     for (node, traced) in &graph.nodes {
         for need in &traced.needs {
@@ -256,16 +274,7 @@ fn layer2_segments<'a>(scene: &Scene<'_>, graph: &'a Graph) -> Vec<Segment<'a>> 
             }
         }
     }
-    all.extend(by_first_hop.into_values());
-
-    all.sort_by_key(|segment| std::cmp::Reverse(segment.peers.len()));
-    let mut distinct: Vec<Segment<'a>> = Vec::new();
-    for segment in all {
-        if !distinct.iter().any(|larger| larger.contains(&segment)) {
-            distinct.push(segment);
-        }
-    }
-    distinct
+    by_first_hop.into_values().collect()
 }
 
 fn paths_in_use(need: &Need) -> impl Iterator<Item = &Path> {
