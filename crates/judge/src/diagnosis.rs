@@ -518,11 +518,12 @@ fn restart_entries(mut all: Vec<Restart>) -> Vec<Entry> {
         };
         let ending = why::ending(group.iter().map(|restart| &restart.node), first.ending);
         let sentence = format!("{ending}, and booted at this time");
-        let remedy = "`quorate why --since 30d` explains it from all nodes' journals.";
-        let remedy = (first.ending != Ending::ShutDown).then(|| remedy.to_owned());
+        let mut finding = Finding::new(Severity::Info, Element::Cluster, sentence);
+        if first.ending != Ending::ShutDown {
+            let remedy = "`quorate why --since 30d` explains it from all nodes' journals.";
+            finding = finding.remedy(remedy);
+        }
 
-        let finding = Finding::new(Severity::Info, Element::Cluster, sentence)
-            .remedy_in_steps(Vec::from_iter(remedy));
         entries.push(Entry {
             at: Some(first.booted),
             ..Entry::new(Section::Restart, finding)

@@ -132,8 +132,12 @@ impl<'a> Gap<'a> {
 
         let never_sent = (!input.is_sent_late).then_some(Self::NeverSent);
         let Some(fact) = node.fact(family) else {
-            return node.node.held(family).map(|_| Self::Stale).or(never_sent);
+            return match node.node.held(family) {
+                Some(_) => Some(Self::Stale),
+                None => never_sent,
+            };
         };
+
         let read_state = fact.read_state();
         if let Some(error) = read_state.failed {
             return Some(Self::Failed(error));

@@ -129,38 +129,45 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
     let mut informed = Simulator::new(scene, scene.cluster);
     // A port that was tried is tested on although its partner has failed. Otherwise no working port
     // would be left to compare that partner with.
-    let mut uninformed = (!graph.tested.drops.is_empty())
-        .then(|| Simulator::new(scene, &without_tests(scene.cluster)));
+    let mut uninformed = None;
+    if !graph.tested.drops.is_empty() {
+        uninformed = Some(Simulator::new(scene, &without_tests(scene.cluster)));
+    }
 
     let mut planned = Vec::new();
-    for (name, port) in nodes
-        .iter()
-        .flat_map(|(name, frames)| frames.ports.iter().map(move |port| (name, port)))
-    {
-        let id = (name.clone(), port.name.clone());
-        let past = scene.cluster.nodes.get(name).map(|node| &node.past.ports);
-        let up_ms = past.and_then(|ports| ports.get(&port.name)?.got_carrier_ms);
-        let simulator = match &mut uninformed {
-            Some(uninformed) if port.is_tried => uninformed,
-            _ => &mut informed,
-        };
+    for (name, frames) in &nodes {
+        for port in &frames.ports {
+            let id = (name.clone(), port.name.clone());
+            let simulator = match &mut uninformed {
+                Some(uninformed) if port.is_tried => uninformed,
+                _ => &mut informed,
+            };
 
-        let state = if is_stopped {
-            PortState::Stopped
-        } else if up_ms.is_some_and(|ms| scene.now.mono_ms < ms.saturating_add(LINK_SETTLES_MS)) {
-            PortState::Settling
-        } else if !port.is_named && !simulator.can_spare(&id) {
-            PortState::Indispensable
-        } else if port.is_tried {
-            PortState::Ready
-        } else {
-            PortState::Untried
-        };
-        let mac = port.mac.clone();
-        planned.push(PlannedPort { id, mac, state });
+            let state = if is_stopped {
+                PortState::Stopped
+            } else if has_new_link(scene, &id) {
+                PortState::Settling
+            } else if !port.is_named && !simulator.can_spare(&id) {
+                PortState::Indispensable
+            } else if port.is_tried {
+                PortState::Ready
+            } else {
+                PortState::Untried
+            };
+            let mac = port.mac.clone();
+            planned.push(PlannedPort { id, mac, state });
+        }
     }
+
     planned.sort_by_cached_key(|port| !graph.is_standby_port(&port.id));
     planned
+}
+
+/// Whether the port's link came up so recently that its switch might not forward yet.
+fn has_new_link(scene: &Scene<'_>, (node, port): &PortId) -> bool {
+    let known = scene.cluster.nodes.get(node);
+    let up_ms = known.and_then(|known| known.past.ports.get(port)?.got_carrier_ms);
+    up_ms.is_some_and(|ms| scene.now.mono_ms < ms.saturating_add(LINK_SETTLES_MS))
 }
 
 /// Returns a copy of the cluster without the results of its network tests.

@@ -136,11 +136,11 @@ impl NamedItem {
         }
 
         // The label of a guest also names its node.
-        let label = Some(&self.label).filter(|_| self.kind != Kind::Guest);
-        let mut texts = self.names().chain(label);
-        texts
-            .any(|text| text.to_lowercase().contains(lowercase))
-            .then_some(Fit::Partial)
+        let is_in_label = self.kind != Kind::Guest && self.label.to_lowercase().contains(lowercase);
+        let is_in_name = self
+            .names()
+            .any(|name| name.to_lowercase().contains(lowercase));
+        (is_in_name || is_in_label).then_some(Fit::Partial)
     }
 }
 

@@ -303,10 +303,7 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
     let failing = setup.nodes_failing(|node| {
         let links = setup.corosync_links(node)?;
         let mut stacks = links.iter().flat_map(|link| link.stacks());
-        Some(stacks.any(|stack| {
-            let bond = stack.bond();
-            bond.is_none_or(|bond| bond.failover != Failover::ActiveBackup)
-        }))
+        Some(stacks.any(|stack| !has_active_backup_bond(stack)))
     })?;
     Some(fail_on_nodes(
         &failing,
@@ -314,6 +311,12 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
         "such a bond can stay on a port that has a link but passes nothing",
         "Give corosync another link, on a port outside the bond.",
     ))
+}
+
+fn has_active_backup_bond(stack: &Stack) -> bool {
+    stack
+        .bond()
+        .is_some_and(|bond| bond.failover == Failover::ActiveBackup)
 }
 
 /// Passes if every node reports corosync's token and consensus timeouts. A rule judges their

@@ -137,10 +137,10 @@ impl Basis {
         put("ceph_answers", serde_json::to_value(ceph_answers)?);
         put("thresholds", piece(BasisPiece::Thresholds(thresholds))?);
         put("site", piece(BasisPiece::Site(site))?);
-        let leases = leases
-            .as_ref()
-            .map(|leases| piece(BasisPiece::Leases(leases)));
-        put("leases", leases.transpose()?.unwrap_or_default());
+        match leases {
+            Some(leases) => put("leases", piece(BasisPiece::Leases(leases))?),
+            None => put("leases", Value::Null),
+        }
         put("found", piece(BasisPiece::Found(found))?);
 
         put("name", Value::String(cluster.name.clone()));

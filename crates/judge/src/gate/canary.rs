@@ -52,13 +52,20 @@ fn repeatable_damage<'a>(
         .kernel
         .iter()
         .any(|kernel| would_get_kernel(case, node, kernel));
-    let mut damages = regression.damages.iter();
-    damages.find(|damage| {
-        let mut suspects = regression.suspects(damage);
-        (gets_kernel || suspects.any(|package| would_get_package(case, regression, node, package)))
-            && cards(node)
-                .is_some_and(|cards| is_exposed_to_damage(regression, damage, node, &cards))
-    })
+
+    for damage in &regression.damages {
+        let gets_update = gets_kernel
+            || regression
+                .suspects(damage)
+                .any(|package| would_get_package(case, regression, node, package));
+        if gets_update
+            && let Some(cards) = cards(node)
+            && is_exposed_to_damage(regression, damage, node, &cards)
+        {
+            return Some(damage);
+        }
+    }
+    None
 }
 
 /// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade

@@ -12,7 +12,7 @@ use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::kernel::LoaderKind;
-use facts::name::{NodeName, enumerated};
+use facts::name::enumerated;
 use facts::report::Facts as _;
 use facts::text::counted;
 
@@ -118,27 +118,34 @@ fn uncheckable_for_guests(reasons: &[Reason]) -> &'static str {
 
 /// Decides whether the verdict can claim that the remaining nodes keep their networks and storage.
 fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
-    let has = |kind: ReasonKind| reasons.iter().any(|reason| reason.kind == kind);
-    let graph = case.scene.cluster.graph(case.scene.now);
-    // A target's addresses and guests show whether it serves the other nodes.
-    let is_traced = |name: &NodeName| {
-        let node = graph.nodes.get(name);
-        node.is_some_and(|node| node.is_current && node.is_complete)
-    };
-    let is_known = has(ReasonKind::NetworkKept)
-        && !has(ReasonKind::ReadingMissing)
-        && case.request.nodes.iter().all(is_traced);
+    let is_known = has_reason(reasons, ReasonKind::NetworkKept)
+        && !has_reason(reasons, ReasonKind::ReadingMissing)
+        && are_targets_traced(case);
     if !is_known {
         return Claim::Unchecked("the paths of some nodes are not known".to_owned());
     }
 
-    if has(ReasonKind::CephOk)
+    if has_reason(reasons, ReasonKind::CephOk)
         && let Some(asked) = ceph_questions(case.scene, case.request)
     {
         let daemons = enumerated(asked.questions.iter().map(describe_daemon_count));
         return Claim::Checked(Some(format!("Ceph can spare {daemons}")));
     }
     Claim::Checked(None)
+}
+
+fn has_reason(reasons: &[Reason], kind: ReasonKind) -> bool {
+    reasons.iter().any(|reason| reason.kind == kind)
+}
+
+/// Whether the graph has all paths of each target. Its addresses and guests show whether it serves
+/// the other nodes.
+fn are_targets_traced(case: &Case<'_>) -> bool {
+    let graph = case.scene.cluster.graph(case.scene.now);
+    case.request.nodes.iter().all(|name| {
+        let node = graph.nodes.get(name);
+        node.is_some_and(|node| node.is_current && node.is_complete)
+    })
 }
 
 fn describe_daemon_count(question: &CephQuestion) -> String {
@@ -153,9 +160,10 @@ fn describe_daemon_count(question: &CephQuestion) -> String {
 /// Decides whether the verdict can claim to know what happens to the targets' guests.
 fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     let request = case.request;
-    let is_lost =
-        |reason: &Reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo;
-    if reasons.iter().any(is_lost) {
+    let is_network_lost = reasons
+        .iter()
+        .any(|reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo);
+    if is_network_lost {
         return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
     }
 
@@ -171,9 +179,10 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         return Claim::Unchecked("it is not known which guests run".to_owned());
     }
 
-    let is_described =
-        |reason: &Reason| reason.is_for_line() && reason.promise() == Some(Promise::Guests);
-    Claim::Checked(if reasons.iter().any(is_described) {
+    let is_described = reasons
+        .iter()
+        .any(|reason| reason.is_for_line() && reason.promise() == Some(Promise::Guests));
+    Claim::Checked(if is_described {
         None
     } else if running.contains(&Some(true)) {
         Some("nothing holds up the shutdown".to_owned())

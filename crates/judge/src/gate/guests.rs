@@ -26,18 +26,15 @@ const MAX_IN_HEADLINE: usize = 3;
 const MAX_LISTED: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let first_target = case.targets().next();
-    let Some(target) = first_target.filter(|_| case.request.action.stops_guests()) else {
+    if !case.request.action.stops_guests() {
+        return;
+    }
+    let Some(target) = case.targets().next() else {
         return;
     };
 
     // Witnesses with the same report give the same result, so each report is simulated once.
-    let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
-        let storages = node.storage().map(|storage| &storage.configured);
-        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_fully_read(node, family));
-        Some((witness::ha_content(node.ha()?), storages, is_whole))
-    });
-    let mut groups = Vec::from_iter(accounts.into_iter().map(|account| account.witnesses));
+    let mut groups = witnesses_by_report(case);
     if groups.is_empty() {
         groups.push(vec![target]);
     }
@@ -64,6 +61,16 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         results.extend(group.iter().map(|node| (node.name(), found.clone())));
     }
     reasons.extend(merge_witness_reasons(results));
+}
+
+/// Groups the quorate nodes that report the same about HA and storages.
+fn witnesses_by_report<'a>(case: &'a Case<'_>) -> Vec<Vec<&'a FreshNode<'a>>> {
+    let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
+        let storages = node.storage().map(|storage| &storage.configured);
+        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_fully_read(node, family));
+        Some((witness::ha_content(node.ha()?), storages, is_whole))
+    });
+    Vec::from_iter(accounts.into_iter().map(|account| account.witnesses))
 }
 
 /// Warns if HA's configuration for a target's guest has a setting that the simulation ignores.

@@ -124,12 +124,9 @@ fn several_silent_agents_reason(silent: &[&NodeName], port: Option<&Element>) ->
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
 fn nodelist_mismatch_reason(case: &Case<'_>) -> Option<Reason> {
     let dispute = Topic::Nodelist.dispute(&case.fresh_nodes)?;
-    let lists_more = |name: &NodeName| {
-        let conf = case.node(name).and_then(witness::local_conf);
-        let mut listed = conf.into_iter().flat_map(membership::names);
-        listed.any(|entry| !case.names.contains(&entry))
-    };
-    if dispute.dissenter().is_some_and(|node| !lists_more(node)) {
+    if let Some(dissenter) = dispute.dissenter()
+        && !lists_additional_node(case, dissenter)
+    {
         return None;
     }
 
@@ -137,6 +134,14 @@ fn nodelist_mismatch_reason(case: &Case<'_>) -> Option<Reason> {
     let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
         .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
     Some(with_dispute(reason, &dispute))
+}
+
+/// Whether the node's own corosync.conf has an entry that the agreed nodelist lacks.
+fn lists_additional_node(case: &Case<'_>, name: &NodeName) -> bool {
+    let Some(conf) = case.node(name).and_then(witness::local_conf) else {
+        return false;
+    };
+    membership::names(conf).any(|entry| !case.names.contains(&entry))
 }
 
 fn unreachable_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {

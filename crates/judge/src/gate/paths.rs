@@ -487,12 +487,9 @@ fn is_takeover_proven(
     takeover: Takeover<'_>,
 ) -> bool {
     let (node, port, stack) = (takeover.node, takeover.port, takeover.stack);
-    let survives = |end: &End| {
-        let failed = failures.interfaces.get(&end.node);
-        !failures.nodes.contains(&end.node)
-            && failed.is_none_or(|ports| !ports.contains_key(&end.port))
-    };
-    let tested = graph.tested.carries(node, port, stack, survives);
+    let tested = graph
+        .tested
+        .carries(node, port, stack, |end| survives(end, failures));
 
     match takeover.kind {
         // Learnt addresses do not tell at which port of such a bond their frames have arrived.
@@ -505,6 +502,13 @@ fn is_takeover_proven(
         }),
         TakeoverKind::BackupRoute => false,
     }
+}
+
+/// Whether neither the port at one end of a test nor its node is among the failures.
+fn survives(end: &End, failures: &Failures) -> bool {
+    let failed_ports = failures.interfaces.get(&end.node);
+    !failures.nodes.contains(&end.node)
+        && failed_ports.is_none_or(|ports| !ports.contains_key(&end.port))
 }
 
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop

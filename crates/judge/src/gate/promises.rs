@@ -170,22 +170,28 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
 
 /// Builds the summary line of one promise, and sets the visibility of the notes that belong to it.
 fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> PromiseLine {
-    let is_own = |reason: &Reason| {
-        reason.promise() == Some(promise) && reason.visibility == Visibility::Shown
-    };
-    let first = reasons.iter().find(|reason| is_own(reason));
-    let first = first.map(|reason| (reason.answer, reason.as_shown().text.title()));
-    let notes = reasons
-        .iter_mut()
-        .filter(|reason| is_own(reason) && reason.is_for_line());
-    let notes = Vec::from_iter(notes);
+    let mut first: Option<(Answer, String)> = None;
+    let mut notes: Vec<&mut Reason> = Vec::new();
+    for reason in reasons {
+        if reason.promise() != Some(promise) || reason.visibility != Visibility::Shown {
+            continue;
+        }
+
+        if first.is_none() {
+            first = Some((reason.answer, reason.as_shown().text.title()));
+        }
+        if reason.is_for_line() {
+            notes.push(reason);
+        }
+    }
 
     let (answer, text) = match (first, claim) {
         (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
         (_, Claim::Unchecked(why)) => (None, why.clone()),
         (_, Claim::Checked(more)) => {
-            let parts = notes.iter().map(|note| note.as_shown().text.to_string());
-            let parts = Vec::from_iter(parts.chain(more.clone()));
+            let mut parts =
+                Vec::from_iter(notes.iter().map(|note| note.as_shown().text.to_string()));
+            parts.extend(more.clone());
             (Some(Answer::Go), parts.join("; "))
         }
     };

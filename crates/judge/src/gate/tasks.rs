@@ -133,10 +133,12 @@ fn incoming_migration_reason(
 /// The node to which HA moves this task's guest.
 fn ha_migration_target<'a>(node: &'a FreshNode<'_>, task: &RunningTask) -> Option<&'a NodeName> {
     let guest = task.task.guest()?;
-    let of_guest = |id: &str| {
-        id.split_once(':')
-            .is_some_and(|(_, id)| id.parse() == Ok(guest))
-    };
-    let (_, service) = node.ha()?.services().find(|(id, _)| of_guest(id))?;
-    service.target.as_ref()
+    for (id, service) in node.ha()?.services() {
+        if let Some((_, number)) = id.split_once(':')
+            && number.parse::<u32>() == Ok(guest)
+        {
+            return service.target.as_ref();
+        }
+    }
+    None
 }

@@ -86,6 +86,7 @@ fn unproven_card_warning(
             .or_default()
             .insert(&path.purpose);
     }
+
     let (mut text, mut evidence) = (Text::from(headline), Vec::new());
     for (proof, purposes) in by_proof {
         let networks = purpose::listed(purposes);
@@ -95,10 +96,9 @@ fn unproven_card_warning(
         evidence.extend(case.evidence(node, proof.family(), format!("{networks}: {proof}")));
     }
 
-    let others = paths.iter().map(|path| &path.guest);
-    let text = text.and(&other_guests_clause(
-        others.filter(|other| *other != guest).collect(),
-    ));
+    let mut others = BTreeSet::from_iter(paths.iter().map(|path| &path.guest));
+    others.remove(guest);
+    let text = text.and(&other_guests_clause(others));
 
     let mut steps = Vec::new();
     for step in paths.iter().map(|path| step_to_test_path(node, path)) {

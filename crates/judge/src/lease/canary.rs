@@ -35,6 +35,10 @@ pub(crate) fn is_kernel(package: &str) -> bool {
     starts.any(|start| package.starts_with(start)) && !package.ends_with("-helper")
 }
 
+fn is_network_package(package: &str) -> bool {
+    NETWORK_PACKAGES.contains(&package)
+}
+
 /// The damage that an update did to one node, its canary, during one maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Regression {
@@ -81,15 +85,17 @@ impl Regression {
     /// Returns the packages that can have caused the damage besides the kernel, with their versions.
     /// Only few packages affect a card. Any can break a storage, corosync or the boot.
     pub(crate) fn suspects(&self, damage: &Damage) -> impl Iterator<Item = (&String, &String)> {
-        let is_network = |name: &String| NETWORK_PACKAGES.contains(&name.as_str());
-        let has_likely_cause = self.kernel.is_some() || self.packages.keys().any(is_network);
-        let is_narrow = damage.card().is_some() && has_likely_cause;
-        self.packages
-            .iter()
-            .filter(move |(name, _)| match is_narrow {
-                true => is_network(name),
-                false => self.kernel.is_none() || !is_kernel(name),
-            })
+        let has_likely_cause =
+            self.kernel.is_some() || self.packages.keys().any(|name| is_network_package(name));
+        let blames_network_only = damage.card().is_some() && has_likely_cause;
+
+        self.packages.iter().filter(move |(name, _)| {
+            if blames_network_only {
+                is_network_package(name)
+            } else {
+                self.kernel.is_none() || !is_kernel(name)
+            }
+        })
     }
 
     /// Whether the damage is to a card that the canary itself did not need.

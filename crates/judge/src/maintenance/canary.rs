@@ -79,18 +79,16 @@ impl Timers {
     /// Whether a lease that is over can be compared. After an end by force its nodes can still be
     /// down, and what they come back with matters most.
     fn is_ready_to_compare(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
-        let now_ms = scene.now.mono_ms;
-        let are_running = lease
-            .grant
-            .nodes
-            .iter()
-            .all(|name| reports_running(scene, name));
-        self.running_since_ms = are_running.then(|| self.running_since_ms.unwrap_or(now_ms));
+        let has_ended = lease.state == LeaseState::Ended;
+        let nodes = &lease.grant.nodes;
+        if !nodes.iter().all(|name| reports_running(scene, name)) {
+            self.running_since_ms = None;
+            return has_ended;
+        }
 
-        lease.state == LeaseState::Ended
-            || self
-                .running_since_ms
-                .is_some_and(|since| now_ms.saturating_sub(since) >= LASTS_MS)
+        let now_ms = scene.now.mono_ms;
+        let since = *self.running_since_ms.get_or_insert(now_ms);
+        has_ended || now_ms.saturating_sub(since) >= LASTS_MS
     }
 
     /// Updates the timers of the damages on the leased nodes. Returns a step for each node with a

@@ -153,7 +153,11 @@ impl LeaseWatch {
 
         let is_well = missing(scene, lease, Reboot::AsPlanned).is_empty();
         let now_ms = scene.now.mono_ms;
-        self.healthy_since_ms = is_well.then(|| self.healthy_since_ms.unwrap_or(now_ms));
+        if is_well {
+            self.healthy_since_ms.get_or_insert(now_ms);
+        } else {
+            self.healthy_since_ms = None;
+        }
         let has_settled = self
             .well_for_ms(now_ms)
             .is_some_and(|ms| ms >= lease.settles_ms());
@@ -283,14 +287,19 @@ fn problem_persists(acceptance: &Acceptance, found: &[Finding], scene: &Scene<'_
             is_member(scene, node).map(|is_member| !is_member)
         }
         (_, subject) if !acceptance.findings.is_empty() => {
-            let is_seen = subject
-                .nodes()
-                .into_iter()
-                .all(|node| scene.node(node).is_some());
             let is_found = found
                 .iter()
                 .any(|finding| finding.subject == *subject && acceptance.covers(finding));
-            (is_seen || is_found).then_some(is_found)
+            if is_found {
+                return Some(true);
+            }
+
+            // The finding of a silent node can vanish although its problem has not.
+            let all_report = subject
+                .nodes()
+                .into_iter()
+                .all(|node| scene.node(node).is_some());
+            all_report.then_some(false)
         }
         _ => None,
     }

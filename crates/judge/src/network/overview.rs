@@ -81,18 +81,16 @@ impl Overview {
         let mut networks = node_networks(survey, nodes);
         for bridge in trace_guest_vlans(survey, nodes, &untagged_networks(survey, &wanted)) {
             // An SDN vnet gets no table if it only repeats the ports of another network.
-            let is_new = bridge.nodes.iter().any(|(node, (attachment, _))| {
-                let mut ports = attachment.ports.iter();
-                ports.any(|port| !is_port_in_networks(&networks, node, &port.name))
-            });
-            if is_new || is_numbered_bridge(&bridge.bridge) {
+            if bridge.has_port_outside(&networks) || is_numbered_bridge(&bridge.bridge) {
                 networks.push(bridge.into_network());
             }
         }
 
-        let node = |node: &Reporter<'_>| overview_node(scene, survey, node, &networks);
         Self {
-            nodes: nodes.iter().map(node).collect(),
+            nodes: nodes
+                .iter()
+                .map(|node| overview_node(scene, survey, node, &networks))
+                .collect(),
             guest_vlans: trace_guest_vlans(survey, nodes, &wanted),
             guest_vlans_omitted,
             measured: MeasuredNetwork::collect(survey, only.map(Reporter::name)),
@@ -125,6 +123,18 @@ impl GuestVlan {
     pub fn cable_vlan(&self) -> Option<u16> {
         let mut nodes = self.nodes.values();
         nodes.find_map(|(attachment, _)| attachment.vlans.last().copied())
+    }
+
+    /// Whether this network has a port, on any node, that none of the `networks` uses.
+    fn has_port_outside(&self, networks: &[Network]) -> bool {
+        for (node, (attachment, _)) in &self.nodes {
+            for port in &attachment.ports {
+                if !is_port_in_networks(networks, node, &port.name) {
+                    return true;
+                }
+            }
+        }
+        false
     }
 
     fn into_network(self) -> Network {
@@ -188,9 +198,12 @@ fn node_networks(survey: &Survey<'_>, nodes: &[Reporter<'_>]) -> Vec<Network> {
     let mut all: BTreeMap<_, BTreeMap<NodeName, Attachment>> = BTreeMap::new();
     for node in nodes {
         let needs = survey.needs(node.name());
-        let runs = needs.chunk_by(|need, next| need.purpose == next.purpose);
-        for (number, need) in runs.flat_map(|run| run.iter().enumerate()) {
-            if !matches!(need.purpose, Purpose::Guests { .. }) {
+        for same_purpose in needs.chunk_by(|need, next| need.purpose == next.purpose) {
+            for (number, need) in same_purpose.iter().enumerate() {
+                if matches!(need.purpose, Purpose::Guests { .. }) {
+                    continue;
+                }
+
                 let key = (display_rank(&need.purpose), &need.purpose, number);
                 let attachment = survey.attachment(node, need, None);
                 let attachments = all.entry(key).or_default();
@@ -257,9 +270,14 @@ fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
 
 /// Returns the untagged network of each bridge that guests use or can be expected to use.
 fn untagged_networks(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
-    let links = survey.nodes.iter().filter_map(|node| node.links());
-    let names = links.flatten().map(|link| &link.name);
-    let mut names: BTreeSet<&IfaceName> = names.filter(|name| is_numbered_bridge(name)).collect();
+    let mut names: BTreeSet<&IfaceName> = BTreeSet::new();
+    for node in &survey.nodes {
+        for link in node.links().into_iter().flatten() {
+            if is_numbered_bridge(&link.name) {
+                names.insert(&link.name);
+            }
+        }
+    }
     for purpose in used {
         if let Purpose::Guests { bridge, .. } = purpose {
             names.insert(bridge);
@@ -268,11 +286,14 @@ fn untagged_networks(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
 
     let mut names = Vec::from_iter(names);
     names.sort_by_key(|name| !is_numbered_bridge(name));
-    let untagged = |bridge: &IfaceName| Purpose::Guests {
-        bridge: bridge.clone(),
-        vlan: None,
-    };
-    names.into_iter().take(MAX_BRIDGES).map(untagged).collect()
+    names
+        .into_iter()
+        .take(MAX_BRIDGES)
+        .map(|bridge| Purpose::Guests {
+            bridge: bridge.clone(),
+            vlan: None,
+        })
+        .collect()
 }
 
 /// Whether the name is like `vmbr0`, and not that of a VLAN or of an on-demand bridge.
@@ -290,14 +311,7 @@ fn trace_guest_vlans(
     let traced: Vec<Vec<Need>> = nodes.iter().map(|node| node.guest_needs(wanted)).collect();
 
     // A silent node's last report still lists the guests that HA has since moved away.
-    let mut reported: BTreeSet<u32> = BTreeSet::new();
-    for node in &survey.nodes {
-        if survey.is_current(node.name())
-            && let Some(guests) = node.guests()
-        {
-            reported.extend(guests.here.iter().map(|guest| guest.id));
-        }
-    }
+    let reported = guests_of_reporting_nodes(survey);
 
     let mut rows = Vec::new();
     for (index, purpose) in wanted.iter().enumerate() {
@@ -336,6 +350,18 @@ fn trace_guest_vlans(
         });
     }
     rows
+}
+
+fn guests_of_reporting_nodes(survey: &Survey<'_>) -> BTreeSet<u32> {
+    let mut ids = BTreeSet::new();
+    for node in &survey.nodes {
+        if survey.is_current(node.name())
+            && let Some(guests) = node.guests()
+        {
+            ids.extend(guests.here.iter().map(|guest| guest.id));
+        }
+    }
+    ids
 }
 
 fn is_port_in_networks(networks: &[Network], node: &NodeName, port: &IfaceName) -> bool {

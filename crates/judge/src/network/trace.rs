@@ -63,8 +63,11 @@ impl Trace {
     ) -> Result<Self, UnknownName> {
         let survey = Survey::new(scene, found);
         let (node, guest) = find_source(&survey, from)?;
-        let peer = to.filter(|name| guest.is_none() && *name != from);
-        if let Some(peer) = peer.and_then(|name| survey.node(name)) {
+        if guest.is_none()
+            && let Some(name) = to
+            && name != from
+            && let Some(peer) = survey.node(name)
+        {
             return Ok(Self {
                 title: format!("{} to {}", node.name(), peer.name()),
                 routes: routes_between_nodes(&survey, node, peer),
@@ -80,15 +83,12 @@ impl Trace {
             (Some(id), _) if configured.iter().any(|storage| storage.id == id) => {
                 BTreeSet::from([id])
             }
-            (Some(typed), None) if typed == from => {
-                let reason = "the path starts there, so name another node or a storage";
-                return Err(UnknownName::unfit("destination", typed, reason));
+            (Some(typed), None) => {
+                return Err(unknown_destination(&survey, from, typed, configured));
             }
-            (Some(typed), _) => {
+            (Some(typed), Some(_)) => {
                 let ids = configured.iter().map(|storage| storage.id.as_str());
-                let nodes = survey.nodes.iter().map(|node| node.name().as_str());
-                let others = nodes.filter(|name| guest.is_none() && *name != from);
-                return Err(UnknownName::new("destination", typed, others.chain(ids)));
+                return Err(UnknownName::new("destination", typed, ids));
             }
             (None, Some(guest)) => storages(guest).collect(),
             (None, None) => {
@@ -190,6 +190,24 @@ fn find_source<'s, 'a>(
     found.ok_or_else(|| UnknownName::new("guest", typed, std::iter::empty::<&str>()))
 }
 
+/// Builds the error for a trace from a node to something that is neither another node nor a storage.
+fn unknown_destination(
+    survey: &Survey<'_>,
+    from: &str,
+    typed: &str,
+    configured: &[StorageConfig],
+) -> UnknownName {
+    if typed == from {
+        let reason = "the path starts there, so name another node or a storage";
+        return UnknownName::unfit("destination", typed, reason);
+    }
+
+    let mut names = Vec::from_iter(survey.nodes.iter().map(|node| node.name().as_str()));
+    names.retain(|name| *name != from);
+    names.extend(configured.iter().map(|storage| storage.id.as_str()));
+    UnknownName::new("destination", typed, names)
+}
+
 /// Returns a route for each network that joins two nodes. Purposes that take the same route share
 /// one.
 fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<'_>) -> Vec<Route> {
@@ -199,19 +217,7 @@ fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<
 
     let mut routes: Vec<(Route, Vec<Purpose>)> = Vec::new();
     for need in needs {
-        let route = survey
-            .needs(to.name())
-            .iter()
-            .filter(|theirs| theirs.purpose == need.purpose)
-            .find_map(|theirs| {
-                let way = RouteEnds {
-                    survey,
-                    source: (from, need),
-                    peer: Some((to, theirs)),
-                };
-                way.route()
-            });
-        let Some(route) = route else {
+        let Some(route) = route_to_peer(survey, from, need, to) else {
             continue;
         };
 
@@ -220,8 +226,45 @@ fn routes_between_nodes(survey: &Survey<'_>, from: &Reporter<'_>, to: &Reporter<
             None => routes.push((route, vec![need.purpose.clone()])),
         }
     }
-    let named = |(route, purposes): (Route, Vec<Purpose>)| Route { purposes, ..route };
-    routes.into_iter().map(named).collect()
+
+    routes
+        .into_iter()
+        .map(|(route, purposes)| Route { purposes, ..route })
+        .collect()
+}
+
+/// Traces a need of `from` to the first need of `to` that has its purpose and is in its network.
+fn route_to_peer(
+    survey: &Survey<'_>,
+    from: &Reporter<'_>,
+    need: &Need,
+    to: &Reporter<'_>,
+) -> Option<Route> {
+    for theirs in survey.needs(to.name()) {
+        if theirs.purpose != need.purpose {
+            continue;
+        }
+
+        let ends = RouteEnds {
+            survey,
+            source: (from, need),
+            peer: Some((to, theirs)),
+        };
+        if let Some(route) = ends.route() {
+            return Some(route);
+        }
+    }
+    None
+}
+
+/// Traces a need whose other end is not a node: a server, or a guest's network.
+fn route_of_need(survey: &Survey<'_>, node: &Reporter<'_>, need: &Need) -> Option<Route> {
+    let ends = RouteEnds {
+        survey,
+        source: (node, need),
+        peer: None,
+    };
+    ends.route()
 }
 
 /// Traces the network of each card that is plugged in, whether or not the guest runs.
@@ -240,14 +283,9 @@ fn guest_network_routes(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest)
     for (index, purpose) in purposes.into_iter().enumerate() {
         // The graph's need knows its guests, but a stopped guest may have none there.
         let known = survey.topology.graph.need(node.name(), &purpose);
-        let way = known.or(traced.get(index)).map(|need| RouteEnds {
-            survey,
-            source: (node, need),
-            peer: None,
-        });
-
-        let mut route = way
-            .and_then(|way| way.route())
+        let mut route = known
+            .or(traced.get(index))
+            .and_then(|need| route_of_need(survey, node, need))
             .unwrap_or_else(|| Route::without_path(State::Unknown, "the path cannot be traced"));
         route.purposes = vec![purpose];
         routes.push(route);
@@ -270,35 +308,30 @@ fn route_to_storage(
 
     let graph = &survey.topology.graph;
     let purpose = Purpose::Storage(id.to_owned());
-    let own = graph.need(node.name(), &purpose);
-    let is_ceph = own.is_none() && matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs);
-    let ceph = graph
-        .need(node.name(), &Purpose::CephPublic)
-        .filter(|_| is_ceph);
+    let mut need = graph.need(node.name(), &purpose);
+    let is_ceph = need.is_none() && matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs);
+    if is_ceph {
+        need = graph.need(node.name(), &Purpose::CephPublic);
+    }
 
-    let way = own.or(ceph).map(|need| RouteEnds {
-        survey,
-        source: (node, need),
-        peer: None,
-    });
-    let mut route = way.and_then(|way| way.route()).unwrap_or_else(|| {
-        let mut route = Route::without_path(State::Working, "the path cannot be traced");
-        if storage.is_shared() == Some(false) {
-            route.problems.clear();
-        }
-        route
-    });
-    route.merge_status(
-        &survey
-            .health
-            .status(&Element::Need(node.name().clone(), purpose)),
-    );
+    let mut route = match need.and_then(|need| route_of_need(survey, node, need)) {
+        Some(route) => route,
+        None if storage.is_shared() == Some(false) => Route {
+            state: State::Working,
+            ..Route::default()
+        },
+        None => Route::without_path(State::Working, "the path cannot be traced"),
+    };
+    let element = Element::Need(node.name().clone(), purpose);
+    route.merge_status(&survey.health.status(&element));
 
     // Ceph's clients talk to all OSDs.
-    for name in graph.nodes.keys().filter(|_| is_ceph) {
-        let need = graph.need(name, &Purpose::CephPublic);
-        for stack in need.into_iter().flat_map(Need::stacks) {
-            route.record_smallest_mtu(name, stack.narrowest.as_ref());
+    if is_ceph {
+        for name in graph.nodes.keys() {
+            let need = graph.need(name, &Purpose::CephPublic);
+            for stack in need.into_iter().flat_map(Need::stacks) {
+                route.record_smallest_mtu(name, stack.narrowest.as_ref());
+            }
         }
     }
 
@@ -364,17 +397,21 @@ impl RouteEnds<'_> {
         let mut via = switches_of(ends.first());
 
         let peer = self.peer.map(|(peer, _)| peer.name());
-        let paths = need.paths.iter().filter(|path| !path.is_backup);
-        for path in paths.filter(|path| peer.is_none_or(|peer| path.next_nodes.contains(peer))) {
-            via.extend(
-                path.gateway
-                    .map(|gateway| Element::Gateway(gateway.to_string())),
-            );
+        for path in &need.paths {
+            if path.is_backup || peer.is_some_and(|peer| !path.next_nodes.contains(peer)) {
+                continue;
+            }
+
+            if let Some(gateway) = path.gateway {
+                via.push(Element::Gateway(gateway.to_string()));
+            }
             for host in &path.hosts {
                 if host.node != *node.name() {
                     via.push(Element::Node(host.node.clone()));
                 }
-                via.extend(host.guest.as_ref().map(|(id, _)| Element::Guest(*id)));
+                if let Some((id, _)) = &host.guest {
+                    via.push(Element::Guest(*id));
+                }
             }
             if let Some(server) = path.destination {
                 add_once(&mut route.servers, server);

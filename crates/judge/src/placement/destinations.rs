@@ -96,34 +96,45 @@ impl<'a> Placement<'a> {
             }
         };
 
-        let obstacle = |to: &NodeName| {
-            let wanted_mib = memory_mib(guest);
-            let memory = match free_mib.get(to).copied() {
-                None => Some(Cause::Unknown(Family::Host)),
-                Some(free_mib) => (free_mib < wanted_mib).then_some(Cause::Memory {
-                    wanted_mib,
-                    free_mib,
-                }),
-            };
-            // Memory can be overcommitted, so a lack of it is never a certain failure.
-            let other = self.obstacle(from, guest, to, Transfer::of(guest));
-            if other
-                .as_ref()
-                .is_some_and(|other| !other.is_earlier_failure())
-            {
-                return other;
-            }
+        let mut judged = Vec::new();
+        for to in allowed {
+            let free = free_mib.get(to).copied();
+            judged.push((to, self.migration_obstacle(from, guest, to, free)));
+        }
+        Destinations::best_of(judged)
+    }
 
-            let mut paths = self.unproven_paths(from, guest, to, Transfer::of(guest));
-            paths.retain(|path| !path.proof.is_proven());
-            let unproven = paths
-                .pop()
-                .map(|path| Cause::Unproven(path.purpose).on(&path.node, Impact::Possible));
-            let memory = memory.map(|cause| cause.on(to, Impact::Possible));
-            unproven.or(memory).or(other)
+    /// Returns what speaks against a migration to `to`, which has `free_mib` of memory left. An
+    /// earlier failure is returned only if nothing else is found.
+    fn migration_obstacle(
+        &self,
+        from: &FreshNode<'_>,
+        guest: &Guest,
+        to: &NodeName,
+        free_mib: Option<u64>,
+    ) -> Option<Obstacle> {
+        let transfer = Transfer::of(guest);
+        let earlier_failure = match self.obstacle(from, guest, to, transfer) {
+            Some(obstacle) if !obstacle.is_earlier_failure() => return Some(obstacle),
+            other => other,
         };
 
-        Destinations::best_of(allowed.into_iter().map(|to| (to, obstacle(to))).collect())
+        let paths = self.unproven_paths(from, guest, to, transfer);
+        if let Some(path) = paths.into_iter().rfind(|path| !path.proof.is_proven()) {
+            return Some(Cause::Unproven(path.purpose).on(&path.node, Impact::Possible));
+        }
+
+        let wanted_mib = memory_mib(guest);
+        let cause = match free_mib {
+            None => Cause::Unknown(Family::Host),
+            Some(free_mib) if free_mib < wanted_mib => Cause::Memory {
+                wanted_mib,
+                free_mib,
+            },
+            Some(_) => return earlier_failure,
+        };
+        // Memory can be overcommitted, so a lack of it is never a certain failure.
+        Some(cause.on(to, Impact::Possible))
     }
 
     /// Returns those of `nodes` that HA's rules allow. They do not bind a guest without HA.

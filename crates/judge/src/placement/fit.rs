@@ -91,10 +91,9 @@ impl Placement<'_> {
         node: &'s FreshNode<'_>,
         id: &str,
     ) -> Option<&'s StorageConfig> {
-        let own = || node.storage()?.configured.as_deref();
         let all: &'s [StorageConfig] = match self.storages {
             Some(all) => all,
-            None => own()?,
+            None => node.storage()?.configured.as_deref()?,
         };
         all.iter().find(|storage| storage.id == id)
     }

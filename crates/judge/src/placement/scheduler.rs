@@ -107,6 +107,7 @@ pub(super) fn candidates<'a>(
         }
     }
 
+    // A service joins the node that has the most services of its bundle.
     let mut companions: BTreeMap<&NodeName, usize> = BTreeMap::new();
     for other in rules.bundle_of(service) {
         if other != service
@@ -119,7 +120,10 @@ pub(super) fn candidates<'a>(
     let most = companions
         .into_iter()
         .min_by_key(|(_, count)| Reverse(*count));
-    Ok(most.map_or(nodes, |(node, _)| vec![node]))
+    match most {
+        Some((node, _)) => Ok(vec![node]),
+        None => Ok(nodes),
+    }
 }
 
 /// The state of HA's manager during a simulation.
@@ -175,6 +179,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
                 loads.insert(name, self.placement.unmanaged(node).count());
             }
         }
+        // Guests without HA might or might not count. That is harmless only if all nodes have as many.
         if counts_all.is_none() && loads.values().min() != loads.values().max() {
             return None;
         }

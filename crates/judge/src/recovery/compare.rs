@@ -73,9 +73,9 @@ fn attribute_to_update(
     let old = lease.grant.before.get(name)?.inventory.as_ref()?;
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
 
+    let versions = old_versions(scene, lease, name, has_rebooted)?;
     let mut packages = BTreeMap::new();
-    for (package, _, new) in upgraded_packages(old_versions(scene, lease, name, has_rebooted)?, now)
-    {
+    for (package, _, new) in upgraded_packages(versions, now) {
         packages.insert(package.clone(), new.clone());
     }
     // The reboot also brings what was installed outside a maintenance.
@@ -94,7 +94,11 @@ fn attribute_to_update(
         return None;
     }
 
-    let cards = now.cards.iter().chain(&old.cards);
+    let mut drivers = BTreeMap::new();
+    for card in now.cards.iter().chain(&old.cards) {
+        drivers.insert(card.name.clone(), card.driver.clone());
+    }
+
     let rollout = scene
         .leases
         .and_then(Leases::rollout)
@@ -105,9 +109,7 @@ fn attribute_to_update(
         since_unix_ms: rollout.map_or(scene.now.unix_ms, |rollout| rollout.began_unix_ms),
         kernel,
         packages,
-        drivers: cards
-            .map(|card| (card.name.clone(), card.driver.clone()))
-            .collect(),
+        drivers,
         spare: spare_cards(old, now),
         damages,
     })
@@ -328,15 +330,8 @@ impl<'a> Comparison<'a> {
     /// Whether a spare card is gone for lack of a driver. It can also have been removed, or be passed
     /// through to a guest now.
     fn has_lost_driver(&self, old: &CardState) -> bool {
-        let guests = self
-            .node
-            .guests()
-            .into_iter()
-            .flat_map(|guests| &guests.here);
-        let running = guests.filter(|guest| guest.running != Some(false));
-        let mut configs = running.filter_map(|guest| guest.config.as_ref());
         self.now.cards.iter().all(|card| card.driver != old.driver)
-            && configs.all(|config| config.passthrough.is_empty())
+            && !runs_guest_with_passthrough(&self.node)
     }
 
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
@@ -464,6 +459,18 @@ pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
                 Element::Node(regression.node.clone()),
             )
     })
+}
+
+fn runs_guest_with_passthrough(node: &FreshNode<'_>) -> bool {
+    for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+        if guest.running != Some(false)
+            && let Some(config) = &guest.config
+            && !config.passthrough.is_empty()
+        {
+            return true;
+        }
+    }
+    false
 }
 
 /// Whether a card still does its old job.

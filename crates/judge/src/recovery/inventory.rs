@@ -29,18 +29,27 @@ pub(crate) fn is_installed_since_boot(node: &FreshNode<'_>, package: &str) -> Op
 /// Collects the node's kernel, package versions, cards and bond modes. `None` unless it reports its
 /// interfaces.
 pub(super) fn inventory(node: &FreshNode<'_>) -> Option<Inventory> {
-    let bonds = node.bonds().into_iter().flatten();
-    let modes = bonds.filter_map(|bond| Some((bond.name.clone(), bond.mode.clone()?)));
-    let versions = node.packages().map(|packages| packages.versions.clone());
-    let names = versions.iter().flat_map(BTreeMap::keys);
-    let unbooted = names.filter(|name| is_installed_since_boot(node, name) == Some(true));
-    Some(Inventory {
-        unbooted: unbooted.cloned().collect(),
+    let mut inventory = Inventory {
         kernel: kernels(node).map(|kernels| kernels.running.clone()),
-        versions: versions.unwrap_or_default(),
         cards: cards(node)?,
-        bond_modes: modes.collect(),
-    })
+        ..Inventory::default()
+    };
+
+    if let Some(packages) = node.packages() {
+        inventory.versions.clone_from(&packages.versions);
+        for name in packages.versions.keys() {
+            if is_installed_since_boot(node, name) == Some(true) {
+                inventory.unbooted.insert(name.clone());
+            }
+        }
+    }
+
+    for bond in node.bonds().into_iter().flatten() {
+        if let Some(mode) = &bond.mode {
+            inventory.bond_modes.insert(bond.name.clone(), mode.clone());
+        }
+    }
+    Some(inventory)
 }
 
 /// Returns the versions that a silent node was about to boot. Its cards are unknown.

@@ -182,21 +182,24 @@ fn pending_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
     }
 
     let mut all: Vec<Pending> = Vec::new();
-    let nodes = lease.grant.before.iter();
-    for (name, before) in nodes.filter(|(name, _)| !is_removed(scene, name)) {
+    for (name, before) in &lease.grant.before {
+        if is_removed(scene, name) {
+            continue;
+        }
+
         let sentences = match scene.node(name) {
             None => vec![format!("the agent on {name} does not report")],
             Some(node) => {
                 let recovery = Recovery::new(scene, &node, before, lease.grant.action);
                 let mut lost = recovery.lost_elements();
                 lost.retain(elements::depends_on_network);
-                [
-                    recovery.describe_lost(&lost),
-                    recovery.describe_ceph_recovery(),
-                ]
-                .concat()
+
+                let mut sentences = recovery.describe_lost(&lost);
+                sentences.extend(recovery.describe_ceph_recovery());
+                sentences
             }
         };
+
         for sentence in sentences {
             // Skip duplicates: all nodes report the same problems of Ceph.
             if all.iter().all(|known| known.sentence != sentence) {

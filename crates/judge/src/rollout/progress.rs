@@ -93,18 +93,23 @@ impl<'a> Progress<'a> {
 
     /// The node to look at now. One that was begun comes before those that wait.
     pub fn next(&self) -> Option<&NodeProgress> {
-        let first = |status: Status| self.nodes.iter().find(|node| node.status == status);
-        let statuses = [Status::InMaintenance, Status::Recovering, Status::Waiting];
-        statuses.into_iter().find_map(first)
+        self.first_with(Status::InMaintenance)
+            .or_else(|| self.first_with(Status::Recovering))
+            .or_else(|| self.first_with(Status::Waiting))
+    }
+
+    fn first_with(&self, status: Status) -> Option<&NodeProgress> {
+        self.nodes.iter().find(|node| node.status == status)
     }
 
     /// The nodes that are finished or need nothing. A guest can always migrate to newer versions, but
     /// not always back.
     pub fn updated(&self) -> BTreeSet<NodeName> {
-        let is_updated =
-            |node: &&NodeProgress| matches!(node.status, Status::Done | Status::UpToDate);
-        let updated = self.nodes.iter().filter(is_updated);
-        updated.map(|node| node.name.clone()).collect()
+        self.nodes
+            .iter()
+            .filter(|node| matches!(node.status, Status::Done | Status::UpToDate))
+            .map(|node| node.name.clone())
+            .collect()
     }
 
     /// Describes the progress: `3 of 8 done, next pve-04: GO`. `verdict` is about the next node.
@@ -178,14 +183,19 @@ fn nodes_hosting(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
 /// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
 /// master comes late, so that its role moves only once, and the hosts of shared services come last.
 fn rollout_order(scene: &Scene<'_>) -> Vec<NodeName> {
-    let shared = [SharedService::Collector, SharedService::Qdevice]
-        .map(|service| nodes_hosting(scene, service));
+    let collector = nodes_hosting(scene, SharedService::Collector);
+    let qdevice = nodes_hosting(scene, SharedService::Qdevice);
+
     let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
     names.sort_by_cached_key(|name| {
         let node = scene.node(name);
-        let load = node.map(|node| (is_ha_master(&node), count_running_guests(&node)));
-        let hosts = shared.each_ref().map(|hosts| hosts.contains(name));
-        (hosts, load.is_none(), load)
+        (
+            collector.contains(name),
+            qdevice.contains(name),
+            node.is_none(),
+            node.as_ref().is_some_and(is_ha_master),
+            node.as_ref().map(count_running_guests),
+        )
     });
     names
 }

@@ -79,27 +79,26 @@ fn progress_message(
     }
 
     let progress = Progress::new(scene, found, leases);
-    let next = progress
-        .next()
-        .filter(|node| node.status == Status::Waiting);
-    let request = next.map(|node| Request::of_nodes([node.name.clone()], Action::Upgrade));
-    let verdict = request.map(|request| gate::check(scene, found, &request));
-    let detail = match &verdict {
-        Some(verdict) if verdict.answer == Answer::Go => None,
-        // The headline already says that Ceph was not asked.
-        Some(verdict) if lacks_only_ceph(verdict) => {
-            let warning = verdict.reasons_for(Answer::Warn).next();
-            warning.map(|reason| reason.text.headline.clone())
-        }
-        Some(verdict) => Some(verdict.summary.clone()),
-        None => progress
-            .next()
-            .and_then(|node| latest_damage(leases, rollout, &node.name)),
+    let Some(next) = progress.next() else {
+        return Text::new(progress.summary(None), "");
     };
-    Text::new(
-        progress.summary(verdict.as_ref()),
-        detail.unwrap_or_default(),
-    )
+    if next.status != Status::Waiting {
+        let damage = latest_damage(leases, rollout, &next.name);
+        return Text::new(progress.summary(None), damage.unwrap_or_default());
+    }
+
+    let request = Request::of_nodes([next.name.clone()], Action::Upgrade);
+    let verdict = gate::check(scene, found, &request);
+    let detail = if verdict.answer == Answer::Go {
+        None
+    } else if lacks_only_ceph(&verdict) {
+        // The headline already says that Ceph was not asked.
+        let warning = verdict.reasons_for(Answer::Warn).next();
+        warning.map(|reason| reason.text.headline.clone())
+    } else {
+        Some(verdict.summary.clone())
+    };
+    Text::new(progress.summary(Some(&verdict)), detail.unwrap_or_default())
 }
 
 /// Describes the worst damage of the node's latest regression in this rollout.

@@ -224,11 +224,7 @@ impl Writer<'_> {
             text.push_str(", at the same time");
         }
 
-        let ends: Option<Vec<Ms>> = group
-            .iter()
-            .map(|case| self.outage.final_end_of(case))
-            .collect();
-        let outcome = match (first.fate, ends.and_then(|ends| ends.into_iter().max())) {
+        let outcome = match (first.fate, self.latest_end_of(group)) {
             (Fate::LoggedFault, Some(until)) => {
                 format!("Last logged at {}", self.format_time(until))
             }
@@ -241,9 +237,22 @@ impl Writer<'_> {
         };
 
         let mut lines = vec![Line::new(format!("{text}. {outcome}."))];
-        let evidence = first.end.as_ref().and_then(|end| end.evidence.as_ref());
-        lines.extend(evidence.map(|line| self.quote_journal_line(&first.node, line, 1)));
+        if let Some(end) = &first.end
+            && let Some(line) = &end.evidence
+        {
+            lines.push(self.quote_journal_line(&first.node, line, 1));
+        }
         lines
+    }
+
+    /// Returns when the last of these cases ended. `None` if one of them has no known end.
+    fn latest_end_of(&self, cases: &[&Case]) -> Option<Ms> {
+        let mut latest: Option<Ms> = None;
+        for case in cases {
+            let end = self.outage.final_end_of(case)?;
+            latest = latest.max(Some(end));
+        }
+        latest
     }
 
     fn unusual_journal_lines(&self) -> Vec<Line> {

@@ -152,13 +152,17 @@ fn running_tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
         };
 
         // No task outlives its boot.
-        let mut later_boots = node.boots.iter().map(|boot| boot.first);
-        let ended = entry
-            .ended
-            .or_else(|| later_boots.find(|at| *at > entry.task.started));
-
+        let next_boot = node
+            .boots
+            .iter()
+            .find(|boot| boot.first > entry.task.started);
         let started = entry.task.started.as_millisecond();
-        let ended = ended.map_or(started + DAY, |ended| ended.as_millisecond());
+        let ended = match (entry.ended, next_boot) {
+            (Some(ended), _) => ended.as_millisecond(),
+            (None, Some(boot)) => boot.first.as_millisecond(),
+            (None, None) => started + DAY,
+        };
+
         if started <= outage.at && ended >= outage.at - MINUTE {
             let guest = entry.task.guest().map(|id| format!(" of guest {id}"));
             let guest = guest.unwrap_or_default();

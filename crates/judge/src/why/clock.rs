@@ -105,16 +105,24 @@ fn correct_node_times(
 /// Chooses the median of the present clocks, so that a single wrong one does not count. Among equal
 /// ones, the longest journal shares the most memberships.
 fn reference_clock(past: &Past) -> Option<(Ms, NodeName)> {
-    let nodes = Vec::from_iter(past.nodes.iter().filter(|(_, node)| !node.boots.is_empty()));
-    let (name, node) = nodes.iter().min_by_key(|(_, node)| {
-        let others = nodes.iter().map(|(_, other)| other.skew_ms);
-        let distance: Ms = others
-            .map(|skew| (skew - node.skew_ms).abs() / MIN_OFFSET)
-            .sum();
+    let with_journal = past.nodes.iter().filter(|(_, node)| !node.boots.is_empty());
+    let (name, node) = with_journal.min_by_key(|(_, node)| {
+        let distance = distance_to_all_clocks(past, node.skew_ms);
         let begins = node.boots.first().map(|boot| boot.first);
         (distance, node.skew_ms.abs() / MIN_OFFSET, begins)
     })?;
-    Some((node.skew_ms, (*name).clone()))
+    Some((node.skew_ms, name.clone()))
+}
+
+/// Sums up how far a clock is from those of the nodes with a journal, in steps of [`MIN_OFFSET`].
+fn distance_to_all_clocks(past: &Past, skew: Ms) -> Ms {
+    let mut distance = 0;
+    for node in past.nodes.values() {
+        if !node.boots.is_empty() {
+            distance += (node.skew_ms - skew).abs() / MIN_OFFSET;
+        }
+    }
+    distance
 }
 
 /// Returns the ring id and the time of each membership that a node joined.

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::gate::case::Case;
 use crate::scene::{CephDaemons, CephQuestion};
-use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap};
+use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, Mon};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 
@@ -64,34 +64,54 @@ impl<'a> DaemonList<'a> {
     /// Explains why the union of all nodes' daemon lists is incomplete, if it is. Another node's
     /// maps can count more daemons, and a daemon on an unknown host could be on a target.
     fn why_union_is_incomplete(&self, case: &Case<'_>) -> Option<String> {
-        let ids = |kind| self.of_kind(kind).map(|daemon| daemon.id.as_str());
-        let reports = || case.fresh_nodes.iter().filter_map(|node| node.ceph());
-
-        let osds = reports().filter_map(|ceph| ceph.osdmap.as_ref()?.num_osds);
-        let short =
-            describe_unlisted_daemons(ids(DaemonKind::Osd), osds.max().unwrap_or(0), "OSDs");
-        if short.is_some() {
-            return short;
+        let (mut osds, mut mds) = (0_u64, 0_u64);
+        let mut monitors: Vec<&Mon> = Vec::new();
+        for ceph in case.fresh_nodes.iter().filter_map(|node| node.ceph()) {
+            osds = osds.max(count_osds(ceph).unwrap_or(0));
+            mds = mds.max(count_mds(ceph).unwrap_or(0));
+            monitors.extend(monitors_of(ceph).unwrap_or_default());
         }
 
-        let mons: BTreeSet<&str> = ids(DaemonKind::Mon).collect();
-        let maps = reports().filter_map(|ceph| ceph.monmap.as_ref()?.mons.as_ref());
-        let mut names = maps.flatten().map(|mon| mon.name.as_str());
-        if let Some(name) = names.find(|name| !mons.contains(name)) {
-            return Some(describe_unlisted_monitor(name));
-        }
+        self.describe_unlisted_daemons(DaemonKind::Osd, osds, "OSDs")
+            .or_else(|| self.describe_unlisted_monitor(monitors))
+            .or_else(|| self.describe_unlisted_daemons(DaemonKind::Mds, mds, "MDS"))
+            .or_else(|| self.describe_unplaced_daemon(case))
+    }
 
-        let mds = reports().filter_map(|ceph| ceph.fsmap.as_ref()?.num_daemons());
-        let short = describe_unlisted_daemons(ids(DaemonKind::Mds), mds.max().unwrap_or(0), "MDS");
-        if short.is_some() {
-            return short;
-        }
+    /// Returns an explanation if fewer daemons of a kind are listed than the `total` that exist.
+    fn describe_unlisted_daemons(
+        &self,
+        kind: DaemonKind,
+        total: u64,
+        noun: &str,
+    ) -> Option<String> {
+        let listed = self.ids(kind).len();
+        let is_few = u64::try_from(listed).is_ok_and(|listed| listed < total);
+        is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} {noun}"))
+    }
 
-        let names = &case.names;
-        let is_placed = |daemon: &Daemon| names.iter().any(|(_, name)| daemon.is_on(name));
-        let unplaced = self.daemons.iter().find(|daemon| !is_placed(daemon))?;
-        let mut targets = case.targets().filter(|node| node.ceph().is_some());
-        let bare = targets.find(|node| !self.has_daemons(node.name()))?;
+    /// Returns an explanation if one of these monitors is not listed.
+    fn describe_unlisted_monitor<'m>(
+        &self,
+        monitors: impl IntoIterator<Item = &'m Mon>,
+    ) -> Option<String> {
+        let listed = self.ids(DaemonKind::Mon);
+        let unlisted = monitors
+            .into_iter()
+            .find(|mon| !listed.contains(mon.name.as_str()))?;
+        Some(format!("the node of monitor {} is unknown", unlisted.name))
+    }
+
+    /// Returns an explanation if a daemon is on an unknown host, and a target with Ceph has none.
+    fn describe_unplaced_daemon(&self, case: &Case<'_>) -> Option<String> {
+        let unplaced = self
+            .daemons
+            .iter()
+            .find(|daemon| !case.names.iter().any(|(_, name)| daemon.is_on(name)))?;
+        let bare = case
+            .targets()
+            .find(|node| node.ceph().is_some() && !self.has_daemons(node.name()))?;
+
         Some(format!(
             "no daemon is listed on {}, and {} on {:?}, which is not a node of the cluster",
             bare.name(),
@@ -123,9 +143,15 @@ impl<'a> DaemonList<'a> {
 
     /// Whether there are managers and all of them are on `nodes`.
     pub(super) fn are_all_managers_on(&self, nodes: &BTreeSet<NodeName>) -> bool {
-        let stays = |daemon: &Daemon| !nodes.iter().any(|node| daemon.is_on(node));
         let mut managers = self.of_kind(DaemonKind::Mgr).peekable();
-        managers.peek().is_some() && !managers.any(stays)
+        managers.peek().is_some()
+            && managers.all(|manager| nodes.iter().any(|node| manager.is_on(node)))
+    }
+
+    fn ids(&self, kind: DaemonKind) -> BTreeSet<&'a str> {
+        self.of_kind(kind)
+            .map(|daemon| daemon.id.as_str())
+            .collect()
     }
 
     pub(super) fn of_kind(&self, kind: DaemonKind) -> impl Iterator<Item = &'a Daemon> {
@@ -136,53 +162,44 @@ impl<'a> DaemonList<'a> {
 
 /// Why one node's list is incomplete: a daemon is in Ceph's maps but not in the list, or a map is missing.
 fn why_list_is_incomplete(ceph: &Ceph) -> Option<String> {
-    let Some(daemons) = &ceph.daemons else {
+    if ceph.daemons.is_none() {
         return Some("Ceph's list of daemons is missing".to_owned());
-    };
-    let of_kind = |kind: DaemonKind| {
-        let of_kind = daemons.iter().filter(move |daemon| daemon.kind == kind);
-        of_kind.map(|daemon| daemon.id.as_str())
-    };
+    }
+    let list = DaemonList::of(ceph);
 
-    let Some(total) = ceph.osdmap.as_ref().and_then(|osds| osds.num_osds) else {
+    let Some(osds) = count_osds(ceph) else {
         return Some("the number of OSDs is unknown".to_owned());
     };
-    let short = describe_unlisted_daemons(of_kind(DaemonKind::Osd), total, "OSDs");
-    if short.is_some() {
-        return short;
+    if let Some(gap) = list.describe_unlisted_daemons(DaemonKind::Osd, osds, "OSDs") {
+        return Some(gap);
     }
 
-    let Some(mons) = ceph.monmap.as_ref().and_then(|map| map.mons.as_ref()) else {
+    let Some(monitors) = monitors_of(ceph) else {
         return Some("the list of monitors is unknown".to_owned());
     };
-    let listed: BTreeSet<&str> = of_kind(DaemonKind::Mon).collect();
-    let mut names = mons.iter().map(|mon| mon.name.as_str());
-    if let Some(name) = names.find(|name| !listed.contains(name)) {
-        return Some(describe_unlisted_monitor(name));
+    if let Some(gap) = list.describe_unlisted_monitor(monitors) {
+        return Some(gap);
     }
 
-    let Some(total) = ceph.fsmap.as_ref().and_then(FsMap::num_daemons) else {
+    let Some(mds) = count_mds(ceph) else {
         return Some("the number of MDS is unknown".to_owned());
     };
     // One listed manager is enough: an unlisted second one can only cause a needless warning.
     let has_manager = ceph.mgrmap.as_ref().and_then(|map| map.available);
-    if has_manager != Some(false) && of_kind(DaemonKind::Mgr).next().is_none() {
+    if has_manager != Some(false) && list.ids(DaemonKind::Mgr).is_empty() {
         return Some("the node of the manager is unknown".to_owned());
     }
-    describe_unlisted_daemons(of_kind(DaemonKind::Mds), total, "MDS")
+    list.describe_unlisted_daemons(DaemonKind::Mds, mds, "MDS")
 }
 
-/// Returns an explanation if fewer daemons of a kind are listed than the `total` that exist.
-fn describe_unlisted_daemons<'a>(
-    listed: impl Iterator<Item = &'a str>,
-    total: u64,
-    kind: &str,
-) -> Option<String> {
-    let listed = listed.collect::<BTreeSet<&str>>().len();
-    let is_few = u64::try_from(listed).is_ok_and(|listed| listed < total);
-    is_few.then(|| format!("the monitors know the nodes of only {listed} of {total} {kind}"))
+fn count_osds(ceph: &Ceph) -> Option<u64> {
+    ceph.osdmap.as_ref()?.num_osds
 }
 
-fn describe_unlisted_monitor(monitor: &str) -> String {
-    format!("the node of monitor {monitor} is unknown")
+fn count_mds(ceph: &Ceph) -> Option<u64> {
+    ceph.fsmap.as_ref().and_then(FsMap::num_daemons)
+}
+
+pub(super) fn monitors_of(ceph: &Ceph) -> Option<&[Mon]> {
+    ceph.monmap.as_ref()?.mons.as_deref()
 }

@@ -67,11 +67,15 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
         reasons.push(reason);
     }
 
-    let witnesses = witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some());
-    reasons.extend(merge_witness_reasons(witnesses.iter().filter_map(|node| {
-        let reason = last_manager_warning(case, &DaemonList::of(node.ceph()?));
-        Some((node.name(), Vec::from_iter(reason)))
-    })));
+    let mut warnings = Vec::new();
+    for node in witness::of_ceph(&case.fresh_nodes, |ceph| ceph.daemons.is_some()) {
+        if let Some(ceph) = node.ceph() {
+            let warning = last_manager_warning(case, &DaemonList::of(ceph));
+            warnings.push((node.name(), Vec::from_iter(warning)));
+        }
+    }
+    reasons.extend(merge_witness_reasons(warnings));
+
     if !questions.is_empty() {
         reasons.extend(health::evaluate(case));
     }
@@ -102,24 +106,8 @@ fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reaso
 
 /// Returns a reason if the list of Ceph daemons is needed but incomplete, because Ceph must be
 /// asked about all daemons.
-///
-/// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
-/// other nodes must supply the list, unless they have no Ceph either.
 fn incomplete_list_reason(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
-    if listing.is_whole {
-        return None;
-    }
-
-    let is_reported = case.fresh_nodes.iter().any(|node| node.ceph().is_some());
-    let is_denied = case
-        .fresh_nodes
-        .iter()
-        .any(|node| case.is_absent(node, FAMILY));
-    let is_somewhere = is_reported || !is_denied;
-    let is_here = case.targets().any(|node| node.ceph().is_some());
-    let is_unseen = case.silent_targets().next().is_some() || !case.request.elements.is_empty();
-    let is_needed = is_here || (is_unseen && is_somewhere);
-    if !is_needed {
+    if listing.is_whole || !can_affect_daemons(case) {
         return None;
     }
 
@@ -130,6 +118,23 @@ fn incomplete_list_reason(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<R
     Some(reason.remedy(
         "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
     ))
+}
+
+/// Whether the request can take Ceph daemons down.
+///
+/// A node that reports no Ceph has no daemons unless the monitors list some. For a silent node the
+/// other nodes must supply the list, unless they have no Ceph either.
+fn can_affect_daemons(case: &Case<'_>) -> bool {
+    if case.targets().any(|node| node.ceph().is_some()) {
+        return true;
+    }
+    if case.silent_targets().next().is_none() && case.request.elements.is_empty() {
+        return false;
+    }
+
+    let nodes = &case.fresh_nodes;
+    nodes.iter().any(|node| node.ceph().is_some())
+        || !nodes.iter().any(|node| case.is_absent(node, FAMILY))
 }
 
 /// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A
@@ -156,10 +161,15 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
         )];
     }
 
-    let replies: Vec<_> = answers
-        .iter()
-        .filter(|answer| answer.said.is_ok())
-        .collect();
+    let mut replies: Vec<&CephAnswer> = Vec::new();
+    let mut failures: Vec<String> = Vec::new();
+    for answer in answers {
+        match &answer.said {
+            Ok(_) => replies.push(answer),
+            Err(why) => failures.push(why.clone()),
+        }
+    }
+
     let mut reasons = merge_witness_reasons(
         replies
             .iter()
@@ -170,32 +180,25 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
         return reasons;
     }
 
-    let alone = replies.first().filter(|_| replies.len() < witness::NEEDED);
-    let alone = alone.map(|answer| &answer.node);
-    if replies.is_empty()
-        || alone.is_some_and(|node| nodes_with_ceph(case).any(|other| other != node))
-    {
-        let failures = answers
-            .iter()
-            .filter_map(|answer| answer.said.clone().err());
-        let only = alone.map(|node| format!("only {node} answered"));
-        let why: Vec<String> = only.into_iter().chain(failures).collect();
-        return vec![unconfirmed_stop_reason(
-            case,
-            question,
-            ReasonKind::CephNoAnswer,
-            why.join("; "),
-        )];
+    let Some(first) = replies.first() else {
+        return vec![no_answer_reason(case, question, failures.join("; "))];
+    };
+    if replies.len() >= witness::NEEDED {
+        return reasons;
     }
 
-    let mut nodes = case.fresh_nodes.iter();
-    if let Some(alone) = alone
-        && nodes.any(|node| node.name() != alone && !case.is_absent(node, FAMILY))
-    {
+    let alone = &first.node;
+    if nodes_with_ceph(case).any(|other| other != alone) {
+        failures.insert(0, format!("only {alone} answered"));
+        return vec![no_answer_reason(case, question, failures.join("; "))];
+    }
+
+    let mut others = case.fresh_nodes.iter().filter(|node| node.name() != alone);
+    if others.any(|node| !case.is_absent(node, FAMILY)) {
         let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
         reasons.push(Reason {
             answer: Answer::Warn,
-            ..unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
+            ..no_answer_reason(case, question, why)
         });
     }
     reasons
@@ -215,6 +218,10 @@ fn unconfirmed_stop_reason(
     Reason::missing(kind, case.subject(), text).remedy(remedy_ask_by_hand(question))
 }
 
+fn no_answer_reason(case: &Case<'_>, question: &CephQuestion, why: String) -> Reason {
+    unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
+}
+
 /// Judges one node's answer. A yes is a note; anything else prevents a GO.
 fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
     let question = &answer.question;
@@ -228,9 +235,7 @@ fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
     };
 
     match interpret_answer(case.scene, answer) {
-        AnswerState::None(why) => {
-            unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
-        }
+        AnswerState::None(why) => no_answer_reason(case, question, why),
         AnswerState::No(reply) => {
             let sentence = Text::new(
                 format!("Ceph says that {daemons} cannot stop now"),

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::answers::{AnswerState, interpret_answer, latest_answers};
-use super::daemons::DaemonList;
+use super::daemons::{DaemonList, monitors_of};
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::kind::ReasonKind;
@@ -53,31 +53,37 @@ fn monitor_quorum_blocker(
     question: &CephQuestion,
     stopped: &BTreeSet<String>,
 ) -> Option<Reason> {
-    let answers = latest_answers(case.scene, question);
-    let states = Vec::from_iter(
-        answers
-            .iter()
-            .map(|answer| interpret_answer(case.scene, answer)),
-    );
-    let is_refused = states
-        .iter()
-        .any(|state| matches!(state, AnswerState::No(_)));
-    if question.what != CephDaemons::Mon || is_refused {
+    if question.what != CephDaemons::Mon {
         return None;
     }
 
-    // A yes is newer than the reports: the monitor may be back.
-    let has_yes = states.contains(&AnswerState::Yes);
-    let is_down = |id: &String| {
-        let is_out = |ceph: &&Ceph| ceph.monitors_down().is_some_and(|down| down.contains(id));
-        stopped.contains(id) || (!has_yes && reports.iter().all(is_out))
-    };
+    let mut has_yes = false;
+    for answer in latest_answers(case.scene, question) {
+        match interpret_answer(case.scene, answer) {
+            AnswerState::No(_) => return None,
+            AnswerState::Yes => has_yes = true,
+            AnswerState::None(_) => {}
+        }
+    }
 
-    let mut maps = reports.iter().filter_map(|ceph| ceph.monmap.as_ref());
-    let all = maps.find_map(|map| map.mons.as_ref())?;
-    let names = all.iter().map(|mon| mon.name.clone());
-    let others = names.filter(|id| !question.ids.contains(id));
-    let (down, left): (Vec<String>, Vec<String>) = others.partition(is_down);
+    let all = reports.iter().copied().find_map(monitors_of)?;
+    let (mut down, mut left): (Vec<String>, Vec<String>) = (Vec::new(), Vec::new());
+    for monitor in all {
+        let id = &monitor.name;
+        if question.ids.contains(id) {
+            continue;
+        }
+
+        let is_reported_down = reports
+            .iter()
+            .all(|ceph| ceph.monitors_down().unwrap_or_default().contains(id));
+        // A yes is newer than the reports: the monitor may be back.
+        if stopped.contains(id) || (is_reported_down && !has_yes) {
+            down.push(id.clone());
+        } else {
+            left.push(id.clone());
+        }
+    }
     if down.is_empty() || left.len() * 2 > all.len() {
         return None;
     }
