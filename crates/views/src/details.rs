@@ -6,7 +6,7 @@ use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
 use proto::v1::{
     ClusterStatus, Incident, NeedOverview, NetworkPort, NodeOverview, NodeStatus, PortOverview,
-    Subject,
+    Subject, SwitchOverview,
 };
 
 use crate::item::Item;
@@ -131,17 +131,17 @@ impl<'a> Details<'a> {
             facts.push(Item::plain(format!("chassis {}", switch.id)));
         }
 
-        let is_own = |subject: &Subject| match (subject.switch(), subject.interface()) {
-            (Some(name), _) => name == switch.id || name == switch.name,
-            (_, Some(port)) => faulty_ports.contains(&(&port.node, &port.name)),
-            _ => false,
-        };
+        let incidents = open_incidents_where(status, |incident| {
+            incident
+                .subjects()
+                .any(|subject| is_switch_or_port(subject, switch, &faulty_ports))
+        });
         Some(Self {
             name: format!("switch {}", switch.name),
             state: Item::state(Symbol::of_state(switch.state())),
             facts,
             problems: &[],
-            incidents: open_incidents_where(status, |incident| incident.subjects().any(is_own)),
+            incidents,
             lists: vec![list],
         })
     }
@@ -172,6 +172,17 @@ fn open_incidents_where(
     let mut incidents = [summary.problems, summary.muted].concat();
     incidents.retain(|incident| is_own(incident));
     incidents
+}
+
+/// Whether the subject is this switch or one of `ports`, which are pairs of node and interface.
+fn is_switch_or_port(subject: &Subject, switch: &SwitchOverview, ports: &[(&str, &str)]) -> bool {
+    if let Some(name) = subject.switch() {
+        return name == switch.id || name == switch.name;
+    }
+
+    subject
+        .interface()
+        .is_some_and(|port| ports.contains(&(port.node.as_str(), port.name.as_str())))
 }
 
 fn node_name_item(node: &NodeOverview) -> Item {

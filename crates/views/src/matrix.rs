@@ -70,11 +70,19 @@ impl<'a> LinkPicture<'a> {
     }
 
     /// Each configured pair of nodes, once.
-    fn pairs(&self) -> impl Iterator<Item = (usize, usize, LinkMark)> {
+    fn pairs(&self) -> Vec<(usize, usize, LinkMark)> {
         let count = self.matrix.nodes.len();
-        let pairs = (0..count).flat_map(move |from| (from + 1..count).map(move |to| (from, to)));
-        let pairs = pairs.map(|(from, to)| (from, to, self.mark(from, to)));
-        pairs.filter(|(_, _, mark)| *mark != LinkMark::NotConfigured)
+
+        let mut pairs = Vec::new();
+        for from in 0..count {
+            for to in from + 1..count {
+                let mark = self.mark(from, to);
+                if mark != LinkMark::NotConfigured {
+                    pairs.push((from, to, mark));
+                }
+            }
+        }
+        pairs
     }
 
     /// The overall state of the link.
@@ -99,9 +107,10 @@ impl<'a> LinkPicture<'a> {
 
     /// Returns a summary such as `all 28 pairs connected` or `27 of 28 pairs connected`.
     pub(crate) fn summary(&self) -> String {
-        let all = self.pairs().count();
-        let connected = self
-            .pairs()
+        let pairs = self.pairs();
+        let all = pairs.len();
+        let connected = pairs
+            .iter()
             .filter(|(_, _, mark)| *mark == LinkMark::Connected);
         match connected.count() {
             1 if all == 1 => "connected".to_owned(),
@@ -191,19 +200,20 @@ impl<'a> LinkPicture<'a> {
             _ => SMALL,
         };
 
-        let longest = labels.rows.iter().map(|name| name.chars().count()).max();
-        let longest = u32::try_from(longest.unwrap_or_default()).unwrap_or_default();
-        let left = longest * if cell > SMALL { 7 } else { 5 } + 8;
-        let middle = |index: u32| index * cell + cell / 2;
+        let char_width = if cell > SMALL { 7 } else { 5 };
+        let left = labels.longest_row_chars() * char_width + 8;
+        // The centre of each row or column, measured from the edge of the cells.
+        let centres: Vec<u32> = (0..nodes).map(|index| index * cell + cell / 2).collect();
 
         let mut paths = Paths::default();
         let mut unknown = Vec::new();
-        let places = (0..nodes).flat_map(|row| (0..nodes).map(move |column| (row, column)));
-        for ((row, column), mark) in places.zip(&self.marks) {
-            let (x, y) = (left + middle(column), TOP + middle(row));
-            match mark {
-                LinkMark::Unknown => unknown.push((x - 5, y - 5)),
-                mark => paths.add_mark(*mark, x, y, cell),
+        for (from, &row_centre) in centres.iter().enumerate() {
+            for (to, &column_centre) in centres.iter().enumerate() {
+                let (x, y) = (left + column_centre, TOP + row_centre);
+                match self.mark(from, to) {
+                    LinkMark::Unknown => unknown.push((x - 5, y - 5)),
+                    mark => paths.add_mark(mark, x, y, cell),
+                }
             }
         }
 
@@ -213,8 +223,8 @@ impl<'a> LinkPicture<'a> {
             height: TOP + nodes * cell,
             cell,
             left,
-            rows: (0..nodes).map(middle).zip(labels.rows).collect(),
-            columns: (0..nodes).map(middle).zip(labels.columns).collect(),
+            rows: centres.iter().copied().zip(labels.rows).collect(),
+            columns: centres.iter().copied().zip(labels.columns).collect(),
             paths: paths.into_classed_paths(),
             unknown,
         }
@@ -308,15 +318,21 @@ impl MatrixLabels {
                 columns: ends.into_iter().map(str::to_owned).collect(),
             };
         }
-        let numbered = nodes.iter().zip(1..);
-        Self {
+
+        let mut rows = Vec::new();
+        let mut columns = Vec::new();
+        for (index, name) in nodes.iter().enumerate() {
+            let number = index + 1;
+            let short_name = shorten_middle(name, MAX_NAME);
             // U+2007 is a space as wide as a digit.
-            rows: numbered
-                .map(|(name, number)| {
-                    format!("{number:\u{2007}>2} {}", shorten_middle(name, MAX_NAME))
-                })
-                .collect(),
-            columns: (1..=nodes.len()).map(|number| number.to_string()).collect(),
+            rows.push(format!("{number:\u{2007}>2} {short_name}"));
+            columns.push(number.to_string());
         }
+        Self { rows, columns }
+    }
+
+    fn longest_row_chars(&self) -> u32 {
+        let longest = self.rows.iter().map(|name| name.chars().count()).max();
+        u32::try_from(longest.unwrap_or_default()).unwrap_or_default()
     }
 }

@@ -119,8 +119,8 @@ impl<'a> Summary<'a> {
             states.push(State::Unspecified);
         }
 
-        let symbols = states.into_iter().map(Symbol::of_state);
-        symbols.fold(Symbol::Good, Ord::max)
+        let worst = states.into_iter().map(Symbol::of_state).max();
+        worst.unwrap_or(Symbol::Good)
     }
 
     /// Returns the name and the state of quorum and of each subsystem.

@@ -84,12 +84,7 @@ impl VerdictLayout for Verdict {
             placed.push((place, Section { name, rows }));
         }
 
-        let (place, rows) = select_rows(self, |reason| {
-            !self
-                .promises
-                .iter()
-                .any(|line| belongs_to_promise(reason, line))
-        });
+        let (place, rows) = select_rows(self, |reason| !belongs_to_any_promise(reason, self));
         if !rows.is_empty() {
             placed.push((place, Section { name: None, rows }));
         }
@@ -152,6 +147,13 @@ fn select_rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, V
 
 fn belongs_to_promise(reason: &Reason, line: &PromiseLine) -> bool {
     reason.promise == Some(line.promise)
+}
+
+fn belongs_to_any_promise(reason: &Reason, verdict: &Verdict) -> bool {
+    verdict
+        .promises
+        .iter()
+        .any(|line| belongs_to_promise(reason, line))
 }
 
 fn is_hidden(reason: &Reason) -> bool {

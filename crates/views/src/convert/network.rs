@@ -202,20 +202,21 @@ fn guest_vlan_message(vlan: &GuestVlan) -> v1::GuestVlan {
 }
 
 fn path_message(route: &Route) -> v1::NetworkPath {
-    let end = |index: usize| {
-        route
-            .ends
-            .get(index)
-            .map(|(node, attached)| attachment_message(node, attached))
-    };
+    let mut ends = route
+        .ends
+        .iter()
+        .map(|(node, attached)| attachment_message(node, attached));
+    let source = ends.next();
+    let destination = ends.next();
+
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),
         purposes: route.purposes.iter().map(v1::Purpose::from).collect(),
         state: state_to_proto(route.state),
-        source: end(0),
+        source,
         via: subject_messages(&route.via),
-        destination: end(1),
+        destination,
         servers: route.servers.iter().map(ToString::to_string).collect(),
         mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
         narrowest: narrowest.map(|(element, _)| v1::Subject::from(element)),
@@ -231,27 +232,30 @@ fn subject_messages(elements: &[Element]) -> Vec<v1::Subject> {
 }
 
 fn attachment_message(node: &NodeName, attached: &Attachment) -> v1::Attachment {
-    let interfaces = attached.interfaces.iter();
-    let interfaces = interfaces.map(|(name, mtu_bytes)| v1::AttachedInterface {
-        name: name.to_string(),
-        mtu_bytes: *mtu_bytes,
-    });
-    let allowed = attached
-        .allowed_vlans
-        .iter()
-        .map(|(first, last)| v1::VlanRange {
+    let mut interfaces = Vec::new();
+    for (name, mtu_bytes) in &attached.interfaces {
+        interfaces.push(v1::AttachedInterface {
+            name: name.to_string(),
+            mtu_bytes: *mtu_bytes,
+        });
+    }
+
+    let mut allowed_vlans = Vec::new();
+    for (first, last) in &attached.allowed_vlans {
+        allowed_vlans.push(v1::VlanRange {
             first: u32::from(*first),
             last: u32::from(*last),
         });
+    }
 
     v1::Attachment {
         node: node.to_string(),
         state: state_to_proto(attached.state),
         address: attached.address.map(|address| address.to_string()),
         subnet: attached.subnet.map(|subnet| subnet.to_string()),
-        interfaces: interfaces.collect(),
+        interfaces,
         vlans: attached.vlans.iter().copied().map(u32::from).collect(),
-        allowed_vlans: allowed.collect(),
+        allowed_vlans,
         mtu_bytes: attached.narrowest.as_ref().map(|(_, mtu)| *mtu),
         bond: attached.bond.as_ref().map(|bond| v1::AttachedBond {
             name: bond.name.to_string(),

@@ -9,7 +9,8 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{Guest, Harm, State};
 use health::topology::{
-    FarEnd, GraphNode, Need, PathState, PortGrouping, Reporter, SwitchBasis, SwitchId, SwitchOf,
+    FarEnd, GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId,
+    SwitchOf,
 };
 use judge::finding::Finding;
 use judge::network::{Port, Survey};
@@ -150,22 +151,17 @@ impl<'a> Builder<'a> {
             health, topology, ..
         } = &self.survey;
         let known = traced.ports.get(name)?;
-        let mut stacks = traced.needs.iter().flat_map(Need::stacks);
-        let stack = stacks.find(|stack| stack.has_port(name))?;
+        let stack = traced
+            .needs
+            .iter()
+            .flat_map(Need::stacks)
+            .find(|stack| stack.has_port(name))?;
 
         let mut port = Port::new(health, topology, node, name);
         port.is_standby = stack
             .ports
             .iter()
             .any(|port| port.name == *name && port.is_standby);
-
-        let mut links = node.links().into_iter().flatten();
-        let uplink = match &stack.grouping {
-            PortGrouping::Bond(bond) => Some(&bond.bond),
-            _ => links
-                .find(|link| link.name == *name)
-                .and_then(|link| link.master.as_ref()),
-        };
 
         let switch = match topology.switch_of(node.name(), name) {
             _ if !traced.is_current => {
@@ -179,7 +175,7 @@ impl<'a> Builder<'a> {
         Some(v1::PortOverview {
             port: Some(network::port_message(&port)),
             switch_id: switch.map(|id| id.0),
-            uplink: uplink.map(ToString::to_string),
+            uplink: uplink_name(node, stack, name),
             had_link: is_remembered.then_some(known.state == PathState::Up),
         })
     }
@@ -225,10 +221,10 @@ impl<'a> Builder<'a> {
 
     /// Describes the guests on a node, except templates and those that have moved to another node.
     fn guest_overviews(&self, node: &Reporter<'_>, traced: &GraphNode) -> Vec<v1::GuestOverview> {
-        let mut needs: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+        let mut needs_by_guest: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
         for (index, need) in traced.needs_and_storages().enumerate() {
             for id in &need.guests {
-                needs.entry(*id).or_default().push(index);
+                needs_by_guest.entry(*id).or_default().push(index);
             }
         }
 
@@ -246,9 +242,13 @@ impl<'a> Builder<'a> {
                 continue;
             }
 
-            let alike = (needs.get(&id), report.running, report.config.is_some());
+            let state_inputs = (
+                needs_by_guest.get(&id),
+                report.running,
+                report.config.is_some(),
+            );
             let own_state = *states
-                .entry(alike)
+                .entry(state_inputs)
                 .or_insert_with(|| self.survey.health.state(&Element::Guest(id)));
 
             let is_container = report.kind == GuestKind::Container;
@@ -268,4 +268,15 @@ impl<'a> Builder<'a> {
         }
         guests
     }
+}
+
+/// Returns the name of the bond or bridge that a port of `stack` belongs to.
+fn uplink_name(node: &Reporter<'_>, stack: &Stack, port: &IfaceName) -> Option<String> {
+    if let PortGrouping::Bond(bond) = &stack.grouping {
+        return Some(bond.bond.to_string());
+    }
+
+    let mut links = node.links().into_iter().flatten();
+    let link = links.find(|link| link.name == *port)?;
+    link.master.as_ref().map(ToString::to_string)
 }

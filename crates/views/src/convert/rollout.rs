@@ -80,19 +80,23 @@ impl RolloutExt for Rollout {
 /// Returns the nodes that share an obstacle, and one reason for all of them.
 fn shared_obstacle(group: &[(NodeName, &Reason)]) -> Option<(String, Reason)> {
     let (_, first) = group.first()?;
-    let owned = Vec::from_iter(group.iter().map(|(node, reason)| (node, reason.text())));
-    let texts = Vec::from_iter(owned.iter().map(|(node, text)| (*node, text)));
-    let remedies = group
-        .iter()
-        .map(|(node, reason)| (node, reason.remedy.as_slice()));
 
-    let text = merge::texts(&texts);
+    let mut nodes = BTreeSet::new();
+    let mut texts = Vec::new();
+    let mut remedies = Vec::new();
+    for (node, reason) in group {
+        nodes.insert(node);
+        texts.push((node, reason.text()));
+        remedies.push((node, reason.remedy.as_slice()));
+    }
+
+    let borrowed_texts = Vec::from_iter(texts.iter().map(|(node, text)| (*node, text)));
+    let text = merge::texts(&borrowed_texts);
     let reason = Reason {
         headline: text.headline,
         detail: text.detail,
-        remedy: merge::steps(&Vec::from_iter(remedies)),
+        remedy: merge::steps(&remedies),
         ..(*first).clone()
     };
-    let nodes = BTreeSet::from_iter(group.iter().map(|(node, _)| node));
     Some((listed(nodes), reason))
 }

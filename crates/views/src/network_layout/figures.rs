@@ -124,6 +124,7 @@ fn matrix(network: &MeasuredNetwork) -> Table {
         };
     }
 
+    // In a folded matrix, all peers share one column.
     let is_folded = peers.len() > MAX_NODE_COLUMNS;
     let mut heads = vec!["From"];
     if is_folded {
@@ -212,32 +213,51 @@ fn path_cell(path: &EchoPath) -> Line {
 
 /// Names the addresses that give no answer. The senders are named if another one gets an answer.
 fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
-    let mut silent = Vec::new();
-    for (address, paths) in group_by_key(&network.paths, |path| path.destination.clone()) {
-        let unanswered = paths.iter().copied().filter(|path| is_unanswered(path));
-        for (reason, group) in group_by_key(unanswered, |path| explain_silence(path)) {
-            let senders = if group.len() == paths.len() {
-                String::new()
-            } else {
-                format!(" to {}", listed(group.iter().map(|path| &path.node)))
-            };
-            silent.push((address.clone(), senders, reason));
-        }
-    }
-
+    let mut silences = find_silences(network);
     // Shorter texts come first, so that 10.0.0.9 stands before 10.0.0.10.
-    silent.sort_by_key(|(address, ..)| (address.len(), address.clone()));
+    silences.sort_by_key(|silence| (silence.address.len(), silence.address.clone()));
+
+    let groups = group_by_key(silences, |silence| {
+        (silence.senders.clone(), silence.explanation)
+    });
 
     let mut notes = Vec::new();
-    for ((senders, (words, tone)), group) in
-        group_by_key(silent, |(_, senders, reason)| (senders.clone(), *reason))
-    {
-        let addresses = listed(group.iter().map(|(address, ..)| address));
+    for ((senders, (words, tone)), group) in groups {
+        let addresses = listed(group.iter().map(|silence| &silence.address));
         let text = format!("no answer from {addresses}{senders}{words}");
         notes.push(Line::new(text, tone));
     }
     notes.sort_by_key(|note| std::cmp::Reverse(note.tone));
     notes
+}
+
+/// An address that gives no answer to some nodes, for one reason.
+struct Silence {
+    address: String,
+    /// The end of a clause, such as ` to pve-01`. Empty if the silence is the same for all senders.
+    senders: String,
+    /// The result of [`explain_silence`].
+    explanation: (&'static str, Tone),
+}
+
+fn find_silences(network: &MeasuredNetwork) -> Vec<Silence> {
+    let mut silences = Vec::new();
+    for (address, paths) in group_by_key(&network.paths, |path| path.destination.clone()) {
+        let unanswered = paths.iter().copied().filter(|path| is_unanswered(path));
+        for (explanation, group) in group_by_key(unanswered, |path| explain_silence(path)) {
+            let senders = if group.len() == paths.len() {
+                String::new()
+            } else {
+                format!(" to {}", listed(group.iter().map(|path| &path.node)))
+            };
+            silences.push(Silence {
+                address: address.clone(),
+                senders,
+                explanation,
+            });
+        }
+    }
+    silences
 }
 
 /// Returns what a missing answer means, as the end of a sentence.

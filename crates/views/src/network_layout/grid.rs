@@ -20,35 +20,30 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
     let columns = group_by_key(response.nodes.iter().enumerate(), |(index, _)| {
         Vec::from_iter(vlans.iter().map(|vlan| state_on_node(vlan, *index)))
     });
-    let groups = group_by_key(vlans.iter().enumerate(), |(index, vlan)| {
-        let states = columns.iter().filter_map(|(states, _)| states.get(*index));
-        let own_row = (vlans.len() <= MAX_SEPARATE_ROWS).then_some(*index);
-        (
-            vlan.bridge.clone(),
-            Vec::from_iter(states.copied()),
-            own_row,
-        )
-    });
-
-    let mut rows = Vec::new();
-    for ((bridge, states, _), group) in groups {
-        let ids = Vec::from_iter(group.iter().map(|(_, vlan)| vlan_label(vlan)));
-        let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
-        let nodes = group.iter().flat_map(|(_, vlan)| &vlan.nodes);
-        let guests: u64 = nodes.map(|node| u64::from(node.guests)).sum();
-
-        let mut cells = vec![
-            vec![Line::plain(bridge)],
-            id_lines.collect(),
-            vec![Line::plain(guests.to_string())],
-        ];
-        cells.extend(states.into_iter().map(|state| vec![state_cell(state)]));
-        rows.push(Row { node: None, cells });
-    }
 
     let mut heads = Vec::from(["Bridge", "VLAN", "Guests"].map(str::to_owned));
+    // The nodes of a column have the same states, so the first one stands for all.
+    let mut first_nodes: Vec<usize> = Vec::new();
     for (_, nodes) in &columns {
         heads.push(listed(nodes.iter().map(|(_, node)| &node.node)));
+        if let Some((index, _)) = nodes.first() {
+            first_nodes.push(*index);
+        }
+    }
+
+    let mut rows = Vec::new();
+    if vlans.len() <= MAX_SEPARATE_ROWS {
+        for vlan in vlans {
+            let states = states_on_nodes(vlan, &first_nodes);
+            rows.push(vlan_row(&vlan.bridge, &[vlan], &states));
+        }
+    } else {
+        let groups = group_by_key(vlans, |vlan| {
+            (vlan.bridge.clone(), states_on_nodes(vlan, &first_nodes))
+        });
+        for ((bridge, states), group) in groups {
+            rows.push(vlan_row(&bridge, &group, &states));
+        }
     }
 
     Some(Table {
@@ -58,6 +53,36 @@ pub fn guest_vlans(response: &GetNetworkResponse) -> Option<Table> {
         rows,
         notes: vlan_notes(response),
     })
+}
+
+/// Lays out the row of some VLANs of one bridge. `states` has one entry for each column of nodes.
+fn vlan_row(bridge: &str, vlans: &[&GuestVlan], states: &[State]) -> Row {
+    let mut ids: Vec<String> = Vec::new();
+    let mut guests: u64 = 0;
+    for vlan in vlans {
+        ids.push(vlan_label(vlan));
+        for node in &vlan.nodes {
+            guests += u64::from(node.guests);
+        }
+    }
+
+    let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
+    let mut cells = vec![
+        vec![Line::plain(bridge)],
+        id_lines.collect(),
+        vec![Line::plain(guests.to_string())],
+    ];
+    for state in states {
+        cells.push(vec![state_cell(*state)]);
+    }
+    Row { node: None, cells }
+}
+
+fn states_on_nodes(vlan: &GuestVlan, node_indices: &[usize]) -> Vec<State> {
+    node_indices
+        .iter()
+        .map(|index| state_on_node(vlan, *index))
+        .collect()
 }
 
 fn state_on_node(vlan: &GuestVlan, node_index: usize) -> State {

@@ -137,27 +137,23 @@ fn count_findings(response: &GetNetworkResponse) -> usize {
 /// Lays out each network. An answer about one node also gets that node's addresses.
 pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
     let is_one_node = response.nodes.len() == 1;
-    let states = Vec::from_iter(
-        response
-            .networks
-            .iter()
-            .map(|network| states_by_node(response, network)),
-    );
+    let mut all_states = Vec::new();
+    for network in &response.networks {
+        all_states.push(states_by_node(response, network));
+    }
 
     // All tables have the state column or none has, so that their columns line up.
-    let has_states = states
-        .iter()
-        .any(|states| BTreeSet::from_iter(states.values().map(|line| &line.text)).len() > 1);
+    let has_states = all_states.iter().any(differs_between_nodes);
 
     let mut notes = Notes::default();
     let mut tables = Vec::new();
-    for (shown, states) in response.networks.iter().zip(&states) {
-        for attachment in &shown.attachments {
+    for (network, states) in response.networks.iter().zip(&all_states) {
+        for attachment in &network.attachments {
             notes.add_attachment(attachment);
         }
 
-        let mut table = network_table(shown, is_one_node, has_states.then_some(states));
-        table.state = Some(overall_state(shown, states));
+        let mut table = network_table(network, is_one_node, has_states.then_some(states));
+        table.state = Some(overall_state(network, states));
         table.notes = notes.take_lines();
         tables.push(table);
     }
@@ -166,6 +162,11 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
 
 /// The state of one network on each node.
 type States<'a> = BTreeMap<&'a str, Line>;
+
+fn differs_between_nodes(states: &States<'_>) -> bool {
+    let texts = BTreeSet::from_iter(states.values().map(|line| &line.text));
+    texts.len() > 1
+}
 
 /// Returns the network's state on each node. A bridge counts as broken where one of its guest VLANs
 /// is.
@@ -391,12 +392,14 @@ fn interface_lines(attachment: &Attachment) -> Vec<Line> {
         return line_per_port(&attachment.ports, |port| port.name.clone());
     }
 
-    let names = attachment
-        .interfaces
-        .iter()
-        .map(|interface| Line::plain(&interface.name));
-    let internal = attachment.is_internal.then(|| Line::plain("(internal)"));
-    names.chain(internal).collect()
+    let mut lines = Vec::new();
+    for interface in &attachment.interfaces {
+        lines.push(Line::plain(&interface.name));
+    }
+    if attachment.is_internal {
+        lines.push(Line::plain("(internal)"));
+    }
+    lines
 }
 
 /// Lists the tags on the cable, or else the VLANs that a bridge allows.

@@ -13,11 +13,11 @@ pub fn narrow_to_incident(
     incident: &Incident,
     topology: &Topology,
 ) {
-    let mut subjects = Vec::from_iter(&incident.subject);
-    for finding in &incident.findings {
-        subjects.extend(&finding.subjects);
-    }
-    let elements = Vec::from_iter(subjects.iter().filter_map(|subject| subject.kind.as_ref()));
+    let elements = Vec::from_iter(
+        incident
+            .subjects()
+            .filter_map(|subject| subject.kind.as_ref()),
+    );
 
     trends.series.retain(|series| {
         elements

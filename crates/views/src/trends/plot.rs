@@ -34,6 +34,14 @@ impl Unit {
         }
     }
 
+    /// Merges two values: counts are summed, and other values keep their maximum.
+    fn combine(self, known: u64, value: u32) -> u64 {
+        match self {
+            Self::Count => known + u64::from(value),
+            _ => known.max(u64::from(value)),
+        }
+    }
+
     fn format(self, value: u64) -> String {
         let (divisor, unit) = self.scale(value);
         format!("{} {unit}", scaled(value, divisor))
@@ -103,17 +111,13 @@ struct Group<'a> {
 }
 
 impl<'a> Group<'a> {
-    /// Merges a node's series into the group. Counts are summed, and other values keep their
-    /// maximum.
+    /// Merges a node's series into the group.
     fn add_series(&mut self, series: &'a TrendSeries, unit: Unit) {
-        let combine = |known: &mut u64, value: u32| match unit {
-            Unit::Count => *known += u64::from(value),
-            _ => *known = u64::from(value).max(*known),
-        };
         let of_node = self.nodes.entry(&series.node).or_default();
         for (step, value) in series.steps.iter().zip(&series.values) {
-            combine(self.points.entry(*step).or_default(), *value);
-            combine(of_node, *value);
+            let point = self.points.entry(*step).or_default();
+            *point = unit.combine(*point, *value);
+            *of_node = unit.combine(*of_node, *value);
         }
     }
 
@@ -141,18 +145,21 @@ impl<'a> Group<'a> {
 
     /// Draws the line, with a gap where a step was not measured.
     fn draw_line(&self, label: &str, unit: Unit, divisor: f64) -> Line {
+        let mut points: Vec<(u32, f64)> = Vec::new();
+        for (step, value) in &self.points {
+            points.push((*step, scaled(*value, divisor)));
+        }
+
         let (mut path, mut area) = (String::new(), String::new());
-        let points = Vec::from_iter(&self.points);
-        for run in points.chunk_by(|(step, _), (next, _)| **step + 1 == **next) {
+        for run in points.chunk_by(|(step, _), (next, _)| *step + 1 == *next) {
             // Half a step at each end makes a single measurement visible.
             let mut piece = String::new();
             for (step, value) in run {
-                let value = scaled(**value, divisor);
-                // Writing to a String cannot fail.
-                let _ = match piece.is_empty() {
-                    true => write!(piece, "M{step} {value}m-.5 0h.5"),
-                    false => write!(piece, "L{step} {value}"),
-                };
+                if piece.is_empty() {
+                    let _ = write!(piece, "M{step} {value}m-.5 0h.5");
+                } else {
+                    let _ = write!(piece, "L{step} {value}");
+                }
             }
             let _ = write!(path, "{piece}h.5");
             let _ = write!(area, "{piece}h.5V0h-{}Z", run.len());
@@ -171,28 +178,10 @@ impl Plot {
     /// Builds the plot of one metric, with its axis and its highest lines. Returns `None` if the
     /// metric was never measured.
     pub(super) fn new(trends: &GetTrendsResponse, row: &MetricRow) -> Option<Self> {
-        let first = &trends.series.first()?.node;
-        let is_one_node = trends.series.iter().all(|series| series.node == *first);
-        let mut groups: BTreeMap<String, Group<'_>> = BTreeMap::new();
-        for series in &trends.series {
-            if series.metric() != row.metric {
-                continue;
-            }
-
-            let label = match &series.origin {
-                Some(Origin::Link(link)) => format!("link {link}"),
-                Some(Origin::Port(port)) if is_one_node => port.clone(),
-                Some(Origin::Port(port)) => format!("{} {port}", series.node),
-                None => "corosync".to_owned(),
-            };
-            groups
-                .entry(label)
-                .or_default()
-                .add_series(series, row.unit);
-        }
-
+        let groups = group_series(trends, row);
         let peak = groups.values().map(Group::peak).max()?;
         let (divisor, unit) = row.unit.scale(peak);
+
         let interval = round_up_1_2_5(peak / MAX_LEVELS + 1);
         let intervals = peak / interval + 1;
         let mut levels = Vec::new();
@@ -220,6 +209,33 @@ impl Plot {
             more,
         })
     }
+}
+
+/// Groups the series of one metric by the label of their line.
+fn group_series<'a>(trends: &'a GetTrendsResponse, row: &MetricRow) -> BTreeMap<String, Group<'a>> {
+    let Some(first) = trends.series.first() else {
+        return BTreeMap::new();
+    };
+    let is_one_node = trends.series.iter().all(|series| series.node == first.node);
+
+    let mut groups: BTreeMap<String, Group<'a>> = BTreeMap::new();
+    for series in &trends.series {
+        if series.metric() != row.metric {
+            continue;
+        }
+
+        let label = match &series.origin {
+            Some(Origin::Link(link)) => format!("link {link}"),
+            Some(Origin::Port(port)) if is_one_node => port.clone(),
+            Some(Origin::Port(port)) => format!("{} {port}", series.node),
+            None => "corosync".to_owned(),
+        };
+        groups
+            .entry(label)
+            .or_default()
+            .add_series(series, row.unit);
+    }
+    groups
 }
 
 /// Rounds up to 1, 2 or 5 times a power of ten.

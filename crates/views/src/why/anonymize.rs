@@ -90,18 +90,23 @@ impl Anonymizer {
         }
 
         // The longest match wins. Of equal ones, a node comes first, then another known name.
-        let domain = match_domain_name(text).filter(|_| is_foreign);
-        let name = longest_name_prefix(text, self.names.keys()).filter(|_| is_foreign);
         let node = longest_name_prefix(text, self.nodes.keys());
-        let name = name.filter(|name| node.is_none_or(|node| node.len() < name.len()));
-        let known_length = name.or(node).map_or(0, str::len);
+        if is_foreign {
+            let name = longest_name_prefix(text, self.names.keys());
+            let node_length = node.map_or(0, str::len);
+            let name_length = name.map_or(0, str::len);
 
-        if let Some(domain) = domain.filter(|domain| domain.len() > known_length) {
-            return Some((domain.len(), self.domain_alias(domain)));
-        }
-        if let Some(name) = name {
-            let kind = *self.names.get(&name.to_ascii_lowercase())?;
-            return Some((name.len(), self.alias(kind, name)));
+            if let Some(domain) = match_domain_name(text)
+                && domain.len() > node_length.max(name_length)
+            {
+                return Some((domain.len(), self.domain_alias(domain)));
+            }
+            if let Some(name) = name
+                && name_length > node_length
+            {
+                let kind = *self.names.get(&name.to_ascii_lowercase())?;
+                return Some((name_length, self.alias(kind, name)));
+            }
         }
         self.node_alias(node?, text)
     }
@@ -182,15 +187,27 @@ fn longest_name_prefix<'a, 'b>(
 fn match_mac_address(text: &str) -> Option<(usize, String)> {
     if let Some(rest) = text.strip_prefix("enx") {
         let digits = prefix_while(rest, |letter| letter.is_ascii_hexdigit());
-        return (digits.len() == 12).then(|| (15, digits.to_owned()));
+        if digits.len() != 12 {
+            return None;
+        }
+        return Some(("enx".len() + digits.len(), digits.to_owned()));
     }
 
-    let separator = text.chars().nth(2).filter(|sign| ":-".contains(*sign))?;
+    let separator = text.chars().nth(2)?;
+    if !matches!(separator, ':' | '-') {
+        return None;
+    }
+
     let run = prefix_while(text, |letter| {
         letter.is_ascii_hexdigit() || letter == separator
     });
     let bytes = Vec::from_iter(run.split(separator).take_while(|byte| byte.len() == 2));
-    (bytes.len() >= 6).then(|| (bytes.len() * 3 - 1, bytes.concat()))
+    if bytes.len() < 6 {
+        return None;
+    }
+
+    // Each byte has two digits and a separator, except that the last has no separator.
+    Some((bytes.len() * 3 - 1, bytes.concat()))
 }
 
 /// Returns the length and the usual spelling of an address.
