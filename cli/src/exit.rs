@@ -43,16 +43,12 @@ pub(crate) fn report_parse_error(
 
 /// Returns whether `args` would run a command marked with [`zero_means_go`] if help and version were ordinary flags.
 fn is_zero_means_go_command(program: &Command, args: &[OsString]) -> bool {
-    let flag = |long: &'static str, short| {
-        let flag = Arg::new(long).long(long).short(short);
-        flag.action(ArgAction::Count).global(true)
-    };
     let lenient = program
         .clone()
         .ignore_errors(true)
         .disable_help_flag(true)
         .disable_version_flag(true)
-        .args([flag("help", 'h'), flag("version", 'V')]);
+        .args([ordinary_flag("help", 'h'), ordinary_flag("version", 'V')]);
 
     // With the lenient parser, only `quorate help ...` fails to parse.
     let Ok(matches) = lenient.try_get_matches_from(args) else {
@@ -68,6 +64,15 @@ fn is_zero_means_go_command(program: &Command, args: &[OsString]) -> bool {
     command
         .get_groups()
         .any(|group| group.get_id() == ZERO_MEANS_GO)
+}
+
+/// Returns a flag that every subcommand accepts any number of times, and that does not end parsing.
+fn ordinary_flag(long: &'static str, short: char) -> Arg {
+    Arg::new(long)
+        .long(long)
+        .short(short)
+        .action(ArgAction::Count)
+        .global(true)
 }
 
 /// Installs a hook that prints a panic as one line.

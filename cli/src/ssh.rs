@@ -71,13 +71,14 @@ pub(crate) struct Node {
 /// one if it is in no cluster.
 pub(crate) fn cluster_nodes() -> Result<Vec<Node>, SshError> {
     let conf = read_corosync_conf();
-    let members = Shell::Local.run("exec cat /etc/pve/.members", &[], PMXCFS_TIMEOUT);
-    let pmxcfs_hangs = matches!(members, Err(SshError::Timeout(_)));
-    let members = members
-        .ok()
-        .and_then(|text| parse::members::parse(&text).ok());
-    let members = members.map(|parsed| parsed.value);
+    let output = Shell::Local.run("exec cat /etc/pve/.members", &[], PMXCFS_TIMEOUT);
+    let pmxcfs_hangs = matches!(output, Err(SshError::Timeout(_)));
+    let members = match output {
+        Ok(text) => parse::members::parse(&text).ok().map(|parsed| parsed.value),
+        Err(_) => None,
+    };
 
+    // An unreadable corosync.conf is no error if pmxcfs lists the nodes.
     let has_members = members
         .as_ref()
         .is_some_and(|members| !members.nodes.is_empty());
@@ -89,8 +90,10 @@ pub(crate) fn cluster_nodes() -> Result<Vec<Node>, SshError> {
     let mut nodes = merge_node_lists(&own_node::node_name()?, members.as_ref(), &conf);
     if !pmxcfs_hangs {
         for node in &mut nodes {
-            let file = format!("/etc/pve/nodes/{}/ssh_known_hosts", node.name);
-            node.known_hosts = Some(PathBuf::from(file)).filter(|file| file.is_file());
+            let file = PathBuf::from(format!("/etc/pve/nodes/{}/ssh_known_hosts", node.name));
+            if file.is_file() {
+                node.known_hosts = Some(file);
+            }
         }
     }
     Ok(nodes)
@@ -112,8 +115,10 @@ pub(crate) fn read_corosync_conf() -> Result<CorosyncConf, SshError> {
 fn merge_node_lists(own: &NodeName, members: Option<&Members>, conf: &CorosyncConf) -> Vec<Node> {
     let members = members.map_or(&[][..], |members| &members.nodes);
     let configured = node_names(conf).unwrap_or_default();
+
     let mut names: Vec<&NodeName> = members.iter().map(|member| &member.name).collect();
-    names.extend(configured.iter().chain([own]));
+    names.extend(&configured);
+    names.push(own);
     names.sort();
     names.dedup();
 
@@ -126,11 +131,11 @@ fn merge_node_lists(own: &NodeName, members: Option<&Members>, conf: &CorosyncCo
         if let Some(index) = configured.iter().position(|other| other == name)
             && let Some(entry) = conf.nodes.get(index)
         {
-            let links = entry
-                .addresses
-                .values()
-                .filter(|address| Some(*address) != main_address.as_ref());
-            addresses.extend(links.cloned());
+            for address in entry.addresses.values() {
+                if main_address.as_ref() != Some(address) {
+                    addresses.push(address.clone());
+                }
+            }
         }
 
         nodes.push(Node {

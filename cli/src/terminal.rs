@@ -131,12 +131,20 @@ pub(crate) fn status_prefix(style: Style) -> &'static str {
 
 /// Whether the output goes to a terminal that can show more than ASCII.
 pub(crate) fn supports_unicode() -> bool {
-    let set = ["LC_ALL", "LC_CTYPE", "LANG"].map(|name| std::env::var(name).unwrap_or_default());
-    let locale = set.iter().find(|value| !value.is_empty());
-    let is_utf8 = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
     let is_plain = std::env::var("TERM").is_ok_and(|term| term == "linux" || term == "dumb");
 
-    is_utf8 && !is_plain && width().is_some() && !cfg!(test)
+    has_utf8_locale() && !is_plain && width().is_some() && !cfg!(test)
+}
+
+/// Whether the first locale variable that is set names a Unicode encoding.
+fn has_utf8_locale() -> bool {
+    for name in ["LC_ALL", "LC_CTYPE", "LANG"] {
+        let locale = std::env::var(name).unwrap_or_default();
+        if !locale.is_empty() {
+            return locale.to_lowercase().contains("utf");
+        }
+    }
+    false
 }
 
 #[cfg(test)]

@@ -92,6 +92,16 @@ impl GridColumn {
             .max()
             .unwrap_or_default()
     }
+
+    /// The width that the column needs if its cells may wrap.
+    fn wrapped_width(&self) -> usize {
+        // A cell without spaces, such as a matrix row, cannot wrap.
+        if self.cells.iter().any(|cell| cell.text().contains(' ')) {
+            self.width().min(MIN_LAST_WIDTH)
+        } else {
+            self.width()
+        }
+    }
 }
 
 /// Whether the table fits into `width` if its last column may wrap.
@@ -99,15 +109,9 @@ fn fits_wrapped(columns: &[GridColumn], width: usize) -> bool {
     let Some((last, before)) = columns.split_last() else {
         return true;
     };
-    let before: usize = before.iter().map(|column| column.width() + GAP).sum();
-    let can_break = |cell: &Cell| cell.text().contains(' ');
-    // A cell without spaces, such as a matrix row, cannot wrap.
-    let last = if last.cells.iter().any(can_break) {
-        last.width().min(MIN_LAST_WIDTH)
-    } else {
-        last.width()
-    };
-    INDENT + before + last <= width
+
+    let before_width: usize = before.iter().map(|column| column.width() + GAP).sum();
+    INDENT + before_width + last.wrapped_width() <= width
 }
 
 /// Whether the table fits into `width` without wrapping its last column.
@@ -167,16 +171,7 @@ pub(super) fn render(columns: &[GridColumn], width: usize) -> String {
     for row in 0..rows.unwrap_or_default() {
         let cells: Vec<Cell> = before.iter().map(|column| column.cell(row)).collect();
         text.push_str(&render_padded_cells(&cells, &widths));
-
-        let last = last.cell(row);
-        if start + last.width() <= width {
-            text.push_str(&last.coloured());
-        } else {
-            let blank = " ".repeat(start);
-            let wrapped = terminal::wrap(&(blank + &last.text()), start, Some(width));
-            let style = last.first_style();
-            let _ = write!(text, "{style}{}{style:#}", wrapped.trim());
-        }
+        text.push_str(&render_last_cell(&last.cell(row), start, width));
         end_line(&mut text);
     }
     text
@@ -190,6 +185,19 @@ fn render_padded_cells(cells: &[Cell], widths: &[usize]) -> String {
         text.push_str(&" ".repeat(width.saturating_sub(cell.width()) + GAP));
     }
     text
+}
+
+/// Formats the last cell of a row, which begins `start` characters into the line. It wraps if it
+/// does not fit into `width`.
+fn render_last_cell(cell: &Cell, start: usize, width: usize) -> String {
+    if start + cell.width() <= width {
+        return cell.coloured();
+    }
+
+    let indented = " ".repeat(start) + &cell.text();
+    let wrapped = terminal::wrap(&indented, start, Some(width));
+    let style = cell.first_style();
+    format!("{style}{}{style:#}", wrapped.trim())
 }
 
 /// Ends a line without trailing spaces, which would end up in copied text.

@@ -44,24 +44,28 @@ pub(crate) fn derive(mut builder: Builder, pool: &DescriptorPool) -> Builder {
 
 /// The full names of the response messages and of all messages and enums that they refer to.
 fn answer_types(pool: &DescriptorPool) -> BTreeSet<String> {
-    let is_answer = |message: &MessageDescriptor| {
-        ANSWER_FILES.contains(&message.parent_file().name()) && !message.name().ends_with("Request")
-    };
     let mut pending: Vec<_> = pool.all_messages().filter(is_answer).collect();
     let mut types = BTreeSet::new();
     while let Some(message) = pending.pop() {
         if !types.insert(message.full_name().to_owned()) {
             continue;
         }
+
         for field in message.fields() {
             match field.kind() {
                 Kind::Message(inner) => pending.push(inner),
-                Kind::Enum(inner) => types.extend([inner.full_name().to_owned()]),
+                Kind::Enum(inner) => {
+                    types.insert(inner.full_name().to_owned());
+                }
                 _ => {}
             }
         }
     }
     types
+}
+
+fn is_answer(message: &MessageDescriptor) -> bool {
+    ANSWER_FILES.contains(&message.parent_file().name()) && !message.name().ends_with("Request")
 }
 
 fn derive_message(mut builder: Builder, message: &MessageDescriptor) -> Builder {
@@ -105,25 +109,37 @@ struct FieldConversion {
     schema: String,
 }
 
+impl FieldConversion {
+    fn new(key: &str, function: &str, schema: &str) -> Self {
+        Self {
+            key: key.to_owned(),
+            function: function.to_owned(),
+            schema: schema.to_owned(),
+        }
+    }
+}
+
+/// Chooses a field's JSON form by its type and the end of its name. `None` if serde's default fits.
 fn conversion(field: &FieldDescriptor) -> Option<FieldConversion> {
     let name = field.name();
-    let new = |key: &str, function: &str, schema: &str| FieldConversion {
-        key: key.to_owned(),
-        function: function.to_owned(),
-        schema: schema.to_owned(),
-    };
-    let by_suffix = |suffix: &str, function: &str, schema: &str| {
-        Some(new(name.strip_suffix(suffix)?, function, schema))
-    };
     match field.kind() {
         Kind::Enum(enumeration) => {
             let path = rust_path(&enumeration);
-            Some(new(name, &format!("word::<{path}, _>"), &path))
+            let function = format!("word::<{path}, _>");
+            Some(FieldConversion::new(name, &function, &path))
         }
-        Kind::Int64 => by_suffix("_unix_ms", "unix_ms", "jiff::Timestamp")
-            .or_else(|| by_suffix("_unix_s", "unix_s", "jiff::Timestamp")),
-        Kind::String => by_suffix("_json", "embedded", "serde_json::Value"),
-        Kind::Bytes => Some(new(name, "hex", "String")),
+        Kind::Int64 => {
+            if let Some(key) = name.strip_suffix("_unix_ms") {
+                return Some(FieldConversion::new(key, "unix_ms", "jiff::Timestamp"));
+            }
+            let key = name.strip_suffix("_unix_s")?;
+            Some(FieldConversion::new(key, "unix_s", "jiff::Timestamp"))
+        }
+        Kind::String => {
+            let key = name.strip_suffix("_json")?;
+            Some(FieldConversion::new(key, "embedded", "serde_json::Value"))
+        }
+        Kind::Bytes => Some(FieldConversion::new(name, "hex", "String")),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use protox::prost_reflect::{DescriptorPool, FieldDescriptor};
+use protox::prost_reflect::{DescriptorPool, FieldDescriptor, MethodDescriptor};
 
 pub(crate) const FILE: &str = "proto/wire.txt";
 const HEADER: &str = "\
@@ -29,31 +29,39 @@ pub(crate) fn updated(listed: &str, pool: &DescriptorPool) -> Result<String> {
     Ok(format!("{HEADER}{}\n", Vec::from_iter(lines).join("\n")))
 }
 
+/// Returns one line for each field, enum value and method.
 fn lines(pool: &DescriptorPool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for message in pool.all_messages() {
         lines.extend(message.fields().map(|field| field_line(&field)));
     }
+
     for enumeration in pool.all_enums() {
         let name = enumeration.full_name();
         for value in enumeration.values() {
             lines.insert(format!("{name}.{} = {}", value.name(), value.number()));
         }
     }
-    let stream = |is_stream: bool| if is_stream { "stream " } else { "" };
+
     for service in pool.services() {
-        for method in service.methods() {
-            lines.insert(format!(
-                "{}({}{}) returns ({}{})",
-                method.full_name(),
-                stream(method.is_client_streaming()),
-                method.input().full_name(),
-                stream(method.is_server_streaming()),
-                method.output().full_name(),
-            ));
-        }
+        lines.extend(service.methods().map(|method| method_line(&method)));
     }
     lines
+}
+
+fn method_line(method: &MethodDescriptor) -> String {
+    format!(
+        "{}({}{}) returns ({}{})",
+        method.full_name(),
+        stream_prefix(method.is_client_streaming()),
+        method.input().full_name(),
+        stream_prefix(method.is_server_streaming()),
+        method.output().full_name(),
+    )
+}
+
+fn stream_prefix(is_stream: bool) -> &'static str {
+    if is_stream { "stream " } else { "" }
 }
 
 fn field_line(field: &FieldDescriptor) -> String {

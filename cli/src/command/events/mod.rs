@@ -214,9 +214,15 @@ fn is_simultaneous(first: &v1::HistoryEntry, second: &v1::HistoryEntry) -> bool 
 /// Drops long numbers, such as times and process ids, which differ between repeats. Short ones,
 /// such as node ids, are significant.
 fn without_long_numbers(text: &str) -> String {
-    let parts = text.split_inclusive(|ch: char| !ch.is_ascii_digit());
-    let is_long = |part: &&str| part.trim_end_matches(|ch: char| !ch.is_ascii_digit()).len() >= 5;
-    parts.filter(|part| !is_long(part)).collect()
+    let mut kept = String::new();
+    // Each part is a run of digits, which can be empty, and the character after it.
+    for part in text.split_inclusive(|ch: char| !ch.is_ascii_digit()) {
+        let digits = part.chars().filter(char::is_ascii_digit).count();
+        if digits < 5 {
+            kept.push_str(part);
+        }
+    }
+    kept
 }
 
 #[cfg(test)]

@@ -16,17 +16,14 @@ pub(super) const KINDS: [ThingKind; 6] = [
 /// so that they can still be compared.
 pub(super) fn narrow_to_target(overview: &mut v1::GetNetworkResponse, target: &v1::Thing) {
     overview.guest_vlans.retain(|vlan| {
-        let mut ids = vlan.tag.iter().chain(&vlan.cable_vlan);
-        ids.any(|id| is_vlan(target, *id))
+        vlan.tag.is_some_and(|id| is_vlan(target, id))
+            || vlan.cable_vlan.is_some_and(|id| is_vlan(target, id))
     });
 
     let bridges = Vec::from_iter(overview.guest_vlans.iter().map(|vlan| &vlan.bridge));
-    overview.networks.retain(|network| {
-        let mut purposes = network.purposes.iter();
-        let mut attachments = network.attachments.iter();
-        purposes.any(|purpose| purpose_matches(purpose, target, &bridges))
-            || attachments.any(|attachment| attachment_uses(attachment, target))
-    });
+    overview
+        .networks
+        .retain(|network| network_concerns(network, target, &bridges));
 
     let kept = &overview.networks;
     overview.measured.retain(|measured| {
@@ -43,6 +40,20 @@ pub(super) fn narrow_to_target(overview: &mut v1::GetNetworkResponse, target: &v
 
 fn is_vlan(target: &v1::Thing, id: u32) -> bool {
     target.kind() == ThingKind::Vlan && target.id == id.to_string()
+}
+
+/// Whether the network serves `target`, or some node reaches it through `target`.
+fn network_concerns(network: &v1::Network, target: &v1::Thing, bridges: &[&String]) -> bool {
+    let serves_target = network
+        .purposes
+        .iter()
+        .any(|purpose| purpose_matches(purpose, target, bridges));
+    let uses_target = network
+        .attachments
+        .iter()
+        .any(|attachment| attachment_uses(attachment, target));
+
+    serves_target || uses_target
 }
 
 /// Whether a network with this purpose serves `target`. For a VLAN, `bridges` are the bridges that

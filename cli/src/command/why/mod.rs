@@ -255,9 +255,11 @@ fn fall_back_to_journals(
 fn records_from_journals(args: &Args, question: &mut Question) -> Result<Records, NoJournal> {
     let nodes = journal_nodes(args)?;
     if let Some(typed) = &args.target {
-        let mut names = nodes.iter().map(|node| &node.name);
-        let name = names.find(|name| name.as_str() == Kind::Node.strip(typed));
-        question.node = Some(name.ok_or(NoJournal::OtherName(typed.clone()))?.clone());
+        let name = Kind::Node.strip(typed);
+        let Some(node) = nodes.iter().find(|node| node.name.as_str() == name) else {
+            return Err(NoJournal::OtherName(typed.clone()));
+        };
+        question.node = Some(node.name.clone());
     }
 
     let mut records = Records::default();
