@@ -32,6 +32,20 @@ pub struct Storage {
     pub local_ceph: Option<Box<LocalCeph>>,
 }
 
+impl Storage {
+    /// Returns all portals of an iSCSI storage's target, which can have more than the configured one.
+    /// `None` for other kinds of storage, and if the target is not connected.
+    pub fn portals_of(&self, config: &StorageConfig, configured: IpAddr) -> Option<&[IpAddr]> {
+        if config.kind != StorageKind::Iscsi {
+            return None;
+        }
+
+        let mut targets = self.iscsi_portals.iter();
+        let portals = targets.find(|portals| portals.contains(&configured))?;
+        Some(portals)
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StorageConfig {
     pub id: String,

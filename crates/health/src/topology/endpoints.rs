@@ -192,12 +192,10 @@ pub fn servers(facts: &impl Facts, node: &NodeName) -> Option<Vec<Server>> {
         }
 
         let mut addresses = Vec::from_iter(config.hosts().filter_map(|host| view.resolve(host)));
-        // An iSCSI target can have more portals than the one that is configured.
-        for portals in &storage.iscsi_portals {
-            if addresses.iter().any(|address| portals.contains(address)) {
-                addresses.extend_from_slice(portals);
-                break;
-            }
+        if let Some(first) = addresses.first()
+            && let Some(portals) = storage.portals_of(config, *first)
+        {
+            addresses.extend_from_slice(portals);
         }
 
         for address in addresses {

@@ -164,14 +164,9 @@ impl Tracer<'_, '_> {
 
     /// Creates a need with the paths to a storage's servers, or to all portals of its iSCSI target.
     fn need_to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
-        // An iSCSI target can have more portals than the one that is configured.
-        if matches!(storage.kind, StorageKind::Iscsi)
-            && let Some(portal) = storage.hosts().find_map(|host| self.view.resolve(host))
+        if let Some(portal) = storage.hosts().find_map(|host| self.view.resolve(host))
             && let Some(report) = self.node.storage()
-            && let Some(portals) = report
-                .iscsi_portals
-                .iter()
-                .find(|all| all.contains(&portal))
+            && let Some(portals) = report.portals_of(storage, portal)
         {
             return self.need_to_addresses(purpose, portals.iter().copied());
         }

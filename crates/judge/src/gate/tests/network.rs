@@ -404,6 +404,26 @@ fn iscsi_multipath_survives_one_switch_only() {
     );
 }
 
+#[test]
+fn further_portals_are_tested_only_for_iscsi() {
+    use facts::storage::StorageKind;
+
+    let second = ip("10.20.0.200");
+    for (kind, expected) in [(StorageKind::Iscsi, Some(3_260)), (StorageKind::Nfs, None)] {
+        let mut fixture = separate();
+        fixture.edit("pve-01", |report| {
+            storage_config(report, "nas").kind = kind.clone();
+            value(&mut report.storage).iscsi_portals = vec![vec![second, ip(NAS)]];
+        });
+
+        let scene = fixture.scene();
+        let node = scene.nodes().next().unwrap();
+        let servers = health::topology::endpoints::servers(&node, node.name()).unwrap();
+        let tested = servers.iter().find(|server| server.address == second);
+        assert_eq!(tested.and_then(|server| server.port), expected);
+    }
+}
+
 fn start_backup(fixture: &mut ClusterFixture, node: &str) {
     fixture.edit(node, |report| {
         let mut task = task(TaskKind::Backup, Some(true));
