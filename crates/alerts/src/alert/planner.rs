@@ -9,7 +9,8 @@ use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
 use super::{Alerts, MAX_PENDING, PendingMessage, Thread};
 use crate::incident::{
-    Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
+    CAUSE_SETTLES_MS, Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS,
+    is_recent,
 };
 use health::element::Element;
 use health::state::Harm;
@@ -393,6 +394,31 @@ impl Planner<'_> {
         }
         severity > thread.sent.last.severity
             || (lead.fault.is_cluster_wide() && !thread.is_explained_by(lead))
+            || self.is_later_and_wider(lead.fault, thread.sent)
+    }
+
+    /// Whether a critical fault began long after the last notification, and affects further nodes. It
+    /// is then a new problem, even if it would explain the earlier one.
+    fn is_later_and_wider(&self, fault: &Fault, sent: &Thread) -> bool {
+        let (incident, notified_ms) = (fault.place.incident, sent.notified_unix_ms);
+        let settled_ms = notified_ms.saturating_add_unsigned(CAUSE_SETTLES_MS);
+        if fault.said.severity != Severity::Critical
+            || fault.since_unix_ms() <= settled_ms
+            || fault.is_attached()
+        {
+            return false;
+        }
+
+        let mut further = fault.said.nodes.clone();
+        for earlier in self.input.incidents.faults() {
+            if earlier.is_part_of(incident) && earlier.since_unix_ms() <= notified_ms {
+                if earlier.subject == Element::Cluster {
+                    return false;
+                }
+                further.retain(|node| !earlier.said.nodes.contains(node));
+            }
+        }
+        !further.is_empty()
     }
 
     /// Whether an effect that began after the last notification has brought harm that none has told

@@ -36,7 +36,7 @@ pub use cost::{Cost, Downtime, NodeRestart};
 pub use group::FaultGroup;
 pub use share::MAX_OPEN;
 pub use summary::{Incident, Line};
-pub(crate) use watch::OUTLIVES_MS;
+pub(crate) use watch::{CAUSE_SETTLES_MS, OUTLIVES_MS};
 pub use watch::{IncidentWatch, WINDOW_MS};
 
 /// An incident's sequence number within its cluster.

@@ -38,7 +38,7 @@ const DEGRADED_MS: u64 = 900_000;
 const CHANGES_EVERY_MS: u64 = 600_000;
 
 /// The longest time that an effect is delayed while its cause is too new to open a fault.
-const CAUSE_SETTLES_MS: u64 = 60_000;
+pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
 /// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
 /// The longest time that a cause stays open waiting for its effects to close. It closes after them

@@ -96,6 +96,34 @@ fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
 }
 
 #[test]
+fn much_later_cause_notifies_if_it_affects_further_nodes() {
+    let port = Element::Iface(node("pve-02"), iface("eno3"));
+    let rule = rule::network::path_test_failed::RULE;
+    let lossy = finding_of(rule, Severity::Critical, port.clone(), "the port loses");
+    let lossy = lossy.affects(port.nodes());
+
+    for (after_s, nodes, is_news) in [
+        (120, &["pve-01", "pve-02"][..], true),
+        (20, &["pve-01", "pve-02"], false),
+        (120, &["pve-02"], false),
+    ] {
+        let switch = Element::Switch("sw-a".to_owned());
+        let rule = rule::network::bridge_loop::RULE;
+        let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
+        looped.nodes = nodes.iter().map(|name| node(name)).collect();
+        looped.impact.insert(port.clone());
+
+        let mut pipeline = pipeline();
+        pipeline.run(std::slice::from_ref(&lossy), &[0, 4, 20, after_s]);
+        let mut sent = pipeline.run(&[looped, lossy.clone()], &[0, 4, 20, 40]);
+        sent.retain(|message| message.kind != MessageKind::Changed);
+
+        let expected = Vec::from_iter(is_news.then_some((MessageKind::Worse, 1)));
+        assert_eq!(kinds(&sent), expected, "{after_s} s, {nodes:?}");
+    }
+}
+
+#[test]
 fn same_finding_much_later_is_another_incident() {
     let rule = rule::node::node_overloaded::RULE;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
