@@ -240,11 +240,9 @@ impl PortPast {
 
     /// Records that the port has received a frame. Nothing else ends the unanswered time, not even a
     /// reboot.
-    fn learn_arrival(&mut self, name: &IfaceName, neighbours: Option<&Vec<Neighbour>>) {
+    fn learn_arrival(&mut self, name: &IfaceName, neighbours: &[Neighbour]) {
         self.unanswered_s = None;
-        if let Some(neighbours) = neighbours {
-            self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
-        }
+        self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
     }
 
     /// Adds the `seconds` between two readings without a received frame to the unanswered time, if
@@ -530,7 +528,8 @@ impl NodePast {
         if has_new_fact(Family::Host, before, seen)
             && let (Some(was), Some(is)) = (before.host(), seen.host())
         {
-            self.learn_traffic(was, is, seen.lldp(), now);
+            let neighbours = seen.lldp().map_or(&[][..], Vec::as_slice);
+            self.learn_traffic(was, is, neighbours, now);
         }
 
         if has_new_fact(Family::Corosync, before, seen) {
@@ -735,13 +734,7 @@ impl NodePast {
     }
 
     /// Updates each port's traffic history from two readings of the host's counters.
-    fn learn_traffic(
-        &mut self,
-        was: &HostLoad,
-        is: &HostLoad,
-        neighbours: Option<&Vec<Neighbour>>,
-        now: Now,
-    ) {
+    fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, neighbours: &[Neighbour], now: Now) {
         let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
             return;
         };
@@ -833,6 +826,7 @@ impl NodePast {
                     neighbour.interface.as_ref() == Some(port)
                         && neighbour.chassis.id.as_ref() == Some(&id)
                 });
+                past.lacks_lldp = false;
                 past.chassis = Some(SwitchChassis {
                     id,
                     name,

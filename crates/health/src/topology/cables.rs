@@ -25,6 +25,7 @@ type Ends = Vec<(PortId, FarEnd)>;
 pub(super) fn find(graph: &mut Graph, views: &Views<'_>) {
     let ends = far_ends_from_lldp(graph, views);
     set_unknown_far_ends(graph, ends);
+    set_last_switches(graph, views);
 
     let mut ends = Ends::new();
     for network in &graph.networks {
@@ -86,6 +87,21 @@ fn set_unknown_far_ends(graph: &mut Graph, ends: Ends) {
             && port.far_end == FarEnd::Unknown
         {
             port.far_end = far_end;
+        }
+    }
+}
+
+fn set_last_switches(graph: &mut Graph, views: &Views<'_>) {
+    for (reporter, _) in views {
+        let Some(node) = graph.nodes.get_mut(reporter.name()) else {
+            continue;
+        };
+        for (name, port) in &mut node.ports {
+            if let Some(past) = reporter.node.past.ports.get(name)
+                && past.expects_lldp()
+            {
+                port.last_switch = past.chassis.as_ref().map(|chassis| chassis.id.clone());
+            }
         }
     }
 }

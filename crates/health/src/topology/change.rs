@@ -40,6 +40,8 @@ pub struct Harm {
 pub enum HarmKind {
     Defect(Defect),
     NoLink(Vec<IfaceName>),
+    /// It moves to ports at which tests show that its frames are dropped.
+    Dropped(Vec<IfaceName>),
     /// It moves to these VLANs, in which no other node has it. Empty means untagged.
     OtherVlan {
         vlans: Vec<VlanId>,
@@ -84,7 +86,11 @@ impl HarmKind {
     /// Whether the path is certain to stop working.
     fn is_certain(&self) -> bool {
         match self {
-            Self::Defect(_) | Self::NoLink(_) | Self::OtherTagType(_) | Self::LacpEnds => true,
+            Self::Defect(_)
+            | Self::NoLink(_)
+            | Self::Dropped(_)
+            | Self::OtherTagType(_)
+            | Self::LacpEnds => true,
             Self::OtherVlan { is_certain, .. }
             | Self::OtherGateway { is_certain, .. }
             | Self::OtherPorts { is_certain, .. }
@@ -106,6 +112,7 @@ impl fmt::Display for HarmKind {
         match self {
             Self::Defect(defect) => defect.fmt(f),
             Self::NoLink(ports) => write!(f, "there is no link on {}", enumerated(ports)),
+            Self::Dropped(ports) => write!(f, "test packets are lost on {}", enumerated(ports)),
             Self::OtherVlan { vlans, .. } if vlans.is_empty() => {
                 f.write_str("the traffic is untagged, unlike on the other nodes")
             }
@@ -513,6 +520,12 @@ impl Comparison<'_> {
         }
 
         let mut harms = Vec::new();
+        let tested = &self.graph.tested;
+        if tested.breaks_stack(self.name, need, new) && !tested.breaks_stack(self.name, need, old) {
+            let ports = new.ports.iter().map(|port| port.name.clone());
+            harms.push(HarmKind::Dropped(ports.collect()));
+        }
+
         if let Some(gateway) = new_path.gateway
             && old_path.gateway != Some(gateway)
             && !self.any_peer_path(need, |path| path.gateway == Some(gateway))
@@ -631,8 +644,10 @@ impl Comparison<'_> {
 
 /// Returns the LLDP chassis id of the switch that a port is plugged into.
 fn switch_behind<'a>(node: &'a GraphNode, port: &IfaceName) -> Option<&'a String> {
-    match &node.ports.get(port)?.far_end {
+    let port = node.ports.get(port)?;
+    match &port.far_end {
         FarEnd::Switch(id) => Some(id),
+        FarEnd::Unknown => port.last_switch.as_ref(),
         _ => None,
     }
 }

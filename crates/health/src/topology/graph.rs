@@ -89,6 +89,9 @@ pub struct GraphNode {
 pub struct GraphPort {
     pub state: PathState,
     pub far_end: FarEnd,
+    /// The chassis id that LLDP showed last. A switch that hangs sends none, but the cable may also
+    /// have moved, so this is only a reason to refuse.
+    pub(super) last_switch: Option<String>,
 }
 
 /// The other end of a port's cable.
@@ -617,6 +620,7 @@ fn graph_ports(view: &NodeView<'_>, needs: &[Need]) -> BTreeMap<IfaceName, Graph
         let port = GraphPort {
             state: port_state(view, link),
             far_end: FarEnd::Unknown,
+            last_switch: None,
         };
         ports.insert(link.name.clone(), port);
     }

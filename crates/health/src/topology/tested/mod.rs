@@ -605,8 +605,11 @@ impl Tested {
         if let Some(answer) = self.server_answer(node, need, path) {
             return answer <= Delivery::SmallOnly;
         }
+        self.breaks_stack(node, need, &path.stack)
+    }
 
-        let stack = &path.stack;
+    /// Whether tests show that the stack's card, or all its active ports, drop the need's frames.
+    pub(super) fn breaks_stack(&self, node: &NodeName, need: &Need, stack: &Stack) -> bool {
         if stack
             .card()
             .is_some_and(|card| self.breaks(node, card, need, stack))

@@ -3,7 +3,9 @@
 use super::*;
 use crate::rule::boot::boot_problems::testing::healthy_kernels;
 use facts::kernel::{Loader, Naming};
+use facts::network_tests::Delivery;
 use facts::packages::Packages;
+use health::cluster::tested_testing::{bad_end, set_echoes};
 
 #[track_caller]
 pub(super) fn edited(text: &str, edits: &[(&str, &str)]) -> String {
@@ -263,11 +265,39 @@ fn alternative_names_work_only_since_proxmox_9() {
     }
 }
 
+fn swap_cards(fixture: ClusterFixture) -> (Answer, String) {
+    let swap = [("nic2", "nic-"), ("nic3", "nic2"), ("nic-", "nic3")];
+    judge(fixture, &format!("{STOCK}{SEPARATE}"), &swap)
+}
+
 #[test]
 fn swapped_cards_are_refused() {
-    let swap = [("nic2", "nic-"), ("nic3", "nic2"), ("nic-", "nic3")];
-    let (answer, why) = judge(separate(), &format!("{STOCK}{SEPARATE}"), &swap);
+    let (answer, why) = swap_cards(separate());
     assert_eq!(answer, Answer::NoGo, "{why}");
+}
+
+#[test]
+fn swapped_cards_are_refused_after_lldp_has_expired() {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| {
+        let silent = [Some(iface("nic2")), Some(iface("nic3"))];
+        value(&mut report.lldp).retain(|neighbour| !silent.contains(&neighbour.interface));
+    });
+
+    let (answer, why) = swap_cards(fixture);
+    assert_eq!(answer, Answer::NoGo, "{why}");
+}
+
+#[test]
+fn move_to_a_port_that_fails_its_tests_is_refused() {
+    let mut fixture = separate();
+    fixture.edit_all(|_, report| value(&mut report.lldp).clear());
+    fixture.restart_collector();
+    set_echoes(&mut fixture, "10.40.0", bad_end(2, Delivery::Lost));
+
+    let (answer, why) = swap_cards(fixture);
+    assert_eq!(answer, Answer::NoGo, "{why}");
+    assert!(why.contains("test packets are lost on nic2"), "{why}");
 }
 
 #[test]
