@@ -459,15 +459,23 @@ impl<'a> Sighting<'a> {
         returned.iter().find(|(_, port)| flooded.contains(port))
     }
 
-    /// Whether the node's echo tests with `peer` lose some packets, but not all.
+    /// Whether the node's echo tests with `peer` lose some packets, but not all. A loop can block one
+    /// network completely while the others work.
     fn has_partial_loss_to(&self, peer: &NodeName) -> bool {
         let Some(tests) = self.node.seen.tests() else {
             return false;
         };
 
-        let mut echoes = tests.echoes.iter();
-        echoes
-            .any(|echo| echo.peer.as_ref() == Some(peer) && echo.delivery == Some(Delivery::Lossy))
+        let (mut loses, mut answers) = (false, false);
+        for echo in &tests.echoes {
+            if echo.peer.as_ref() == Some(peer)
+                && let Some(delivery) = echo.delivery
+            {
+                loses |= matches!(delivery, Delivery::Lost | Delivery::Lossy);
+                answers |= delivery != Delivery::Lost;
+            }
+        }
+        loses && answers
     }
 
     fn port_elements(&self) -> impl Iterator<Item = Element> {
@@ -729,6 +737,23 @@ mod tests {
         expect!["critical corosync network 0: probable network loop on corosync network 0: pve-01 receives a flood of 5000 small frames a second on eno1; pve-02, pve-03 no longer reach the collector"].assert_eq(&sentences(Delivery::Lossy));
         assert_eq!(sentences(Delivery::Lost), "");
         assert_eq!(sentences(Delivery::Passed), "");
+    }
+
+    #[test]
+    fn silent_node_that_answers_in_another_network_is_cut_off_by_the_flood() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        flood(&mut fixture, &[]);
+        flood_port(&mut fixture, &["pve-01", "pve-02"], "eno1");
+        fixture.connection("pve-02", ConnectionState::Silent);
+        fixture.connection("pve-03", ConnectionState::Silent);
+        assert!(fixture.found(RULE).is_empty());
+
+        fixture.edit("pve-01", |report| {
+            let peer = Some(crate::testing::name("pve-03"));
+            let mut echoes = value(&mut report.tests).echoes.iter_mut();
+            echoes.find(|echo| echo.peer == peer).unwrap().delivery = Some(Delivery::Lost);
+        });
+        assert_eq!(fixture.found(RULE), ["critical corosync network 0"]);
     }
 
     #[test]
