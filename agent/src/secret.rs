@@ -57,7 +57,7 @@ pub(crate) fn redact_file<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize
         return keep_lines(text, is_local_mount);
     }
     if is_guests_file(path) {
-        return keep_lines(text, is_guest_line);
+        return keep_lines(text, is_used_guest_setting);
     }
     if let Some(keep) = proxmox_line_filter(path) {
         return keep_lines(text, keep);
@@ -102,7 +102,7 @@ fn is_guests_file(path: &str) -> bool {
 }
 
 /// Returns whether a source reads this line of a guest's file.
-fn is_guest_line(line: &str) -> bool {
+fn is_used_guest_setting(line: &str) -> bool {
     let key = line.split_once(':').map_or("", |(key, _)| key);
     line.starts_with('[')
         || guests::config::is_read(key)

@@ -112,7 +112,7 @@ impl ConfigText {
     }
 
     /// Returns the text of the routes that name only this receiver.
-    pub(crate) fn exclusive_routes_text(&self, name: &str) -> anyhow::Result<String> {
+    pub(crate) fn text_of_routes_only_to(&self, name: &str) -> anyhow::Result<String> {
         let (routes, _) = self.split_lines(&self.exclusive_route_spans(name)?);
         Ok(routes)
     }
@@ -251,7 +251,7 @@ mod tests {
         let narrow = "[[route]]\nto = ['*']\nclusters = ['lab']\n";
         let file = parse(&format!("{A}[[receiver.proxmox]]\n{own}{narrow}")).unwrap();
 
-        assert_eq!(file.exclusive_routes_text("a").unwrap(), own);
+        assert_eq!(file.text_of_routes_only_to("a").unwrap(), own);
         assert!(file.has_only_filtered_routes_to("proxmox"));
         assert!(!file.has_only_filtered_routes_to("a"));
         assert!(!file.are_all_routes_filtered());

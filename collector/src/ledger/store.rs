@@ -209,6 +209,7 @@ impl Ledger for LedgerStore {
     ) -> Result<Vec<LedgerRecord>, LedgerError> {
         let records = self.get_or_reopen().await?.read(cluster, after).await?;
 
+        // If the append with the unknown result is among them, the disk works after all.
         let mut in_doubt = self.in_doubt.lock().await;
         if let Some((doubted, id)) = &*in_doubt
             && doubted == cluster

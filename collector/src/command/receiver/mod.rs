@@ -48,7 +48,7 @@ fn remove_receiver(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
     let file = ConfigText::open(config_file.config.as_deref())?;
     let mut routes = String::new();
     let file = file.change(|file| {
-        routes = file.exclusive_routes_text(name)?;
+        routes = file.text_of_routes_only_to(name)?;
         file.without_receiver(name)
     })?;
 

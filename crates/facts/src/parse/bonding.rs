@@ -157,11 +157,13 @@ impl<'a> BondParser<'a> {
 
     /// Starts the block of a new port at its `Slave Interface:` line.
     fn begin_port(&mut self, line: Line<'a>, name: &str) -> Result<(), BadLine> {
+        // All blocks end with the same key. The first one shows which, so that truncation is noticed.
         if self.bond.slaves.len() == 1 {
             let end = self.last_known.and_then(Line::key_value);
             self.end_of_first_port = self.end_of_first_port.or(end.map(|(key, _)| key));
         }
 
+        // If this port is refused, its lines must not be applied to the previous one.
         self.section = BondSection::NamelessPort;
         if self.bond.slaves.len() >= MAX_PORTS {
             return Err(BadLine::new(

@@ -76,6 +76,10 @@ impl Split {
         self.sides.iter().flatten()
     }
 
+    fn is_one_pair(&self) -> bool {
+        self.sides.iter().all(|side| side.len() <= 1)
+    }
+
     fn has(&self, end: &End) -> bool {
         self.sides.iter().any(|side| side.contains(end))
     }
@@ -286,25 +290,39 @@ impl Tested {
 
     /// Keeps the splits that show a real fault. If all ports of a split have stopped passing
     /// frames, each is marked as dropping them instead.
-    fn add_splits(&mut self, by_frames: Vec<Split>, by_echoes: Vec<Split>) {
+    fn add_splits(&mut self, by_frames: Vec<Split>, mut by_echoes: Vec<Split>) {
+        let by_frames = self.blame_silent_splits(by_frames);
+
         // The echo tests of only two ports cannot tell a hung switch from one bad port.
-        let mut splits = Vec::new();
-        for (found, has_addresses) in [(by_frames, false), (by_echoes, true)] {
-            for split in found {
-                if self.has_gone_silent(&split) && (!has_addresses || self.once_working.len() > 2) {
-                    let ends = split.sides.into_iter().flatten();
-                    self.drops.extend(ends.map(|end| (end, Loss::All)));
-                } else {
-                    splits.push((split, has_addresses));
-                }
-            }
+        if self.once_working.len() > 2 {
+            by_echoes = self.blame_silent_splits(by_echoes);
         }
 
-        for (split, has_addresses) in splits {
-            if self.is_real_fault(&split, has_addresses) {
+        // Only now are all drops known that can explain a split.
+        for split in by_frames {
+            if !self.is_explained_by_drops(&split) && !self.may_be_intended(&split) {
                 self.splits.push(split);
             }
         }
+        for split in by_echoes {
+            if !self.is_explained_by_drops(&split) {
+                self.splits.push(split);
+            }
+        }
+    }
+
+    /// Marks the ends of each split that has gone silent as dropping all frames. Returns the other splits.
+    fn blame_silent_splits(&mut self, splits: Vec<Split>) -> Vec<Split> {
+        let mut others = Vec::new();
+        for split in splits {
+            if self.has_gone_silent(&split) {
+                let ends = split.sides.into_iter().flatten();
+                self.drops.extend(ends.map(|end| (end, Loss::All)));
+            } else {
+                others.push(split);
+            }
+        }
+        others
     }
 
     /// Forgets the failed tests in tunnels that a fault of their underlay explains.
@@ -423,27 +441,27 @@ impl Tested {
         ports.all(|port| self.once_working.contains(&port) && !self.works(&port))
     }
 
-    /// Whether a split shows a fault. Two single ends that never reached anything show a missing
-    /// VLAN only if their ports pass other tests. Untagged frames can be unwanted on a trunk,
-    /// unless the nodes have addresses there.
-    fn is_real_fault(&self, split: &Split, has_addresses: bool) -> bool {
-        if split.sides.iter().any(|side| side.len() > 1) {
-            return true;
+    /// Whether the split is between two single ends, and one of them is already blamed.
+    fn is_explained_by_drops(&self, split: &Split) -> bool {
+        if !split.is_one_pair() {
+            return false;
         }
 
-        if split.ends().any(|end| self.drops.contains_key(end)) {
+        split.ends().any(|end| {
+            self.drops.contains_key(end) || (split.loss == Loss::Some && self.has_lossy_card(end))
+        })
+    }
+
+    /// Whether two single ends that exchange no test frames may not be meant to. A trunk can reject
+    /// untagged frames, and a port that passes no other test may lead elsewhere.
+    fn may_be_intended(&self, split: &Split) -> bool {
+        if !split.is_one_pair() || split.loss != Loss::All {
             return false;
-        }
-        if split.loss == Loss::Some && split.ends().any(|end| self.has_lossy_card(end)) {
-            return false;
-        }
-        if has_addresses || split.loss != Loss::All {
-            return true;
         }
 
         split
             .ends()
-            .all(|end| end.vlan.is_some() && self.works(&end.port_id()))
+            .any(|end| end.vlan.is_none() || !self.works(&end.port_id()))
     }
 
     /// Whether the port or bond is blamed for a partial loss, in any VLAN.
@@ -517,7 +535,8 @@ impl Tested {
         is_too_large && end.carries(need, stack)
     }
 
-    /// Returns which of a need's frames are dropped at this port or bond, with the figures.
+    /// Returns how this port or bond drops the traffic of `need`, with the measured loss and packet
+    /// size. A fault of the whole VLAN takes precedence over one of its tunnels or routes.
     pub fn loss(
         &self,
         (node, port): (&NodeName, &IfaceName),
@@ -708,6 +727,7 @@ fn uses_full_size_frames(need: &Need, stack: &Stack) -> bool {
         Purpose::Storage(_) | Purpose::CephPublic | Purpose::CephCluster | Purpose::Migration => {
             true
         }
+        // On a bridge with jumbo frames, guests may still use the standard size.
         Purpose::Guests { .. } => stack.mtu_bytes().is_some_and(|mtu| mtu <= STANDARD_MTU),
         _ => false,
     }

@@ -67,29 +67,38 @@ fn not_running_finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Opt
     let (name, failure) = (node.name(), corosync_failure(node)?);
     let conf = nodelist(reporting).map(|(_, conf)| conf);
     let is_member = conf.and_then(|conf| agreed_membership(reporting, id_of(conf, name)?));
-    let (what, command) = state_and_command(node, failure, is_member)?;
+    let (state, command) = state_and_command(node, failure, is_member)?;
 
     let ha = ha_status(node, reporting)?;
+    if watchdog_armed(ha, node) != Armed::Yes {
+        return None;
+    }
+
+    // If a silent node is a member, its last report is out of date.
     let is_reporting = node.node.is_reporting(node.now);
-    if watchdog_armed(ha, node) != Armed::Yes || (!is_reporting && is_member == Some(true)) {
+    if !is_reporting && is_member == Some(true) {
         return None;
     }
 
     let due_ms = reset_unix_ms(node, ha)?;
     let due = time_of_day(due_ms);
-    let run = format!("{what}; run `{command}` there now");
+    let call_to_act = format!("{state}; run `{command}` there now");
     let mut first_step = format!("On {name}, run `{command}` now.");
     let mut prediction = None;
     let text = if !is_reporting {
         first_step = format!("Check the console of {name} if it is not back within minutes.");
-        let detail = format!("{what}, and the reset was due at about {due}");
+        let detail = format!("{state}, and the reset was due at about {due}");
         Text::new(format!("{name} stopped reporting"), detail)
     } else if !is_overdue(due_ms, node.now.unix_ms) {
-        let without = Text::new(format!("{name} lost its vote"), what);
-        prediction = Some(Box::new(Prediction::new(&[node], Some(due_ms), without)));
-        Text::new(format!("{name} resets itself at about {due}"), run)
+        let without_reset = Text::new(format!("{name} lost its vote"), state);
+        prediction = Some(Box::new(Prediction::new(
+            &[node],
+            Some(due_ms),
+            without_reset,
+        )));
+        Text::new(format!("{name} resets itself at about {due}"), call_to_act)
     } else {
-        Text::new(format!("{name} runs without a vote"), run)
+        Text::new(format!("{name} runs without a vote"), call_to_act)
     };
 
     let text = text.and(&quote_exit_reason(node, Daemon::Corosync));
@@ -103,10 +112,11 @@ fn not_running_finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Opt
     let found = Finding::new(Severity::Critical, Element::Node(name.clone()), text)
         .delay(delay)
         .ends_with(Element::Membership(name.clone()))
+        // No other finding counts as its cause.
         .with_symptoms([])
         .impact(links.unwrap_or_default())
         .impact([Element::Node(name.clone())])
-        .with_evidence(name, Family::Corosync, what)
+        .with_evidence(name, Family::Corosync, state)
         .recovers_as(format!("corosync runs again on {name}"))
         .remedy_in_steps([
             first_step,

@@ -502,7 +502,7 @@ fn rejoin_risk<'a>(node: &FreshNode<'a>, running: &RunningConfig<'_>) -> Option<
     // Our reading of a file that corosync rejects means little.
     let is_rejected = start.is_some_and(|start| start.rejection.is_some());
     if !is_rejected && let Some(conf) = files.at_boot() {
-        check_boot_conf(node, files, conf, running, &mut found);
+        check_conf_for_next_start(node, files, conf, running, &mut found);
     }
 
     let is_certain = !found.certain.is_empty();
@@ -520,7 +520,7 @@ fn rejoin_risk<'a>(node: &FreshNode<'a>, running: &RunningConfig<'_>) -> Option<
 }
 
 /// Checks `conf`, the file of the next boot.
-fn check_boot_conf(
+fn check_conf_for_next_start(
     node: &FreshNode<'_>,
     files: &CorosyncConfFiles,
     conf: &CorosyncConf,

@@ -98,8 +98,6 @@ fn detect_card_change<'a>(
     let new_name = physical(links)
         .find(|link| own_mac(link, links, node.boot()) == Some(&card.mac))
         .map(|link| &link.name);
-    let are_all_macs_known =
-        physical(links).all(|link| own_mac(link, links, node.boot()).is_some());
 
     let is_changed = match configured::find_link(links, card.name.as_str()) {
         // Another card has the name. That is in order if it replaces this one, or if it works.
@@ -108,7 +106,9 @@ fn detect_card_change<'a>(
             new_name.is_some_and(|name| *name != link.name)
                 && (!Signal::of(link).is_up() || is_cut_off)
         }
-        None => new_name.is_some() || are_all_macs_known,
+        None if new_name.is_some() => true,
+        // It is gone, unless it is one of the cards whose address is unknown.
+        None => physical(links).all(|link| own_mac(link, links, node.boot()).is_some()),
     };
     is_changed.then_some(ChangedCard { card, new_name })
 }

@@ -42,13 +42,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     faults(scene, true)
 }
 
-/// Returns the findings for failed tests: those that harm a need if `is_needed`, or else those in
+/// Returns the findings for failed tests: those that harm a need if `harms_a_need`, or else those in
 /// VLANs that only other nodes use.
-pub(crate) fn faults(scene: &Scene<'_>, is_needed: bool) -> Vec<Finding> {
+pub(crate) fn faults(scene: &Scene<'_>, harms_a_need: bool) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let selection = Selection {
         is_large: false,
-        is_needed,
+        harms_a_need,
     };
 
     let mut places = test_places::find_lossy_places(scene, selection);
@@ -68,7 +68,7 @@ pub(crate) fn may_persist(scene: &Scene<'_>, subject: &Element) -> bool {
 
     let selection = Selection {
         is_large: false,
-        is_needed: true,
+        harms_a_need: true,
     };
     let id = (node.clone(), port.clone());
     let places = test_places::find_lossy_places(scene, selection);
@@ -208,7 +208,7 @@ fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Find
     }
 
     // Measuring a loss has already taken several rounds of tests, and many more with a server.
-    found.warns_after = Some(match place.is_at_storage() {
+    found.warns_after = Some(match place.is_storage_server() {
         true => Delay::SPREAD,
         false => Delay::LASTING,
     });

@@ -32,7 +32,7 @@ pub(super) struct Selection {
     /// Tests in which small frames pass, or else those that lose frames of any size.
     pub(super) is_large: bool,
     /// Faults that harm a need, or else those in VLANs that only other nodes use.
-    pub(super) is_needed: bool,
+    pub(super) harms_a_need: bool,
 }
 
 /// A port, a server, a switch or a link between switches at which test packets are lost.
@@ -94,7 +94,7 @@ impl Place {
         losses.iter().all(|(.., scope)| *scope == Scope::Overlay)
     }
 
-    pub(super) fn is_at_storage(&self) -> bool {
+    pub(super) fn is_storage_server(&self) -> bool {
         matches!(self.subject, Element::Storage(_))
     }
 
@@ -257,7 +257,7 @@ impl Place {
         }
 
         // The next round of a third node often tells which of two ports it is.
-        let is_located = self.is_at_ports || self.is_at_storage();
+        let is_located = self.is_at_ports || self.is_storage_server();
         let is_pair = !is_located && self.ports.len() <= 2 && found.severity < Severity::Critical;
         found
             .identified_by(values)
@@ -305,7 +305,7 @@ fn places_at_servers(
     selection: Selection,
     blamed: &BTreeMap<PortId, Losses>,
 ) -> Vec<Place> {
-    if !selection.is_needed {
+    if !selection.harms_a_need {
         return Vec::new();
     }
     let mut faults = Vec::from_iter(&graph.tested.server_faults);
@@ -362,7 +362,7 @@ fn lossy_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> 
             continue;
         }
 
-        if loss_affects_a_need(graph, end, *loss) == selection.is_needed {
+        if loss_affects_a_need(graph, end, *loss) == selection.harms_a_need {
             // Chance decides in which VLANs a partial loss shows at the bond, or only at its member.
             let is_of_bond = *loss == Loss::Some && graph.tested.is_lossy(&bond.port_id());
             let place = if is_of_bond { &bond } else { end };
@@ -374,15 +374,16 @@ fn lossy_ports(graph: &Graph, selection: Selection) -> BTreeMap<PortId, Losses> 
 }
 
 /// Returns the selected failures between two groups of ports, for which no single port is to blame.
+/// Such a failure harms a need only if both sides use the VLAN.
 fn selected_splits(graph: &Graph, selection: Selection) -> Vec<&Split> {
     let mut splits = Vec::new();
     for split in &graph.tested.splits {
         let mut sides = split.sides.iter();
-        let is_needed = sides.all(|side| {
+        let harms_a_need = sides.all(|side| {
             side.iter()
                 .any(|end| loss_affects_a_need(graph, end, split.loss))
         });
-        if selection.matches_frame_size(split.loss) && is_needed == selection.is_needed {
+        if selection.matches_frame_size(split.loss) && harms_a_need == selection.harms_a_need {
             splits.push(split);
         }
     }

@@ -77,12 +77,12 @@ pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     )
 }
 
-/// Returns the places that lose test packets of any size: those that harm a need if `is_needed`, or
+/// Returns the places that lose test packets of any size: those that harm a need if `harms_a_need`, or
 /// else those in unused VLANs.
-fn failed_test_places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
+fn failed_test_places(scene: &Scene<'_>, harms_a_need: bool) -> Vec<Place> {
     let selection = Selection {
         is_large: false,
-        is_needed,
+        harms_a_need,
     };
     test_places::find_lossy_places(scene, selection)
 }

@@ -83,12 +83,12 @@ pub(crate) fn faults_in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     )
 }
 
-/// Returns the places that lose only large test frames: those that harm a need if `is_needed`, or
+/// Returns the places that lose only large test frames: those that harm a need if `harms_a_need`, or
 /// else those in unused VLANs.
-fn large_frame_loss_places(scene: &Scene<'_>, is_needed: bool) -> Vec<Place> {
+fn large_frame_loss_places(scene: &Scene<'_>, harms_a_need: bool) -> Vec<Place> {
     let selection = Selection {
         is_large: true,
-        is_needed,
+        harms_a_need,
     };
     test_places::find_lossy_places(scene, selection)
 }
@@ -147,9 +147,13 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
         };
 
         for link in corosync.links.iter().flatten() {
+            let Some(here) = link_mtu_bytes(graph, node.name(), link.link) else {
+                continue;
+            };
+
             for peer in link.peers.iter().flatten() {
                 let to = names.get(&peer.node_id).copied();
-                if let Some(path) = narrow_path(graph, &node, link.link, peer, to) {
+                if let Some(path) = narrow_path(graph, &node, link.link, here, peer, to) {
                     narrow.entry(link.link).or_default().push(path);
                 }
             }
@@ -158,11 +162,13 @@ fn narrow_paths<'a>(scene: &Scene<'a>, graph: &Graph) -> BTreeMap<LinkNumber, Ve
     narrow
 }
 
-/// Returns the path to one connected peer if it is narrow. `to` is the peer's name, if known.
+/// Returns the path to one connected peer if it is narrow. `here` is the node's own MTU on the link,
+/// and `to` is the peer's name, if known.
 fn narrow_path<'a>(
     graph: &Graph,
     node: &FreshNode<'a>,
     link: LinkNumber,
+    here: u32,
     peer: &LinkPeer,
     to: Option<&'a NodeName>,
 ) -> Option<NarrowPath<'a>> {
@@ -173,7 +179,6 @@ fn narrow_path<'a>(
 
     let passes = peer.mtu_bytes.filter(|mtu| *mtu > UNMEASURED_BYTES)?;
     let with_headers = passes.saturating_add(KNET_HEADERS_BYTES);
-    let here = link_mtu_bytes(graph, from, link)?;
     if with_headers >= here || knet::is_connected(node, peer.node_id, link) != Some(true) {
         return None;
     }
