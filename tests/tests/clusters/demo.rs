@@ -161,7 +161,7 @@ fn past_month_is_shown_and_plots_can_be_read() {
 }
 
 #[test]
-#[ignore = "long: starts a collector"]
+#[ignore = "long: alone: starts a collector"]
 fn smallest_and_largest_site_start() {
     for (nodes, min_guests) in [(2, 0), (32, 3_000)] {
         SimulatedCluster::start_with(SiteSize { nodes, min_guests }).unwrap();

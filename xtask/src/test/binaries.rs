@@ -15,6 +15,8 @@ use crate::{programs, shell};
 const CLUSTERS: &str = "clusters";
 /// The prefix of the reason of an ignored test that only `--long` runs.
 const LONG: &str = "long:";
+/// The mark in the reason of a test that needs the processors for itself.
+const ALONE: &str = "alone:";
 
 /// A compiled test binary.
 pub(super) struct TestBinary {
@@ -158,32 +160,39 @@ impl TestBinary {
 
         let mut jobs = Vec::new();
         for test in tests {
-            if !is_long(test, &skipped)? || tier == Tier::Long {
-                jobs.push(self.job(test));
+            if let Some(kind) = kind_in_tier(test, &skipped, tier)? {
+                jobs.push(self.job(test, kind));
             }
         }
         Ok(jobs)
     }
 
-    fn job(&self, test: &str) -> Job {
+    fn job(&self, test: &str, kind: Kind) -> Job {
         let mut command = self.command();
         command.args(["--ignored", "--exact", test, "--nocapture"]);
         Job {
             name: format!("{} {}::{test}", self.package, self.target),
             command,
-            kind: Kind::Idle,
+            kind,
         }
     }
 }
 
-/// Returns whether a test is marked as long, given the output of a run that skipped it.
-fn is_long(test: &str, skipped: &str) -> Result<bool> {
+/// Returns how a test runs, given the output of a run that skipped it. `None` if it is not in the tier.
+fn kind_in_tier(test: &str, skipped: &str, tier: Tier) -> Result<Option<Kind>> {
     let prefix = format!("test {test} ... ignored, ");
     let reason = skipped.lines().find_map(|line| line.strip_prefix(&prefix));
     let reason = reason.with_context(|| {
         format!("{test} is ignored without a reason: write #[ignore = \"needs root\"]")
     })?;
-    Ok(reason.starts_with(LONG))
+
+    if reason.starts_with(LONG) && tier != Tier::Long {
+        return Ok(None);
+    }
+    if reason.contains(ALONE) {
+        return Ok(Some(Kind::Alone));
+    }
+    Ok(Some(Kind::Idle))
 }
 
 #[cfg(test)]
@@ -194,10 +203,15 @@ mod tests {
     fn reason_decides_the_tier() {
         let skipped = "test ca::rotate ... ignored, long: needs root\n\
                        test ca::rotate_once ... ignored, needs root\n\
+                       test ca::flood ... ignored, long: alone: needs root\n\
                        test ca::bare ... ignored\n";
-        assert!(is_long("ca::rotate", skipped).unwrap());
-        assert!(!is_long("ca::rotate_once", skipped).unwrap());
-        assert!(is_long("ca::bare", skipped).is_err());
+        let kind = |test, tier| kind_in_tier(test, skipped, tier).unwrap();
+
+        assert_eq!(kind("ca::rotate", Tier::All), None);
+        assert_eq!(kind("ca::rotate", Tier::Long), Some(Kind::Idle));
+        assert_eq!(kind("ca::rotate_once", Tier::All), Some(Kind::Idle));
+        assert_eq!(kind("ca::flood", Tier::Long), Some(Kind::Alone));
+        assert!(kind_in_tier("ca::bare", skipped, Tier::All).is_err());
     }
 
     #[test]

@@ -68,6 +68,7 @@ struct Running {
     child: Child,
     log: PathBuf,
     started: Instant,
+    deadline: Instant,
     busy_seconds: f64,
 }
 
@@ -82,6 +83,8 @@ pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
         while let Some(job) = next(&mut waiting, &running) {
             running.push(Running::start(job, logs)?);
         }
+        postpone_deadlines(&mut running);
+
         let mut index = 0;
         while let Some(job) = running.get_mut(index) {
             let Some(outcome) = job.outcome()? else {
@@ -95,6 +98,19 @@ pub(super) fn run(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Outcome>> {
         thread::sleep(POLL_INTERVAL);
     }
     Ok(ended)
+}
+
+/// Restarts the time limit of the jobs with low priority for as long as others can starve them.
+fn postpone_deadlines(running: &mut [Running]) {
+    if !running.iter().any(|job| job.kind == Kind::Idle) {
+        return;
+    }
+
+    for job in running {
+        if job.kind == Kind::CpuBound {
+            job.deadline = Instant::now() + LIMIT;
+        }
+    }
 }
 
 /// Takes the first waiting job whose kind has a free slot.
@@ -150,6 +166,7 @@ impl Running {
             child,
             log,
             started: Instant::now(),
+            deadline: Instant::now() + LIMIT,
             busy_seconds: 0.0,
         })
     }
@@ -160,7 +177,7 @@ impl Running {
         self.busy_seconds = busy_seconds(self.child.id()).unwrap_or(self.busy_seconds);
         let has_passed = match self.child.try_wait()? {
             Some(status) => status.success(),
-            None if took < LIMIT => return Ok(None),
+            None if Instant::now() < self.deadline => return Ok(None),
             None => {
                 self.child.kill()?;
                 self.child.wait()?;
@@ -298,6 +315,22 @@ mod tests {
 
         let mut waiting = vec![job("cluster", Kind::Idle, "true")];
         assert!(next(&mut waiting, &start(Kind::Alone)).is_none());
+    }
+
+    #[test]
+    fn low_priority_job_does_not_time_out_beside_clusters() {
+        let now = Instant::now();
+        let mut running = [Kind::CpuBound, Kind::Idle].map(|kind| Running {
+            deadline: now,
+            ..Running::start(job("overdue", kind, "true"), &logs()).unwrap()
+        });
+
+        postpone_deadlines(&mut running[..1]);
+        assert_eq!(running[0].deadline, now);
+
+        postpone_deadlines(&mut running);
+        assert!(running[0].deadline > now);
+        assert_eq!(running[1].deadline, now);
     }
 
     #[test]

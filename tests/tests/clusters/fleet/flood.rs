@@ -58,7 +58,7 @@ fn carrier(harness: &FleetHarness, link: usize) -> Option<bool> {
 }
 
 #[test]
-#[ignore = "long: needs root"]
+#[ignore = "long: alone: needs root"]
 fn flapping_agent_does_not_delay_others() {
     let harness = FleetHarness::new();
     harness.enrol(AGENTS);
