@@ -152,3 +152,12 @@ fn stale_report_beside_a_dead_node_does_not_delay_the_alert() {
     assert!(scenario.nodes_die && scenario.lie == Some(Lie::RepeatsHealthyReport));
     assert_holds([scenario].into_iter());
 }
+
+/// The dead node must not become newer news than the loss of quorum that it caused.
+#[test]
+fn clock_set_back_does_not_displace_an_undelivered_alert() {
+    let scenario = Scenario::new(156);
+    let is_set_back = scenario.faults.jumps.iter().any(|(_, by_ms)| *by_ms < 0);
+    assert!(is_set_back && scenario.nodes_die && scenario.faults.receiver.is_some());
+    assert_holds([scenario].into_iter());
+}

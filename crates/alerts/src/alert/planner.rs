@@ -402,10 +402,11 @@ impl Planner<'_> {
     fn is_later_and_wider(&self, fault: &Fault, sent: &Thread) -> bool {
         let (incident, notified_ms) = (fault.place.incident, sent.notified_unix_ms);
         let settled_ms = notified_ms.saturating_add_unsigned(CAUSE_SETTLES_MS);
-        if fault.said.severity != Severity::Critical
-            || fault.since_unix_ms() <= settled_ms
-            || fault.is_attached()
-        {
+
+        // A start in the future dates from before the clock was set back.
+        let since_ms = fault.since_unix_ms();
+        let is_later = settled_ms < since_ms && since_ms <= self.input.unix_ms;
+        if !is_later || fault.said.severity != Severity::Critical || fault.is_attached() {
             return false;
         }
 
