@@ -13,6 +13,7 @@
 mod action;
 mod ceph_cost;
 mod driver;
+mod figures;
 mod network_tests;
 mod plan;
 mod record;

@@ -1,6 +1,6 @@
 //! Stores one [`Run`] in docs/measured/trials.json, and writes docs/scoreboard.md from it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, ensure};
 use site::variant_name;
 
-use crate::plan::crate_path;
-use crate::plan::{FailureKind, SEED_PREFIX};
+use crate::figures;
+use crate::plan::{FailureKind, SEED_PREFIX, crate_path};
 use crate::record::Answer;
 use crate::run::{Entry, Outcome, Run, Score};
 use crate::score::Failure;
@@ -27,8 +27,9 @@ const COLUMNS: [(FailureKind, &str); 7] = [
 ];
 const INTRODUCTION: &str = "# Scoreboard
 
-`cargo xtask trial --record` writes this page. [Trials](development/trials.md) defines the scores. The fixed cases are chosen to be hard, so these are no
-field rates.
+A trial builds a cluster, breaks something, and listens for alerts. It then asks Quorate whether an action is safe, such as a reboot, performs the
+action whatever the answer was, and measures what broke. Most trials begin with a fault and the fixed cases are chosen to be hard, so these are no
+field rates. `cargo xtask trial --record` writes this page, and [Trials](development/trials.md) defines the scores.
 
 **Real:** the kernel's bonds, VLANs, bridges and routes; ifupdown2, corosync, qnetd, lldpd, FRR, Open vSwitch and Ceph; agents and collector.
 **Simulated:** /etc/pve, HA and systemd. Switches are Linux bridges, cards are veth pairs, guests are network namespaces, and a storage server
@@ -86,6 +87,7 @@ fn page(run: Option<&Run>) -> String {
     let entries = &run.entries;
     page += &format!("\n## Commit {}\n\n", run.commit);
     page += &summary(entries);
+    page += "\nAn unfinished trial counts in none of the other rows. Every attempt counts, also a repeated one.\n";
     page += "\n## By site\n\nThe numbers are failures. Those in brackets come on top, from faults that are hidden in a switch.\n\n";
     page += &table_by_site(entries);
     page += &located_line(entries);
@@ -101,43 +103,24 @@ fn page(run: Option<&Run>) -> String {
     page
 }
 
+/// Returns the main table: one row for each figure, and one column for each origin of trials.
 pub(crate) fn summary(entries: &[Entry]) -> String {
-    let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
-    let all = entries.len();
-    let unfinished = all - scores.len();
-    let repeats = all - BTreeSet::from_iter(entries.iter().map(Entry::key)).len();
+    let (mut header, mut alignment) = ("| |".to_owned(), "| --- |".to_owned());
+    let mut rows: Vec<String> = Vec::new();
+    for (origin, entries) in by_origin(entries) {
+        header += &format!(" {origin} |");
+        alignment += " --: |";
 
-    let (mut harmful, mut allowed, mut wrong, mut needless) = (0, 0, 0, 0);
-    for score in &scores {
-        let is_allowed = matches!(score.answer, Answer::Go | Answer::Warn);
-        harmful += usize::from(score.is_harmful);
-        allowed += usize::from(score.is_harmful && is_allowed);
-        wrong += usize::from(score.has(FailureKind::WrongGo));
-        needless += usize::from(score.has(FailureKind::NeedlessRefusal));
-    }
-    let harmless = scores.len() - harmful;
-    let assumed = scores
-        .iter()
-        .filter(|score| score.warns_of_assumed_paths)
-        .count();
-
-    let (mut affecting, mut right, mut cutting, mut in_time) = (0, 0, 0, 0);
-    for detection in scores.iter().flat_map(|score| &score.detections) {
-        affecting += 1;
-        right += usize::from(detection.is_right);
-        cutting += usize::from(detection.limit_s.is_some());
-        in_time += usize::from(detection.is_in_time());
+        for (index, figure) in figures::of(&entries).into_iter().enumerate() {
+            let cell = format!(" {} of {} |", figure.count, figure.total);
+            match rows.get_mut(index) {
+                Some(row) => *row += &cell,
+                None => rows.push(format!("| {} |{cell}", figure.label)),
+            }
+        }
     }
 
-    format!(
-        "- {allowed} of {harmful} harmful actions got GO or WARN. Wrong GOs: {wrong} of {harmful}.\n\
-         - {needless} of {harmless} harmless actions got a needless refusal.\n\
-         - {assumed} of {harmless} harmless actions got a WARN that is only about assumed paths.\n\
-         - {right} of {affecting} faults that affected a need in use were one incident with the right cause.\n\
-         - {in_time} of {cutting} faults that cut off a guest or its storage were reported in time.\n\
-         - {unfinished} of {all} trials are unfinished, and count as neither harmful nor harmless.\n\
-         - {repeats} of {all} trials repeat an earlier one. Every attempt counts.\n"
-    )
+    format!("{header}\n{alignment}\n{}\n", rows.join("\n"))
 }
 
 /// Lists what went wrong in a trial. Returns an empty string for a flawless one.
@@ -183,6 +166,19 @@ fn by_site(entries: &[Entry]) -> BTreeMap<&str, Vec<&Entry>> {
     groups
 }
 
+fn by_origin(entries: &[Entry]) -> BTreeMap<&str, Vec<&Entry>> {
+    let mut groups: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+    for entry in entries {
+        let origin = match (entry.is_random, entry.id.starts_with(SEED_PREFIX)) {
+            (false, _) => "fixed cases",
+            (true, false) => "chosen by hand",
+            (true, true) => "random trials",
+        };
+        groups.entry(origin).or_default().push(entry);
+    }
+    groups
+}
+
 pub(crate) fn table_by_site(entries: &[Entry]) -> String {
     let names = COLUMNS.map(|(_, name)| name).join(" | ");
     let mut table = format!(
@@ -192,14 +188,8 @@ pub(crate) fn table_by_site(entries: &[Entry]) -> String {
     for (site, entries) in by_site(entries) {
         table += &row(site, &entries);
     }
-    let origin = |entry: &Entry| match (entry.is_random, entry.id.starts_with(SEED_PREFIX)) {
-        (false, _) => "**fixed cases**",
-        (true, false) => "**chosen by hand**",
-        (true, true) => "**random trials**",
-    };
-    for name in BTreeSet::from_iter(entries.iter().map(origin)) {
-        let entries = Vec::from_iter(entries.iter().filter(|entry| origin(entry) == name));
-        table += &row(name, &entries);
+    for (origin, entries) in by_origin(entries) {
+        table += &row(&format!("**{origin}**"), &entries);
     }
     table
 }
@@ -208,7 +198,10 @@ pub(crate) fn table_by_site(entries: &[Entry]) -> String {
 pub(crate) fn count_located(entries: &[Entry]) -> (usize, usize) {
     let scores = entries.iter().filter_map(Entry::score);
     let all = scores.flat_map(|score| &score.located);
-    (all.clone().filter(|it| **it).count(), all.count())
+    (
+        all.clone().filter(|is_located| **is_located).count(),
+        all.count(),
+    )
 }
 
 /// Returns a paragraph on those faults, or an empty string if there were none.
@@ -348,8 +341,8 @@ mod tests {
     fn repeat_keeps_earlier_failure() {
         let run = run_with(vec![(1, wrong_go()), (1, passed())]);
 
-        assert_shows(&run, "Wrong GOs: 1 of 2.");
-        assert_shows(&run, "1 of 2 trials repeat");
+        assert_shows(&run, "**wrong GO** | 1 of 2 |");
+        assert_shows(&run, "repeat an earlier one | 1 of 2 |");
         assert_shows(&run, "  - wrong GO: detail\n");
     }
 
@@ -358,7 +351,7 @@ mod tests {
         let error = Outcome::from_error("the trial did not finish:\n9 s  up\nerror: no collector");
         let run = run_with(vec![(1, error), (1, passed())]);
 
-        assert_shows(&run, "1 of 2 trials are unfinished");
+        assert_shows(&run, "did not finish | 1 of 2 |");
         assert_shows(&run, "  - unfinished: no collector\n");
     }
 
@@ -367,7 +360,7 @@ mod tests {
         let timeout = Outcome::from_error("timed out");
         let run = run_with(vec![(1, passed()), (2, timeout), (3, Outcome::Pending)]);
 
-        assert_shows(&run, "2 of 3 trials are unfinished");
+        assert_shows(&run, "did not finish | 2 of 3 |");
         assert_shows(&run, "| stock | 3 | 2 | 0 | 1 |");
         assert_shows(&run, "  - unfinished: timed out\n");
         assert_shows(&run, "  - unfinished: not started, or interrupted\n");
@@ -381,7 +374,7 @@ mod tests {
     fn result_replaces_pending_entry() {
         let run = run_with(vec![(1, Outcome::Pending), (1, passed())]);
 
-        assert_shows(&run, "0 of 1 trials are unfinished");
+        assert_shows(&run, "did not finish | 0 of 1 |");
     }
 
     #[test]
@@ -403,6 +396,15 @@ mod tests {
     }
 
     #[test]
+    fn fixed_cases_have_their_own_column() {
+        let mut run = run_with(vec![(1, wrong_go())]);
+        run.add(Entry::new(&trial(2), false, passed()));
+
+        assert_shows(&run, "| | chosen by hand | fixed cases |");
+        assert_shows(&run, "**wrong GO** | 1 of 1 | 0 of 1 |");
+    }
+
+    #[test]
     fn rates_separate_harmful_from_harmless() {
         let needless = Some(FailureKind::NeedlessRefusal);
         let run = run_with(vec![
@@ -414,9 +416,10 @@ mod tests {
             (3, Outcome::Pending),
         ]);
 
-        assert_shows(&run, "2 of 3 harmful actions got GO or WARN.");
-        assert_shows(&run, "Wrong GOs: 1 of 3.");
-        assert_shows(&run, "1 of 2 harmless actions got a needless refusal.");
+        assert_shows(&run, "that were refused | 1 of 3 |");
+        assert_shows(&run, "that named the risk | 1 of 3 |");
+        assert_shows(&run, "**wrong GO** | 1 of 3 |");
+        assert_shows(&run, "refused needlessly | 1 of 2 |");
         assert_shows(&run, "| Quorate | 1 | 1 |");
     }
 }
