@@ -8,14 +8,22 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::shell;
 
-/// The files that hold or quote results. Neither writing nor committing them changes which commit is
-/// measured, so trials and benchmarks of one commit can run in any order.
-const RESULTS: [&str; 5] = [
+/// The files that no measured program is built from: results, prose and the cluster tests. Neither
+/// writing nor committing them changes which commit is measured, so a run of several days survives
+/// such changes. `docs/rules` is not among them, because it is compiled in.
+const UNMEASURED: [&str; 12] = [
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
     "README.md",
+    "docs/README.md",
+    "docs/development",
+    "docs/guide",
     "docs/limits.md",
     "docs/measured",
     "docs/performance.md",
+    "docs/reference",
     "docs/scoreboard.md",
+    "tests/tests",
 ];
 
 pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
@@ -36,7 +44,7 @@ pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {
 pub fn commit_and_date() -> Result<String> {
     let root = Path::new(".");
     let commit = measured_commit(root)?;
-    let changed = git(root, "status --porcelain -uno", &RESULTS)?;
+    let changed = git(root, "status --porcelain -uno", &UNMEASURED)?;
     let state = if changed.trim().is_empty() {
         ""
     } else {
@@ -46,9 +54,13 @@ pub fn commit_and_date() -> Result<String> {
     Ok(format!("commit {commit}{state}, {}", date.trim()))
 }
 
-/// Returns the commit that the repository at `root` is a clean copy of, apart from [`RESULTS`].
+/// Returns the commit that the repository at `root` is a clean copy of, apart from [`UNMEASURED`].
 pub fn clean_commit(root: &Path) -> Result<String> {
-    let changed = git(root, "status --porcelain --untracked-files=all", &RESULTS)?;
+    let changed = git(
+        root,
+        "status --porcelain --untracked-files=all",
+        &UNMEASURED,
+    )?;
     ensure!(
         changed.is_empty(),
         "cannot record with uncommitted changes; commit or remove them:\n{changed}"
@@ -57,9 +69,9 @@ pub fn clean_commit(root: &Path) -> Result<String> {
     measured_commit(root)
 }
 
-/// Returns the last commit that changed more than [`RESULTS`].
+/// Returns the last commit that changed more than [`UNMEASURED`].
 fn measured_commit(root: &Path) -> Result<String> {
-    let commit = git(root, "log -1 --abbrev=12 --format=%h", &RESULTS)?;
+    let commit = git(root, "log -1 --abbrev=12 --format=%h", &UNMEASURED)?;
     Ok(commit.trim().to_owned())
 }
 
@@ -87,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn only_results_may_be_uncommitted() {
+    fn only_measured_files_change_the_commit() {
         // A plain Debian has no git.
         if !shell::have("git") {
             return;
@@ -99,15 +111,21 @@ mod tests {
         commit_all(root);
         let first = clean_commit(root).unwrap();
 
-        fs::create_dir_all(root.join("docs/measured")).unwrap();
-        for page in ["docs/performance.md", "docs/measured/trials.json"] {
+        for dir in ["docs/guide", "docs/measured", "docs/rules"] {
+            fs::create_dir_all(root.join(dir)).unwrap();
+        }
+        for page in [
+            "docs/performance.md",
+            "docs/measured/trials.json",
+            "docs/guide/alerts.md",
+        ] {
             fs::write(root.join(page), "1").unwrap();
         }
         assert_eq!(clean_commit(root).unwrap(), first);
         commit_all(root);
         assert_eq!(clean_commit(root).unwrap(), first);
 
-        for file in ["code", "untracked"] {
+        for file in ["code", "untracked", "docs/rules/port-down.md"] {
             fs::write(root.join(file), "2").unwrap();
             assert!(clean_commit(root).is_err());
             commit_all(root);
