@@ -55,6 +55,9 @@ pub(crate) enum Problem {
     NoQdeviceDatabase,
     NotListed(String),
     Unresolved(String),
+    /// A host name that the cluster runs with as a ring address, and the wrong result of resolving it
+    /// on this node. The node's resolver is at fault, and the file is not.
+    RingName(String, Option<IpAddr>),
     ForeignAddress(String, IpAddr),
     OldVersion {
         file: u64,
@@ -113,6 +116,11 @@ impl fmt::Display for Problem {
             Self::Unresolved(name) => write!(
                 f,
                 "pmxcfs needs a non-loopback address for the host name {name}, and finds none"
+            ),
+            Self::RingName(name, None) => write!(f, "the ring address {name} does not resolve"),
+            Self::RingName(name, Some(address)) => write!(
+                f,
+                "the ring address {name} resolves to {address}, which the cluster does not run with"
             ),
             Self::ForeignAddress(name, address) => write!(
                 f,
@@ -184,6 +192,9 @@ impl Problem {
             Self::Unresolved(_) | Self::ForeignAddress(..) => {
                 "Give the host name the node's own address in /etc/hosts; `getent ahosts NAME` shows the result."
             }
+            Self::RingName(..) => {
+                "Give the name its running address in /etc/hosts or DNS; `corosync-cmapctl runtime.members` lists those."
+            }
             Self::MissedVersion { .. } => {
                 "When the node is up again, copy /etc/corosync/corosync.conf to it from another node, and run `systemctl start corosync` there."
             }
@@ -205,6 +216,7 @@ impl Problem {
                 | Self::NoQdeviceDatabase
                 | Self::NotListed(_)
                 | Self::Unresolved(_)
+                | Self::RingName(..)
                 | Self::ForeignAddress(..)
                 | Self::NoAddress(..)
                 | Self::MissedVersion { .. }
@@ -275,6 +287,8 @@ struct RunningConfig<'a> {
     links: BTreeSet<LinkNumber>,
     /// The address of a node id on a link, according to each witness.
     addresses: BTreeMap<(u32, LinkNumber), Vec<IpAddr>>,
+    /// The host name of a node id on a link, if corosync was given a name and not an address.
+    ring_names: BTreeMap<(u32, LinkNumber), String>,
     /// The `knet_transport` of a link, according to each witness.
     transports: BTreeMap<LinkNumber, Vec<String>>,
     ports: BTreeMap<LinkNumber, Vec<u16>>,
@@ -326,7 +340,10 @@ impl<'a> RunningConfig<'a> {
                 };
                 match address.parse::<IpAddr>() {
                     Ok(literal) => reports.push(literal),
-                    Err(_) => reports.extend(resolved_address(node, nodes, id, index)),
+                    Err(_) => {
+                        reports.extend(resolved_address(node, nodes, id, index));
+                        self.ring_names.insert((id, link.link), address.to_owned());
+                    }
                 }
             }
         }
@@ -497,6 +514,7 @@ fn rejoin_risk<'a>(node: &FreshNode<'a>, running: &RunningConfig<'_>) -> Option<
 
     let mut found = Problems::default();
     if let Some(start) = start {
+        found.certain.extend(rejection_cause(start, running));
         check_start(node, start, &mut found);
     }
     // Our reading of a file that corosync rejects means little.
@@ -596,12 +614,21 @@ fn nodelist_entry<'a>(conf: &'a CorosyncConf, name: &str) -> Option<&'a ConfNode
     })
 }
 
-/// Checks what pmxcfs and corosync need in order to start.
+/// Returns why corosync would reject its file.
+fn rejection_cause(start: &NextStart, running: &RunningConfig<'_>) -> Option<Problem> {
+    let why = start.rejection.as_ref()?;
+
+    for name in running.ring_names.values() {
+        if start.ring_names.get(name) == Some(&None) {
+            return Some(Problem::RingName(name.clone(), None));
+        }
+    }
+    Some(Problem::Rejected(start.copy, why.clone()))
+}
+
+/// Checks what else pmxcfs and corosync need in order to start.
 fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
     let Problems { certain, risks } = found;
-    if let Some(why) = &start.rejection {
-        certain.push(Problem::Rejected(start.copy, why.clone()));
-    }
     if start.lacks_qdevice_database {
         risks.push(Problem::NoQdeviceDatabase);
     }
@@ -747,6 +774,11 @@ impl LinkCheck<'_> {
             && let Some(reports) = self.running.addresses.get(&(id, link))
             && let Some(running) = differing_value(&file, reports)
         {
+            let running_name = self.running.ring_names.get(&(id, link));
+            if running_name.is_some_and(|name| name == address) {
+                return Some(Problem::RingName(address.to_owned(), Some(file)));
+            }
+
             return Some(Problem::Moved {
                 node: nodelist_name(entry).cloned().unwrap_or_default(),
                 link,

@@ -200,8 +200,8 @@ fn move_to_a_new_subnet_was_staged_on_all_nodes() {
     assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
 }
 
-#[test]
-fn ring_names_resolve_to_other_addresses_than_at_the_start() {
+/// Returns three nodes whose ring addresses are host names, such as `n3-0` for link 0 of node 3.
+fn with_ring_names() -> ClusterFixture {
     let ring = |link: u8, id: u32| (format!("n{id}-{link}"), format!("10.{link}.0.{id}"));
     let mut fixture = edited(|conf| {
         for (id, node) in (1..).zip(&mut conf.nodes) {
@@ -225,6 +225,29 @@ fn ring_names_resolve_to_other_addresses_than_at_the_start() {
             member.addresses = Some([0, 1].map(|link| ring(link, member.node_id).1).into());
         }
     });
+    fixture
+}
+
+#[test]
+fn unresolved_ring_name_is_the_fault_of_node_or_file() {
+    let found_without = |name: &str| {
+        let mut fixture = with_ring_names();
+        fixture.edit("pve-02", |report| {
+            start(report).ring_names.insert(name.into(), None);
+            start(report).rejection = Some(format!("failed to parse node address '{name}'"));
+        });
+        check_second(&fixture, Answer::NoGo, name);
+        fixture.found(corosync_would_not_rejoin::RULE)
+    };
+
+    // The cluster runs with the first name. The second one is only in corosync.conf.
+    assert_eq!(found_without("n3-0"), ["warning pve-02"]);
+    assert_eq!(found_without("typo"), ["warning the cluster"]);
+}
+
+#[test]
+fn ring_names_resolve_to_other_addresses_than_at_the_start() {
+    let mut fixture = with_ring_names();
     assert_eq!(answers(&fixture), [Answer::Go; 3]);
     fixture.edit("pve-02", |report| {
         for name in ["n3-0", "n3-1"] {
@@ -233,8 +256,10 @@ fn ring_names_resolve_to_other_addresses_than_at_the_start() {
                 .insert(name.into(), "192.0.2.3".parse().ok());
         }
     });
-    check_second(&fixture, Answer::NoGo, "gives pve-03 the address 192.0.2.3");
+    check_second(&fixture, Answer::NoGo, "n3-0 resolves to 192.0.2.3");
     assert_eq!(answers(&fixture), [Answer::Go, Answer::NoGo, Answer::Go]);
+    let found = fixture.found(corosync_would_not_rejoin::RULE);
+    assert_eq!(found, ["warning pve-02"]);
 }
 
 #[test]
