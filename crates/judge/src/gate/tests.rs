@@ -74,9 +74,7 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
         crate::testing::assert_short(&reason.text);
     }
     promises::assert_consistent(&verdict);
-    if verdict.answer == Answer::NoGo {
-        lost_readings::check_losses(&scene, &verdict, 1);
-    }
+    lost_readings::check_refusal(&scene, &verdict);
     verdict
 }
 
@@ -594,9 +592,7 @@ fn without_these(fixture: &ClusterFixture, elements: &[Element]) -> Verdict {
     request.elements.extend(elements.iter().cloned());
 
     let verdict = check(&scene, &rule::findings(&scene), &request);
-    if verdict.answer == Answer::NoGo {
-        lost_readings::check_losses(&scene, &verdict, 1);
-    }
+    lost_readings::check_refusal(&scene, &verdict);
     verdict
 }
 

@@ -1,7 +1,8 @@
 //! The loss of a reading never turns NO-GO into GO, and an answer that it changes names it.
 //!
 //! Every refusal in the gate's tests is checked with a few losses, and so are random clusters and the
-//! simulated sites with their faults. `QUORATE_LONG` tries every loss.
+//! simulated sites with their faults. With `QUORATE_LONG`, the sites get every loss. That is about 600
+//! for each verdict, which would take hours for the others.
 
 use std::sync::Arc;
 
@@ -28,6 +29,13 @@ pub(super) fn is_long() -> bool {
     std::env::var_os("QUORATE_LONG").is_some()
 }
 
+/// Checks a verdict of the gate's tests, if it is a refusal.
+pub(super) fn check_refusal(scene: &Scene<'_>, verdict: &Verdict) {
+    if verdict.answer == Answer::NoGo {
+        check_losses(scene, verdict, if is_long() { 20 } else { 1 });
+    }
+}
+
 /// Loses `samples` readings, one at a time: first those that the verdict quotes, then random ones.
 pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) {
     let mut random = Rng::with_seed(before.sentence().bytes().map(u64::from).sum());
@@ -40,10 +48,8 @@ pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) 
             cases.extend(losses.iter().map(|loss| (node, family, *loss)));
         }
     }
-    if !is_long() {
-        random.shuffle(&mut cases);
-        cases.truncate(samples);
-    }
+    random.shuffle(&mut cases);
+    cases.truncate(samples);
     for reason in before.reasons_for(Answer::NoGo) {
         for seen in &reason.evidence {
             cases.push((&seen.node, seen.family, losses[random.usize(..4)]));

@@ -318,6 +318,7 @@ fn lost_readings_never_lift_a_refusal() {
     let mut sites = Site::load_all().unwrap();
     random.shuffle(&mut sites);
     sites.truncate(if is_long() { usize::MAX } else { 3 });
+    let losses = if is_long() { usize::MAX } else { 5 };
 
     for site in sites {
         let healthy = start(site.clone());
@@ -336,7 +337,7 @@ fn lost_readings_never_lift_a_refusal() {
             let scene = fixture.scene();
             let found = rule::findings(&scene);
             for request in requests(&site) {
-                check_losses(&scene, &check(&scene, &found, &request), 5);
+                check_losses(&scene, &check(&scene, &found, &request), losses);
             }
         }
     }
