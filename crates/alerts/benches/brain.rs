@@ -64,6 +64,8 @@ fn main() -> ExitCode {
             ));
         }),
     ];
+
+    println!("| | median | limit |\n| --- | --: | --: |");
     let mut code = ExitCode::SUCCESS;
     for figure in &figures {
         println!("{figure}");
@@ -83,9 +85,8 @@ struct Figure {
 
 impl std::fmt::Display for Figure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let us = |time: Duration| time.as_secs_f64() * 1e6;
-        let (took, limit) = (us(self.took), us(self.limit));
-        write!(f, "{}: {took:.0} µs (limit {limit:.0} µs)", self.what)
+        let [took, limit] = [self.took, self.limit].map(|time| time.as_secs_f64() * 1e3);
+        write!(f, "| {} | {took:.2} ms | {limit:.2} ms |", self.what)
     }
 }
 

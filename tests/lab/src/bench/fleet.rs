@@ -1,5 +1,5 @@
 //! The collector's cost for 808 agents, and how soon they reconnect after it is killed. The agents
-//! are simulated on the same machine. docs/performance.md lists the limits.
+//! are simulated on the same machine.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -9,11 +9,13 @@ use nix::sys::signal::Signal;
 use quorate_tests::{Collector, Hook, Rack, Reply, fleet_binary};
 use xtask::shell;
 
+use super::Table;
 use super::cost::Meter;
 use super::simulated::{SimulatedFleet, count};
 
 const AGENTS: usize = 808;
 const MAX_MB: f64 = 500.0;
+/// The limits for the processor are about twice the usual figures, because runs differ by up to 50 %.
 const MAX_CORES_QUIET: f64 = 0.19;
 const MAX_CORES_CHANGING: f64 = 0.44;
 const MAX_CORES_RESTARTED: f64 = 0.26;
@@ -29,7 +31,7 @@ struct Figure {
     is_met: bool,
 }
 
-pub(super) fn run() -> Result<Vec<String>> {
+pub(super) fn run() -> Result<Table> {
     let (mut rack, state) = (Rack::new(1, 1)?, tempfile::tempdir()?);
     let toml = format!("state_dir = {:?}\n", state.path());
     let mut collector = Collector::start_configured(&mut rack, 1, &toml)?;
@@ -65,13 +67,15 @@ pub(super) fn run() -> Result<Vec<String>> {
     let mut lines = vec![format!(
         "| {AGENTS} agents | memory | limit | processor | limit |\n| --- | --: | --: | --: | --: |"
     )];
-    let mut is_met = true;
+    let mut is_within_limits = true;
     for figure in [quiet, changing, restarted, reconnect] {
-        is_met &= figure.is_met;
+        is_within_limits &= figure.is_met;
         lines.push(figure.line);
     }
-    ensure!(is_met, "a limit is missed:\n{}", lines.join("\n"));
-    Ok(lines)
+    Ok(Table {
+        lines,
+        is_within_limits,
+    })
 }
 
 fn measure(collector: &Collector, phase: &str, max_cores: f64) -> Result<Figure> {

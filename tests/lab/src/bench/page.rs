@@ -9,6 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 use quorate_tests::{Fault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
 use xtask::shell;
 
+use super::Table;
+
 const SIZE: SiteSize = SiteSize {
     nodes: 32,
     min_guests: 3_000,
@@ -24,7 +26,7 @@ struct Reader {
     cookies: PathBuf,
 }
 
-pub(super) fn run() -> Result<Vec<String>> {
+pub(super) fn run() -> Result<Table> {
     shell::need(&[("curl", "curl")])?;
     let mut cluster = SimulatedCluster::start_with(SIZE)?;
 
@@ -39,21 +41,24 @@ pub(super) fn run() -> Result<Vec<String>> {
     reader.wait_for("If storage nas fails")?;
     let verdicts_s = begun.elapsed().as_secs_f64();
 
-    let mut lines = vec![
-        "| first screen, 32 nodes, 3,000 guests | requests | median | slowest |".to_owned(),
-        "| --- | --- | --- | --- |".to_owned(),
-        reader.measure("first visit", 3, IDLE)?,
-        reader.measure("reload", 40, BUSY)?,
-    ];
+    let mut table = Table {
+        lines: vec![
+            "| first screen, 32 nodes, 3,000 guests | requests | median | slowest |".to_owned(),
+            "| --- | --: | --: | --: |".to_owned(),
+        ],
+        is_within_limits: true,
+    };
+    reader.measure("first visit", 3, IDLE, &mut table)?;
+    reader.measure("reload", 40, BUSY, &mut table)?;
 
     cluster.set(Fault::SWITCH_OFF, true)?;
     reader.wait_for("sw-b is down")?;
-    lines.push(reader.measure("reload with a dead switch", 40, BUSY)?);
+    reader.measure("reload with a dead switch", 40, BUSY, &mut table)?;
 
-    lines.push(format!(
+    table.lines.push(format!(
         "\nOn a first visit, the verdicts and risks follow after {verdicts_s:.1} s."
     ));
-    Ok(lines)
+    Ok(table)
 }
 
 impl Reader {
@@ -97,8 +102,14 @@ impl Reader {
         })
     }
 
-    /// Returns a row of the table. Fails if the median is over the limit.
-    fn measure(&self, what: &str, requests: usize, pause: Duration) -> Result<String> {
+    /// Adds a row to the table.
+    fn measure(
+        &self,
+        what: &str,
+        requests: usize,
+        pause: Duration,
+        table: &mut Table,
+    ) -> Result<()> {
         let mut times = Vec::new();
         for _ in 0..requests {
             sleep(pause);
@@ -113,7 +124,8 @@ impl Reader {
         let row = format!("| {what} | {requests} | {median:.0} ms | {slowest:.0} ms |");
 
         println!("{row}");
-        ensure!(*median < LIMIT_MS, "{what}: the limit is {LIMIT_MS} ms");
-        Ok(row)
+        table.lines.push(row);
+        table.is_within_limits &= *median < LIMIT_MS;
+        Ok(())
     }
 }

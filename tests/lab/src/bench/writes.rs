@@ -4,8 +4,10 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use quorate_tests::{Agent, CLUSTER_ID, Collector, Rack, give_cluster_id};
+
+use super::Table;
 
 const NODES: usize = 3;
 const LINKS: usize = 2;
@@ -16,7 +18,7 @@ const SETTLE: Duration = Duration::from_mins(3);
 /// The longest interval of the collector's periodic writes.
 const MEASURE: Duration = Duration::from_hours(1);
 
-pub(super) fn run() -> Result<Vec<String>> {
+pub(super) fn run() -> Result<Table> {
     let mut rack = Rack::new(NODES, LINKS)?;
     give_cluster_id(&rack, CLUSTER_ID)?;
     let (collector, disk) = Collector::start_on_disk(&mut rack, LINKS, DISK_MIB)?;
@@ -40,6 +42,8 @@ pub(super) fn run() -> Result<Vec<String>> {
         "A collector with {NODES} quiet nodes writes {mb_a_day:.1} MB a day (limit {LIMIT_MB} MB). \
          In the measured hour it stored {events} events and logged {log_lines} lines."
     );
-    ensure!(mb_a_day < LIMIT_MB, "too much: {line}");
-    Ok(vec![line])
+    Ok(Table {
+        lines: vec![line],
+        is_within_limits: mb_a_day < LIMIT_MB,
+    })
 }
