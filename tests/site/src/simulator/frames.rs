@@ -89,6 +89,17 @@ impl<'a> Flood<'a> {
         machine.filter(|machine| machine.is_up())
     }
 
+    /// Returns the ports of a bond that carry this flow. The switch picks the same one as the node.
+    fn ports_of_flow(&self, machine: &'a Machine, bond: &'a Bond) -> Option<Vec<&'a str>> {
+        let ports = usable_ports(machine, bond);
+        if bond.mode == Some(BondMode::Broadcast) {
+            return Some(ports);
+        }
+
+        let index = self.flow.checked_rem(ports.len())?;
+        Some(vec![*ports.get(index)?])
+    }
+
     fn down(&mut self, node: Node, name: &'a str, tag: Tag, bytes: u32) -> Option<()> {
         let machine = self.machine(node)?;
         let link = machine.network.link(name)?;
@@ -97,11 +108,7 @@ impl<'a> Flood<'a> {
         if let Some(card) = machine.card_named(name) {
             self.transmit(card, tag, bytes)?;
         } else if let Some(bond) = machine.network.bond(name) {
-            let mut ports = usable_ports(machine, bond);
-            if bond.mode != Some(BondMode::Broadcast) {
-                ports = vec![*ports.get(self.flow.checked_rem(ports.len())?)?];
-            }
-            for port in ports {
+            for port in self.ports_of_flow(machine, bond)? {
                 self.pass(Hop::Down(node, port, tag), bytes);
             }
         } else if let Some(bridge) = machine.network.bridge(name) {
@@ -132,13 +139,15 @@ impl<'a> Flood<'a> {
         }
 
         let Some(master) = link.master.as_ref().map(IfaceName::as_str) else {
-            if tag.is_none() {
+            // Nobody sends the node's packets to a spare card.
+            let card = self.simulator.site.cards.get(name);
+            if tag.is_none() && !card.is_some_and(|card| card.spare) {
                 self.receivers.entry(Station::Node(node)).or_insert(bytes);
             }
             return Some(());
         };
         if let Some(bond) = machine.network.bond(master) {
-            if usable_ports(machine, bond).contains(&name) {
+            if self.ports_of_flow(machine, bond)?.contains(&name) {
                 self.pass(Hop::Up(node, master, tag), bytes);
             }
         } else if let Some(bridge) = machine.network.bridge(master) {
