@@ -42,6 +42,8 @@ pub(super) struct HaGuest {
     /// The only nodes that it can run on. `None` means all.
     pub(super) allowed: Option<Vec<NodeName>>,
     pub(super) mtu_bytes: Option<u32>,
+    /// Whether the guest uses the network only through the `trunks` of a card.
+    pub(super) is_in_trunk: bool,
 }
 
 /// The guests of all nodes.
@@ -99,16 +101,31 @@ impl GuestIndex {
             let Some(service) = started.get(&guest.id) else {
                 continue;
             };
-            let networks = cards(guest).map(|(card, purpose)| (purpose, card.mtu_bytes));
-            let storages = storages(guest).map(|id| (Purpose::Storage(id.to_owned()), None));
-            for (purpose, mtu_bytes) in networks.chain(storages) {
-                self.managed.entry(purpose).or_default().push(HaGuest {
-                    node: node.name().clone(),
-                    id: guest.id,
-                    allowed: allowed_nodes(&rules, service, all),
-                    mtu_bytes,
-                });
-            }
+            self.add_managed(
+                node.name(),
+                guest,
+                allowed_nodes(&rules, service, all).as_ref(),
+            );
+        }
+    }
+
+    /// Indexes an HA guest by each network and storage that it uses.
+    fn add_managed(&mut self, node: &NodeName, guest: &Guest, allowed: Option<&Vec<NodeName>>) {
+        let mut uses = Vec::new();
+        for (card, network) in cards(guest) {
+            uses.push((network, card.mtu_bytes, false));
+            uses.extend(trunk_networks(card).map(|network| (network, card.mtu_bytes, true)));
+        }
+        uses.extend(storages(guest).map(|id| (Purpose::Storage(id.to_owned()), None, false)));
+
+        for (purpose, mtu_bytes, is_in_trunk) in uses {
+            self.managed.entry(purpose).or_default().push(HaGuest {
+                node: node.clone(),
+                id: guest.id,
+                allowed: allowed.cloned(),
+                mtu_bytes,
+                is_in_trunk,
+            });
         }
     }
 
@@ -236,6 +253,15 @@ pub(crate) fn trunk_vlans(card: &GuestNet) -> impl Iterator<Item = VlanId> {
         .iter()
         .filter(|range| range.start() == range.end())
         .filter_map(|range| VlanId::new((*range.start()).into()).ok())
+}
+
+/// Returns the card's bridge with each of its [`trunk_vlans`].
+pub(super) fn trunk_networks(card: &GuestNet) -> impl Iterator<Item = Purpose> {
+    trunk_vlans(card).filter_map(|vlan| {
+        let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
+        let vlan = Some(vlan.get());
+        Some(Purpose::Guests { bridge, vlan })
+    })
 }
 
 /// Returns the storages of the disks that the guest runs from.

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_vlans};
+use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_networks};
 use super::graph::Reporter;
 use super::stack::{is_loopback, is_vlan_unaware_bridge};
 use super::view::{NodeView, RouteChoice, covers};
@@ -122,6 +122,7 @@ impl Tracer<'_, '_> {
     /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
     fn arriving_guests(&self, purpose: &Purpose) -> impl Iterator<Item = &HaGuest> {
         let name = self.node.name();
+        let applies_trunks = self.applies_trunks(purpose);
         let guests = self
             .directory
             .guests
@@ -131,6 +132,7 @@ impl Tracer<'_, '_> {
             .flatten();
         guests.filter(move |guest| {
             guest.node != *name
+                && (applies_trunks || !guest.is_in_trunk)
                 && guest
                     .allowed
                     .as_ref()
@@ -495,19 +497,23 @@ impl Tracer<'_, '_> {
     fn networks_of<'g>(&self, guest: &'g Guest) -> Vec<(&'g GuestNet, Purpose)> {
         let mut networks = Vec::new();
         for (card, purpose) in cards(guest) {
+            let applies_trunks = self.applies_trunks(&purpose);
             networks.push((card, purpose));
-
-            // A Linux bridge that is not VLAN-aware ignores `trunks`, and passes all tags.
-            let bridge = card.bridge.as_deref().and_then(|name| self.view.link(name));
-            let Some(bridge) = bridge.filter(|link| !is_vlan_unaware_bridge(link)) else {
-                continue;
-            };
-            for vlan in trunk_vlans(card) {
-                let (bridge, vlan) = (bridge.name.clone(), Some(vlan.get()));
-                networks.push((card, Purpose::Guests { bridge, vlan }));
+            if applies_trunks {
+                networks.extend(trunk_networks(card).map(|network| (card, network)));
             }
         }
         networks
+    }
+
+    /// Whether the node has the bridge of this guest network, and filters a card's `trunks` there. A
+    /// Linux bridge that is not VLAN-aware ignores them, and passes all tags.
+    fn applies_trunks(&self, network: &Purpose) -> bool {
+        let Purpose::Guests { bridge, .. } = network else {
+            return false;
+        };
+        let link = self.view.link(bridge.as_str());
+        link.is_some_and(|link| !is_vlan_unaware_bridge(link))
     }
 }
 

@@ -696,6 +696,27 @@ mod tests {
     }
 
     #[test]
+    fn ha_guest_needs_the_vlans_of_its_trunk_on_other_nodes() {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+        test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
+        assert!(fixture.found(RULE).is_empty());
+
+        migrate_by_ha(&mut fixture);
+        assert_eq!(fixture.found(RULE), ["warning pve-02/nic0"]);
+    }
+
+    #[test]
+    fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
+        let mut fixture = stock(3);
+        migrate_by_ha(&mut fixture);
+        fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+
+        let grid = crate::network::Overview::new(&fixture.scene(), &[]).guest_vlans;
+        assert!(grid.iter().all(|row| row.tag != Some(31)));
+    }
+
+    #[test]
     fn same_vlan_on_several_ports_is_missing_on_their_switch() {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(&mut fixture, None, |from, to, tag| {
