@@ -299,7 +299,8 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
 }
 
 /// Returns the places of the failed tests with storage servers and gateways. A suspect bond is one
-/// place for all its servers, unless it is among the `blamed` ports already.
+/// place for all its servers, unless it is among the `blamed` ports already. If it is blamed for the
+/// same loss, the server is no suspect.
 fn places_at_servers(
     graph: &Graph,
     selection: Selection,
@@ -310,6 +311,7 @@ fn places_at_servers(
     }
     let mut faults = Vec::from_iter(&graph.tested.server_faults);
     faults.retain(|(_, fault)| selection.matches_frame_size(fault.loss));
+    faults.retain(|(_, fault)| !is_explained_by_bond(graph, fault, blamed));
 
     let mut named = BTreeSet::from_iter(blamed.keys().cloned());
     let mut places: Vec<Place> = Vec::new();
@@ -502,6 +504,19 @@ fn suspect_bond<'a>(graph: &Graph, fault: &'a ServerFault) -> Option<&'a End> {
     let needs = graph.needs_at(end, fault.loss);
     let mut stacks = needs.into_iter().flat_map(Need::stacks);
     stacks.any(Stack::speaks_lacp).then_some(end)
+}
+
+/// Whether the suspect bond of a server's fault is `blamed` for the same loss in the same VLAN.
+fn is_explained_by_bond(
+    graph: &Graph,
+    fault: &ServerFault,
+    blamed: &BTreeMap<PortId, Losses>,
+) -> bool {
+    let Some(end) = suspect_bond(graph, fault) else {
+        return false;
+    };
+    let losses = blamed.get(&end.port_id());
+    losses.is_some_and(|losses| losses.contains(&(fault.loss, end.vlan, Scope::All)))
 }
 
 /// Returns the place of loss between one node's bond and its gateway. Loss on all nodes does not

@@ -4,7 +4,9 @@ use expect_test::expect;
 use facts::link::Address;
 use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
 use facts::network_tests::Echo;
-use health::cluster::tested_testing::{SERVER, bad_end, set_echoes};
+use health::cluster::tested_testing::{
+    SERVER, bad_end, bad_port, set_echoes, test_echoes, test_frames,
+};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
@@ -121,6 +123,28 @@ fn bond_that_alone_loses_packets_to_servers_is_one_fault() {
         storage_config(report, "nas").server = Some(format!("{NAS} 10.10.0.252"));
     });
     expect!["critical pve-02/bond0: pve-02 bond0 loses packets: about 30 % of the test packets; tests with several servers fail; it carries storage nas, storage pbs, the gateway and 2 more"].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn bond_that_loses_frames_explains_the_loss_to_a_server() {
+    let found_with = |lossy_vlan| {
+        let mut fixture = trunk(LACP);
+        let frames = bad_port((2, 1), lossy_vlan, Lossy);
+        test_frames(&mut fixture, Some("bond0"), frames);
+        test_echoes(&mut fixture, |_, _| Some(Passed));
+        edit_echoes(&mut fixture, |node, echoes| {
+            let own = ip(&format!("{STORAGE}.{node}"));
+            echoes.push(Echo {
+                delivery: Some(if node == 2 { Lossy } else { Passed }),
+                ..Echo::new(None, own, ip(NAS), 9_000)
+            });
+        });
+        fixture.found(path_test_failed::RULE)
+    };
+
+    assert_eq!(found_with(None), ["critical pve-02/bond0"]);
+    // Loss in the guests' VLAN says nothing about the storage's.
+    assert_eq!(found_with(Some(30)).len(), 2);
 }
 
 #[test]
