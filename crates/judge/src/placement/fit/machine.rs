@@ -38,12 +38,13 @@ impl Fit<'_> {
         let (wanted, pinned) = (config.total_cores(), config.first_pinned_cpu);
         let there = self.destination().and_then(|node| node.host());
         let Some(available) = there.and_then(|host| host.cpu_threads) else {
-            let proven = if self.stays_on_own_node() {
-                self.current.total_cores()
+            let (proven, proven_cpu) = if self.stays_on_own_node() {
+                (self.current.total_cores(), self.current.first_pinned_cpu)
             } else {
-                1
+                (1, Some(0))
             };
-            return (wanted > proven).then_some((Cause::Unknown(Family::Host), Possible));
+            let is_unproven = wanted > proven || pinned > proven_cpu;
+            return is_unproven.then_some((Cause::Unknown(Family::Host), Possible));
         };
 
         if wanted > available {
@@ -69,12 +70,21 @@ impl Fit<'_> {
     }
 
     fn check_kvm(&self, config: &GuestConfig) -> Found {
-        if config.is_emulated || self.destination()?.host()?.has_kvm {
+        if config.is_emulated {
+            return None;
+        }
+        let Some(there) = self.destination()?.host() else {
+            // The gate itself names this gap on any other node.
+            let is_unproven = self.stays_on_own_node() && self.current.is_emulated;
+            return is_unproven.then_some((Cause::Unknown(Family::Host), Possible));
+        };
+        if there.has_kvm {
             return None;
         }
 
         // If the VM uses KVM on a node that reports none, the agents cannot see it.
-        let is_reliable = self.current.is_emulated || self.from.host()?.has_kvm;
+        let here = self.from.host();
+        let is_reliable = self.current.is_emulated || here.is_none_or(|here| here.has_kvm);
         is_reliable.then_some((Cause::NoKvm, NoStart))
     }
 
