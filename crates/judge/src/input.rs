@@ -74,7 +74,7 @@ impl Input {
             Family::Boot => Self::new("boot files", Required, Unused),
             Family::Packages => Self::new("packages", Refusal, Advice),
             Family::Journal => Self::new("journal", Advice, Refusal).with_lasting_problems(),
-            Family::Host => Self::new("load", Advice, Refusal),
+            Family::Host => Self::new("load", Refusal, Refusal),
             Family::Agent => Self::new("agent state", Advice, Advice),
             Family::Time => Self::new("clock", Unused, Unused),
             Family::Certificates => Self::new("certificates", Unused, Unused),

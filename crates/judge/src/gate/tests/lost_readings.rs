@@ -165,3 +165,15 @@ fn advice_that_is_missing_is_not_checked() {
     assert_eq!(verdict.answer, Answer::Go);
     expect_test::expect!["firmware; whether quorate-collector runs on pve-02; services that guests provide to other guests; the LLDP neighbours of pve-01..04"].assert_eq(&verdict.not_checked);
 }
+
+#[test]
+fn target_without_processor_facts_is_unknown() {
+    let mut fixture = ordinary(4);
+    fixture.edit("pve-02", |report| {
+        report.host = Reading::Failed(ReadError::timeout("stuck"));
+    });
+
+    let verdict = reboot(&fixture, "pve-02");
+    assert_eq!(verdict.answer, Answer::Unknown);
+    assert!(names(&verdict, &name("pve-02"), Family::Host));
+}

@@ -70,21 +70,12 @@ impl Fit<'_> {
     }
 
     fn check_kvm(&self, config: &GuestConfig) -> Found {
-        if config.is_emulated {
-            return None;
-        }
-        let Some(there) = self.destination()?.host() else {
-            // The gate itself names this gap on any other node.
-            let is_unproven = self.stays_on_own_node() && self.current.is_emulated;
-            return is_unproven.then_some((Cause::Unknown(Family::Host), Possible));
-        };
-        if there.has_kvm {
+        if config.is_emulated || self.destination()?.host()?.has_kvm {
             return None;
         }
 
         // If the VM uses KVM on a node that reports none, the agents cannot see it.
-        let here = self.from.host();
-        let is_reliable = self.current.is_emulated || here.is_none_or(|here| here.has_kvm);
+        let is_reliable = self.current.is_emulated || self.from.host()?.has_kvm;
         is_reliable.then_some((Cause::NoKvm, NoStart))
     }
 
