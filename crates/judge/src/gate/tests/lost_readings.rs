@@ -36,11 +36,18 @@ pub(super) fn check_refusal(scene: &Scene<'_>, verdict: &Verdict) {
     }
 }
 
-/// Loses `samples` readings, one at a time: first those that the verdict quotes, then random ones.
+impl Loss {
+    fn all() -> Vec<Self> {
+        let mut losses = vec![Self::Failed, Self::Stale, Self::NeverSent];
+        losses.extend((0..PARTS).map(Self::Partial));
+        losses
+    }
+}
+
+/// Loses readings, one at a time: `samples` random ones, and those that the verdict quotes.
 pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) {
     let mut random = Rng::with_seed(before.sentence().bytes().map(u64::from).sum());
-    let mut losses = vec![Loss::Failed, Loss::Stale, Loss::NeverSent];
-    losses.extend((0..PARTS).map(Loss::Partial));
+    let losses = Loss::all();
 
     let mut cases = Vec::new();
     for node in chosen_nodes(scene, before) {
@@ -57,22 +64,61 @@ pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) 
     }
 
     for (node, family, loss) in cases {
+        check_reading(scene, &[before], node, family, &[loss]);
+    }
+}
+
+/// Loses every reading of the nodes that matter to these verdicts, in every way.
+pub(super) fn check_every_loss(scene: &Scene<'_>, verdicts: &[Verdict]) {
+    for node in scene.cluster.nodes.keys() {
+        let mut concerned = Vec::from_iter(verdicts);
+        concerned.retain(|verdict| chosen_nodes(scene, verdict).contains(node));
+        if concerned.is_empty() {
+            continue;
+        }
+
+        for &family in Family::ALL {
+            check_reading(scene, &concerned, node, family, &Loss::all());
+        }
+    }
+}
+
+/// Asks for the verdicts again after each of these losses of one reading. The rules take most of
+/// the time, so they run once for all verdicts, and once for losses that leave the same fact.
+fn check_reading(
+    scene: &Scene<'_>,
+    verdicts: &[&Verdict],
+    node: &NodeName,
+    family: Family,
+    losses: &[Loss],
+) {
+    let mut tried = Vec::new();
+    for &loss in losses {
         let Some(cluster) = without(scene, node, family, loss) else {
             continue;
         };
+        let left = cluster.nodes[node].held(family).cloned();
+        if tried.contains(&left) {
+            continue;
+        }
+        tried.push(left);
+
         let scene = Scene::new(&cluster, scene.now, scene.thresholds, scene.site)
             .with_leases(scene.leases)
             .with_ceph_answers(scene.ceph_answers);
-        let after = check(&scene, &rule::findings(&scene), &before.request);
+        let found = rule::findings(&scene);
 
-        let is_lifted = before.answer == Answer::NoGo && after.answer == Answer::Go;
-        let is_unexplained = after.answer != before.answer && !names(&after, node, family);
-        assert!(
-            !is_lifted && !is_unexplained,
-            "{family:?} of {node} is {loss:?}:\n{}\n{}",
-            before.sentence(),
-            after.sentence()
-        );
+        for before in verdicts {
+            let after = check(&scene, &found, &before.request);
+            let is_lifted = before.answer == Answer::NoGo && after.answer == Answer::Go;
+            let is_unexplained = after.answer != before.answer && !names(&after, node, family);
+            assert!(
+                !is_lifted && !is_unexplained,
+                "{family:?} of {node} is {loss:?}:\n{}\n{}",
+                before.sentence(),
+                after.sentence()
+            );
+        }
     }
 }
 

@@ -4,7 +4,7 @@
 use expect_test::expect;
 use site::{Event, NotSimulated, Simulator, Site};
 
-use super::lost_readings::{check_losses, is_long};
+use super::lost_readings::{check_every_loss, check_losses, is_long};
 use super::{Element, reboot, request};
 use crate::finding::Severity;
 use crate::gate::{Action, Answer, Reason, ReasonKind, Request, check};
@@ -318,7 +318,6 @@ fn lost_readings_never_lift_a_refusal() {
     let mut sites = Site::load_all().unwrap();
     random.shuffle(&mut sites);
     sites.truncate(if is_long() { usize::MAX } else { 3 });
-    let losses = if is_long() { usize::MAX } else { 5 };
 
     for site in sites {
         let healthy = start(site.clone());
@@ -326,18 +325,28 @@ fn lost_readings_never_lift_a_refusal() {
         faults.retain(|event| event.is_fault() && !event.is_hidden(&site));
         random.shuffle(&mut faults);
 
-        for fault in faults.iter().take(2) {
+        let mut tried = 0;
+        while tried < 2 {
+            let fault = faults.pop().expect("too few faults are simulated");
             let (mut simulator, mut fixture) = healthy.clone();
-            match simulator.inject(fault) {
+            match simulator.inject(&fault) {
                 Err(error) if error.is::<NotSimulated>() => continue,
                 injected => injected.unwrap(),
             }
+            tried += 1;
             advance(&mut simulator, &mut fixture, NOTICED_S);
 
             let scene = fixture.scene();
             let found = rule::findings(&scene);
+            let mut verdicts = Vec::new();
             for request in requests(&site) {
-                check_losses(&scene, &check(&scene, &found, &request), losses);
+                let verdict = check(&scene, &found, &request);
+                check_losses(&scene, &verdict, 5);
+                verdicts.push(verdict);
+            }
+            if is_long() {
+                println!("{}: {fault}", site.name);
+                check_every_loss(&scene, &verdicts);
             }
         }
     }
