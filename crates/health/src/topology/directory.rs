@@ -35,7 +35,7 @@ pub(super) struct PeerNetwork {
 }
 
 /// A guest that HA keeps running.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct HaGuest {
     pub(super) node: NodeName,
     pub(super) id: u32,
@@ -101,31 +101,33 @@ impl GuestIndex {
             let Some(service) = started.get(&guest.id) else {
                 continue;
             };
-            self.add_managed(
-                node.name(),
-                guest,
-                allowed_nodes(&rules, service, all).as_ref(),
-            );
+            let managed = HaGuest {
+                node: node.name().clone(),
+                id: guest.id,
+                allowed: allowed_nodes(&rules, service, all),
+                mtu_bytes: None,
+                is_in_trunk: false,
+            };
+            self.add_managed(guest, &managed);
         }
     }
 
     /// Indexes an HA guest by each network and storage that it uses.
-    fn add_managed(&mut self, node: &NodeName, guest: &Guest, allowed: Option<&Vec<NodeName>>) {
-        let mut uses = Vec::new();
+    fn add_managed(&mut self, guest: &Guest, managed: &HaGuest) {
         for (card, network) in cards(guest) {
-            uses.push((network, card.mtu_bytes, false));
-            uses.extend(trunk_networks(card).map(|network| (network, card.mtu_bytes, true)));
-        }
-        uses.extend(storages(guest).map(|id| (Purpose::Storage(id.to_owned()), None, false)));
+            let mut user = managed.clone();
+            user.mtu_bytes = card.mtu_bytes;
+            self.managed.entry(network).or_default().push(user.clone());
 
-        for (purpose, mtu_bytes, is_in_trunk) in uses {
-            self.managed.entry(purpose).or_default().push(HaGuest {
-                node: node.clone(),
-                id: guest.id,
-                allowed: allowed.cloned(),
-                mtu_bytes,
-                is_in_trunk,
-            });
+            user.is_in_trunk = true;
+            for network in trunk_networks(card) {
+                self.managed.entry(network).or_default().push(user.clone());
+            }
+        }
+
+        for id in storages(guest) {
+            let users = self.managed.entry(Purpose::Storage(id.to_owned()));
+            users.or_default().push(managed.clone());
         }
     }
 
