@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use quorate_collector::authorization::refusal::RefusalReason;
@@ -34,19 +35,18 @@ async fn half_open_connections_lock_nobody_out() {
     let fixture = Fixture::open().await;
     let good = fixture.agent("pve-01").await;
     let mut opened = fixture.stream(&good).await.unwrap();
+
+    // On a slow machine, the first connections would time out before the limit is reached.
+    slow_down_clock();
     let mut open = Vec::new();
-    for number in 0..2 * HALF_OPEN {
-        // On a slow machine, the first connections time out before the limit is reached.
-        if number >= HALF_OPEN && fixture.refusals.count(RefusalReason::GaveWay) > 0 {
-            break;
-        }
+    for number in 0..HALF_OPEN {
         let mut tcp = TcpStream::connect(fixture.fleet).await.unwrap();
         if number % 2 == 0 {
             // The write fails if the connection was already evicted.
             let _ = tcp.write_all(SLOW).await;
         }
         open.push(tcp);
-        if number < HALF_OPEN && number % 1_000 == 999 {
+        if number % 1_000 == 999 {
             fixture.assert_serves(&good).await;
         }
     }
@@ -55,8 +55,7 @@ async fn half_open_connections_lock_nobody_out() {
     let line = RefusalReason::GaveWay.sentence();
     fixture.log.line(line).await;
     // All connections above the limit were dropped, without flooding the log.
-    let gone = fixture.refusals.count(RefusalReason::GaveWay)
-        + fixture.refusals.count(RefusalReason::TooSlow);
+    let gone = fixture.refusals.count(RefusalReason::GaveWay);
     assert!(gone >= (HALF_OPEN - 3_072) as u64, "{gone}");
     assert!(fixture.log.count("WARN") < 200);
     assert!(is_over(&mut open[0]).await);
@@ -96,6 +95,20 @@ async fn idle_enrolment_connection_is_closed() {
         .await
         .expect("it is still open");
     fixture.enrol(&token, "pve-01").await.unwrap();
+}
+
+/// Makes tokio's clock at least 20 times slower, and stops it while tasks have work. A paused clock
+/// jumps to the next timer only when the runtime is idle, and no blocking task runs.
+fn slow_down_clock() {
+    const STEP: Duration = Duration::from_millis(1);
+
+    tokio::time::pause();
+    tokio::spawn(async {
+        loop {
+            tokio::time::sleep(STEP).await;
+            let _ = tokio::task::spawn_blocking(|| std::thread::sleep(20 * STEP)).await;
+        }
+    });
 }
 
 async fn is_over(tcp: &mut TcpStream) -> bool {
