@@ -9,7 +9,7 @@ use std::process;
 use anyhow::{Context as _, Result};
 
 use crate::command::{Command, demo};
-use crate::{programs, shell};
+use crate::{deb, programs, shell};
 
 pub(crate) fn to_lab(command: &Command) -> Result<()> {
     let measures = match command {
@@ -50,6 +50,16 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     } else {
         process::Command::new(&lab)
     };
+
+    // Published figures describe what users install. The workspace's build has test features, and
+    // no link-time optimisation.
+    if matches!(command, Command::Bench(bench) if bench.record) {
+        let shipped = deb::release_programs()?;
+        run.env("QUORATE_AGENT", shipped.join("quorate-agent"));
+        run.env("QUORATE_COLLECTOR", shipped.join("quorate-collector"));
+        run.env("QUORATE_TERMINAL", shipped.join("quorate"));
+    }
+
     // The program parses the same arguments with the same definition.
     let error = run.args(args_os().skip(1)).exec();
     Err(error).with_context(|| format!("cannot run {}", lab.display()))

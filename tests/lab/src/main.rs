@@ -11,7 +11,6 @@ mod demo;
 mod machine;
 mod oracle;
 mod pictures;
-mod shipped;
 
 use std::process::ExitCode;
 

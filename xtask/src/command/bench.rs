@@ -1,21 +1,16 @@
 //! `cargo xtask bench`: measures Quorate's resource usage and speed.
 
-use std::path::PathBuf;
-
 /// Benchmark Quorate against similar tools from Debian (needs root and an idle machine)
 #[derive(Debug, clap::Args)]
 pub struct Bench {
     /// Run only these benchmarks
     pub parts: Vec<BenchPart>,
-    /// Write the results to docs
+    /// Measure the programs of a release, which take longer to build, and write the results to docs
     #[arg(long)]
     pub record: bool,
     /// footprint: the duration of the measurement
     #[arg(long, default_value_t = 240)]
     pub seconds: u64,
-    /// footprint, busy: the agent binary to measure, instead of a release build of this tree
-    #[arg(long, value_name = "PATH")]
-    pub agent: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

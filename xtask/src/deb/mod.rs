@@ -137,6 +137,12 @@ pub fn debug_and_next(out: &Path) -> Result<[Vec<PathBuf>; 2]> {
     ])
 }
 
+/// Builds the programs of a release, and returns their directory.
+pub(crate) fn release_programs() -> Result<PathBuf> {
+    let built = programs::build(Profile::Release, &Path::new(OUT).join("work"))?;
+    Ok(built.dir)
+}
+
 /// Packs these programs into `out`. `version` overrides the changelog's version.
 fn pack(built: &Programs, version: Option<&str>, out: &Path) -> Result<Vec<Packed>> {
     progress::step(&format!("packing into {}", out.display()));

@@ -6,12 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use nix::sys::signal::Signal;
-use quorate_tests::{Program, Rack};
-use xtask::command::bench::Bench;
+use quorate_tests::{Program, Rack, agent_binary};
 use xtask::shell;
 
 use super::cost::Meter;
-use super::footprint::{agent_binary, flap};
+use super::footprint::flap;
 use super::uplink::BenchUplink;
 use crate::machine;
 
@@ -22,8 +21,8 @@ const DURATION: Duration = Duration::from_secs(60);
 /// Time for earlier work to finish before measuring.
 const SETTLE: Duration = Duration::from_secs(10);
 
-pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
-    let binary = agent_binary(args)?;
+pub(super) fn run() -> Result<Vec<String>> {
+    let binary = agent_binary()?;
     let mut lines = vec!["| | memory | of a core |\n| --- | --: | --: |".to_owned()];
     let mut add = |what: &str, cost: String| {
         println!("{what}: {cost}");

@@ -9,7 +9,8 @@ use super::Table;
 
 pub(super) fn run() -> Result<Table> {
     let mut run = shell::cargo();
-    run.args(["bench", "--locked", "--quiet", "-p", "quorate-alerts"]);
+    // With `--package`, cargo would select other features, and compile the model again.
+    run.args(["bench", "--locked", "--quiet", "--workspace"]);
     run.args(["--bench", "brain"]);
     let output = run.stderr(Stdio::inherit()).output()?;
 

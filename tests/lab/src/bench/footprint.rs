@@ -1,18 +1,16 @@
 //! The cost of one agent, compared with common monitoring agents. Each runs alone on a node of a
 //! real cluster, with Debian's settings.
 
-use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
-use quorate_tests::{Cable, Program, Rack};
+use quorate_tests::{Cable, Program, Rack, agent_binary};
 use xtask::command::bench::Bench;
 use xtask::shell;
 
 use super::cost::Meter;
 use super::uplink::BenchUplink;
-use crate::shipped;
 
 const LINKS: usize = 2;
 const NODE: &str = "pve-01";
@@ -68,7 +66,7 @@ const OTHERS: [OtherAgent; 4] = [
 pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     shell::need(&OTHERS.map(|other| (other.program, other.package)))?;
     shell::need(&[("curl", "curl")])?;
-    let binary = agent_binary(args)?;
+    let binary = agent_binary()?;
     let mut rack = Rack::new(8, LINKS)?;
     let uplink = BenchUplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
     let _shared = rack.share_etc_pve(&[&[NODE][..], &PARTNERS].concat())?;
@@ -114,11 +112,6 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     );
     lines.push(format!("\nThe quiet agent's {bytes}."));
     Ok(lines)
-}
-
-pub(super) fn agent_binary(args: &Bench) -> Result<PathBuf> {
-    let binary = args.agent.clone().map_or_else(shipped::agent, Ok)?;
-    binary.canonicalize().context("there is no such agent")
 }
 
 /// Cuts or plugs the cable 100 times a second. Returns the number of changes.

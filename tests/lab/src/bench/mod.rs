@@ -69,7 +69,7 @@ fn measure(part: BenchPart, args: &Bench) -> Result<Table> {
     match part {
         BenchPart::Detect => detect::run().map(Table::without_limits),
         BenchPart::Footprint => footprint::run(args).map(Table::without_limits),
-        BenchPart::Busy => busy::run(args).map(Table::without_limits),
+        BenchPart::Busy => busy::run().map(Table::without_limits),
         BenchPart::Ingest => ingest::run().map(Table::without_limits),
         BenchPart::Fleet => fleet::run(),
         BenchPart::Page => page::run(),
