@@ -2,15 +2,16 @@
 # Runs a command on a fresh clone, in a minimal Debian that has only Rust, gcc, Python, sudo and ca-certificates. This finds tools
 # that the project uses without installing them.
 #
-#   plain-debian.sh DIR USER COMMAND
+#   plain-debian.sh DIR USER COMMAND [SUITE]
 #
-# DIR becomes the Debian. USER is root, or the name of a new user with sudo. Needs root.
+# DIR becomes the Debian. USER is root, or the name of a new user with sudo. SUITE is a release such as trixie, by default this
+# machine's. Needs root.
 set -eu
 
-usage="usage: plain-debian.sh DIR USER COMMAND"
+usage="usage: plain-debian.sh DIR USER COMMAND [SUITE]"
 root=${1:?$usage} user=${2:?$usage} command=${3:?$usage}
 # shellcheck disable=SC1091 # a file of the host
-suite=$(. /etc/os-release && echo "$VERSION_CODENAME")
+suite=${4:-$(. /etc/os-release && echo "$VERSION_CODENAME")}
 
 rm -rf --one-file-system "$root"
 mkdir -p "$root"
