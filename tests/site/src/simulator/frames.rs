@@ -139,7 +139,7 @@ impl<'a> Flood<'a> {
         }
 
         let Some(master) = link.master.as_ref().map(IfaceName::as_str) else {
-            // Nobody sends the node's packets to a spare card.
+            // A spare card has no address, so no neighbour sends the node's packets to it.
             let card = self.simulator.site.cards.get(name);
             if tag.is_none() && !card.is_some_and(|card| card.spare) {
                 self.receivers.entry(Station::Node(node)).or_insert(bytes);
