@@ -187,18 +187,25 @@ impl Situation {
     }
 }
 
-/// The kinds of data that the target node itself must report for a verdict.
+/// The kinds of data that can hide a reason to refuse on any node.
 const NEEDED: &[Family] = &[
-    Family::Power,
-    Family::Boot,
     Family::Interfaces,
     Family::Links,
+    Family::Bonds,
+    Family::Bridges,
+    Family::Ovs,
     Family::Tasks,
     Family::Guests,
+    Family::Host,
+    Family::Storage,
     Family::Ha,
-    Family::Ceph,
     Family::Corosync,
+    Family::CorosyncConf,
+    Family::Cmap,
+    Family::Members,
 ];
+const NEEDED_ON_TARGET: &[Family] = &[Family::Power, Family::Boot, Family::Packages, Family::Ceph];
+const NEEDED_ELSEWHERE: &[Family] = &[Family::Journal];
 
 /// The evidence that is missing for a verdict, or `None` if it is complete.
 pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static str> {
@@ -232,18 +239,27 @@ pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static
         }
         Ceph::Listed => {}
     }
-    let is_gap = |fault: &Fault| match fault {
-        Fault::Power { on, state } => *on == target && *state == PowerState::Unknown,
-        Fault::Lost { on, family, .. } => {
-            let is_for_boot = *family == Family::CorosyncConf && question.action != Action::Network;
-            *on == target && (is_for_boot || NEEDED.contains(family))
-        }
-        _ => false,
-    };
+
     let mut faults = situation.faults.iter();
-    faults
-        .any(is_gap)
-        .then_some("a reading of the node itself is missing")
+    faults.find_map(|fault| gap_of(situation, target, fault))
+}
+
+fn gap_of(situation: &Situation, target: u32, fault: &Fault) -> Option<&'static str> {
+    match fault {
+        Fault::Power { on, state } if *on == target && *state == PowerState::Unknown => {
+            Some("the node's boot state is unknown")
+        }
+        Fault::Lost { on, family, .. } if *on == target => {
+            let is_needed = NEEDED.contains(family) || NEEDED_ON_TARGET.contains(family);
+            is_needed.then_some("a reading of the node itself is missing")
+        }
+        Fault::Lost { on, family, .. } => {
+            let is_needed = NEEDED.contains(family) || NEEDED_ELSEWHERE.contains(family);
+            let is_spare = enough_stay(situation, &BTreeSet::from([target, *on]));
+            (is_needed && !is_spare).then_some("a reading of a node that quorum needs is missing")
+        }
+        _ => None,
+    }
 }
 
 impl Situation {

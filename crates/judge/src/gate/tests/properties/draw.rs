@@ -15,8 +15,8 @@ use facts::power::PowerState;
 use facts::report::Family;
 use facts::tasks::TaskKind;
 
-/// The kinds of data that no verdict on a reboot needs.
-const NEVER_NEEDED: &[Family] = &[
+/// The kinds of data that seldom or never decide a verdict.
+const RARE_FAMILIES: &[Family] = &[
     Family::Lldp,
     Family::Ovs,
     Family::Certificates,
@@ -182,7 +182,7 @@ pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
     }
     for _ in 0..random.u32(0..4) {
         let (on, is_failed) = (random.u32(1..=nodes), random.bool());
-        let family = one(random, NEVER_NEEDED);
+        let family = one(random, RARE_FAMILIES);
         situation.faults.push(Fault::Lost {
             on,
             family,
