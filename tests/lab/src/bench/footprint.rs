@@ -70,9 +70,14 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
     let mut rack = Rack::new(8, LINKS)?;
     let uplink = BenchUplink::begin(&mut rack, LINKS, NODE, &binary.to_string_lossy())?;
     let _shared = rack.share_etc_pve(&[&[NODE][..], &PARTNERS].concat())?;
+
+    // Processes of one file share its pages, so the measured agent would count only a part of them.
+    let dir = tempfile::tempdir()?;
+    let copy = dir.path().join("quorate-agent");
+    std::fs::copy(&binary, &copy)?;
     let mut partners = Vec::new();
     for node in PARTNERS {
-        partners.push(rack.start(node, &binary.to_string_lossy(), &["run"])?);
+        partners.push(rack.start(node, &copy.to_string_lossy(), &["run"])?);
     }
 
     let mut programs = vec![rack.start(NODE, &binary.to_string_lossy(), &["run"])?];
