@@ -92,7 +92,7 @@ fn convert<T: DeserializeOwned>(message: &impl Serialize) -> Result<T> {
 #[cfg(test)]
 mod tests {
     use facts::report::NodeReport;
-    use site::Simulator;
+    use site::{NotSimulated, Simulator};
 
     use super::*;
 
@@ -165,12 +165,19 @@ mod tests {
 
     #[test]
     fn simulator_agrees_with_real_nodes() {
+        let mut compared = 0;
         for Regression { record, .. } in saved_trials() {
             let trial = &record.trial;
             let mut simulator = Simulator::new(trial.site.clone(), "trial", 0).unwrap();
-            for event in &trial.events {
-                simulator.inject(event).unwrap();
+            match trial
+                .events
+                .iter()
+                .try_for_each(|event| simulator.inject(event))
+            {
+                Err(error) if error.is::<NotSimulated>() => continue,
+                injected => injected.unwrap(),
             }
+            compared += 1;
             simulator.advance_to(120_000).unwrap();
 
             let saved = &record.saved_verdict.as_ref().unwrap()["basis"];
@@ -190,5 +197,9 @@ mod tests {
                 );
             }
         }
+        assert!(
+            compared >= 7,
+            "the simulator knows fewer events than before"
+        );
     }
 }

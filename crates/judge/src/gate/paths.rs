@@ -382,7 +382,7 @@ fn untested_failover_warnings(
     let mut reasons = Vec::new();
     for ((node, port), untested) in by_port {
         if graph.tested.is_lossy(&(node.clone(), port.clone())) {
-            reasons.push(lossy_takeover_warning(node, port));
+            reasons.push(lossy_takeover_reason(graph, (node, port), &untested));
             continue;
         }
 
@@ -425,11 +425,24 @@ fn keeps_unaffected_corosync_link(
     })
 }
 
+/// Warns of a port that loses packets, and blocks if it would bring a heavy loss to something vital.
 /// The loss has a finding too, but an operator may have accepted that while the port was idle.
-fn lossy_takeover_warning(node: &NodeName, port: &IfaceName) -> Reason {
+fn lossy_takeover_reason(
+    graph: &Graph,
+    (node, port): (&NodeName, &IfaceName),
+    takeovers: &[Takeover<'_>],
+) -> Reason {
+    let mut answer = Answer::Warn;
+    for Takeover { need, stack, .. } in takeovers {
+        let loss = graph.tested.partial_loss_at((node, port), need, stack);
+        if need.is_vital() && loss.is_heavy_loss() {
+            answer = Answer::NoGo;
+        }
+    }
+
     let text = format!("{node} would move traffic to {port}, which loses packets");
     let subject = Element::Iface(node.clone(), port.clone());
-    Reason::warning(ReasonKind::NetworkLost, subject, text)
+    Reason::new(answer, ReasonKind::NetworkLost, subject, text)
         .remedy("Check its cable and its switch port. Then run `quorate network test`.")
 }
 

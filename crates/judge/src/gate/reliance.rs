@@ -69,7 +69,7 @@ fn suspect_node(finding: &Finding) -> Option<&NodeName> {
 }
 
 /// Whether quorum survives the action even if the suspect nodes fail too.
-fn keeps_quorum_without(case: &Case<'_>, suspects: &[&NodeName]) -> bool {
+pub(super) fn keeps_quorum_without(case: &Case<'_>, suspects: &[&NodeName]) -> bool {
     let Ok(mut what_if) = case.scene.what_if() else {
         return false;
     };

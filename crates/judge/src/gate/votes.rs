@@ -4,18 +4,23 @@
 use std::fmt;
 
 use super::case::Case;
+use super::reliance::keeps_quorum_without;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use super::{paths, qdevice};
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::membership::{is_quorate, lacks_quorum};
 use health::state::votes::{self, VoteCount};
+use health::topology::tested::Figures;
+use health::topology::{Graph, PathState};
 use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
 
 /// Proof that the remaining nodes keep their quorum.
@@ -103,6 +108,8 @@ fn simulate_request(
     reasons.extend(slow_regrouping_warning(&outcome));
 
     let kept = remaining_partition(case, before, &outcome, reasons)?;
+    reasons.extend(lossy_voter_warning(case, &what_if.topology().graph));
+
     let before = before?;
     let enough = EnoughVotes {
         before,
@@ -118,6 +125,43 @@ fn simulate_request(
     let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());
     reasons.push(note);
     Some(enough)
+}
+
+/// Warns if quorum would rest on nodes that can drop out at any moment, because of packet loss.
+fn lossy_voter_warning(case: &Case<'_>, graph: &Graph) -> Option<Reason> {
+    let mut lossy = Vec::from_iter(case.remaining_members());
+    lossy.retain(|name| has_only_lossy_links(graph, name));
+
+    let first = *lossy.first()?;
+    if keeps_quorum_without(case, &lossy) {
+        return None;
+    }
+
+    let text = Text::new(
+        format!("quorum would depend on {}", listed(&lossy)),
+        "all corosync links lose packets there",
+    );
+    let reason = Reason::warning(ReasonKind::NodeUnwell, Element::Node(first.clone()), text);
+    Some(reason.remedy("Repair the port that `quorate status` names first."))
+}
+
+/// Whether each of the node's corosync links that is up has a heavy loss.
+fn has_only_lossy_links(graph: &Graph, name: &NodeName) -> bool {
+    let mut has_link = false;
+    for need in graph.needs_of(name) {
+        if !matches!(need.purpose, Purpose::Corosync(_))
+            || graph.state(name, need) == PathState::Down
+        {
+            continue;
+        }
+
+        let loss = graph.tested.partial_loss(name, need);
+        if !loss.is_some_and(Figures::is_heavy_loss) {
+            return false;
+        }
+        has_link = true;
+    }
+    has_link
 }
 
 /// Builds the reason for a request that leaves no spare vote. It is only a note if a small,

@@ -17,7 +17,8 @@ use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::topology::PathState;
+use health::topology::tested::Figures;
+use health::topology::{Need, PathState};
 
 /// The result of one check: an obstacle that does not name its node yet, or nothing.
 type Found = Option<(Cause, Impact)>;
@@ -59,6 +60,7 @@ impl Placement<'_> {
             guest,
             current,
             to,
+            destination: self.node(to),
             transfer,
         };
 
@@ -125,6 +127,8 @@ struct Fit<'a> {
     /// The configuration with which the guest runs now.
     current: &'a GuestConfig,
     to: &'a NodeName,
+    /// The facts of `to`, if it reports.
+    destination: Option<&'a FreshNode<'a>>,
     transfer: Transfer,
 }
 
@@ -197,10 +201,6 @@ impl Fit<'_> {
             Transfer::Recovery => NoStart,
             Transfer::Live | Transfer::Offline => Refused,
         }
-    }
-
-    fn destination(&self) -> Option<&FreshNode<'_>> {
-        self.placement.node(self.to)
     }
 
     /// The impact of something that a migration refuses, but that can exist on the destination too.
@@ -489,7 +489,7 @@ impl Fit<'_> {
         }
 
         let inactive = self
-            .destination()
+            .destination
             .and_then(|node| node.storage()?.inactive.as_ref());
         if inactive.is_some_and(|all| all.contains(id)) || self.is_path_down(self.to, &purpose) {
             return Some((
@@ -506,11 +506,40 @@ impl Fit<'_> {
             return Some((Cause::Broken(purpose), CutOff));
         }
 
+        if !disk.cdrom
+            && let Some(network) = need.or_else(|| self.ceph_network_for(storage))
+            && let Some(lossy) = self.check_packet_loss(network)
+        {
+            return Some(lossy);
+        }
+
         let is_active = inactive.is_some() || self.is_seen_on_destination(id);
         if is_active && storage.is_shared().is_some() {
             return None;
         }
         unknown
+    }
+
+    /// Returns the destination's need for the cluster's own Ceph, if the storage is of that kind.
+    fn ceph_network_for(&self, storage: &StorageConfig) -> Option<&Need> {
+        if !matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs) {
+            return None;
+        }
+        self.placement.graph.need(self.to, &Purpose::CephPublic)
+    }
+
+    /// Checks whether a need of the destination loses packets. A heavy loss counts as an outage,
+    /// unless the guest has it on its own node too.
+    fn check_packet_loss(&self, need: &Need) -> Found {
+        let tested = &self.placement.graph.tested;
+        let loss = tested.partial_loss(self.to, need)?;
+
+        let at_home = self.placement.need(self.from, &need.purpose);
+        let loss_at_home = at_home.and_then(|need| tested.partial_loss(self.from.name(), &need));
+        let is_cut_off = loss.is_heavy_loss() && !loss_at_home.is_some_and(Figures::is_heavy_loss);
+
+        let cause = Cause::Lossy(need.purpose.clone(), loss.loss_percent());
+        Some((cause, if is_cut_off { CutOff } else { Possible }))
     }
 
     /// Whether the guest's own node knows of this storage on the destination.

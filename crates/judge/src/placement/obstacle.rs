@@ -78,6 +78,8 @@ pub enum Cause {
     /// The node does not have this bridge, VLAN or storage.
     Absent(Purpose),
     Broken(Purpose),
+    /// Tests lose this percentage of their packets.
+    Lossy(Purpose, u32),
     /// It is configured, but was never seen working.
     Unproven(Purpose),
     /// The ssh login from the guest's node fails.
@@ -124,6 +126,7 @@ impl Cause {
         match self {
             Self::Absent(purpose)
             | Self::Broken(purpose)
+            | Self::Lossy(purpose, _)
             | Self::Unproven(purpose)
             | Self::Mtu { purpose, .. } => Some(purpose),
             _ => None,
@@ -183,6 +186,17 @@ impl fmt::Display for Obstacle {
             Cause::ReplicationOff => write!(f, "its replication to {node} is disabled"),
             Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
             Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
+            Cause::Lossy(purpose, percent) => {
+                let place = if purpose.is_between_nodes() {
+                    "to"
+                } else {
+                    "on"
+                };
+                write!(
+                    f,
+                    "{purpose} loses about {percent} % of its packets {place} {node}"
+                )
+            }
             Cause::Unproven(purpose) => write!(f, "{purpose} is not known to work on {node}"),
             Cause::Login(failure) => write!(f, "ssh to {node} fails: {}", failure.error),
             Cause::LoginUntested => write!(f, "ssh to {node} is not known to work"),

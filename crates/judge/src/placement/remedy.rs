@@ -57,6 +57,10 @@ impl Obstacle {
             Cause::Unmapped(_) | Cause::Absent(_) | Cause::Broken(_) | Cause::Mtu { .. } => {
                 format!("Repair that on {node}, or {elsewhere}.")
             }
+            Cause::Lossy(..) => {
+                "Repair the port that `quorate status` names, and run `quorate network test`."
+                    .to_owned()
+            }
             Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
             Cause::Login(failure) => login_remedy(node, failure),
             Cause::LoginUntested => {

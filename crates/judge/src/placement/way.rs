@@ -39,8 +39,33 @@ impl Placement<'_> {
                 Cause::Login(failure.clone()),
                 login_impact(failure, transfer),
             )),
-            Some(Login::Works) => check_recent_migration_failure(from, guest),
+            Some(Login::Works) => self
+                .check_migration_loss([from.name(), to], transfer)
+                .or_else(|| check_recent_migration_failure(from, guest)),
         }
+    }
+
+    /// Checks both ends for a heavy loss of packets, with which a live migration may never finish.
+    fn check_migration_loss(
+        &self,
+        ends: [&NodeName; 2],
+        transfer: Transfer,
+    ) -> Option<(Cause, Impact)> {
+        if transfer != Transfer::Live {
+            return None;
+        }
+
+        for node in ends {
+            let dedicated = self.graph.need(node, &Purpose::Migration);
+            if let Some(need) = dedicated.or(self.graph.need(node, &Purpose::Management))
+                && let Some(loss) = self.graph.tested.partial_loss(node, need)
+                && loss.is_heavy_loss()
+            {
+                let cause = Cause::Lossy(need.purpose.clone(), loss.loss_percent());
+                return Some((cause, Possible));
+            }
+        }
+        None
     }
 }
 

@@ -21,6 +21,7 @@ use facts::report::Facts as _;
 const MAX_ARRIVALS: usize = 4_096;
 /// Guests fill packets up to this size, whatever their bridge allows.
 const STANDARD_MTU: u32 = 1_500;
+const HEAVY_LOSS_PERMILLE: u32 = 100;
 
 /// One VLAN on a port. The port is a bond if the switch chooses among its members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -103,6 +104,15 @@ pub struct Figures {
 }
 
 impl Figures {
+    /// Whether so many packets are lost that TCP hardly gets anything through.
+    pub fn is_heavy_loss(self) -> bool {
+        self.loss_permille >= HEAVY_LOSS_PERMILLE
+    }
+
+    pub fn loss_percent(self) -> u32 {
+        self.loss_permille.div_ceil(10).min(100)
+    }
+
     /// Merges in the packet size and the loss of one failed test.
     fn include<P>(&mut self, test: &Observation<P>) {
         self.merge(Self {
@@ -557,6 +567,53 @@ impl Tested {
             }
         }
         None
+    }
+
+    /// Returns the partial loss that a need has, or would have, at this port or bond. A bad cable
+    /// affects all VLANs, so the tests of any of them count.
+    pub fn partial_loss_at(
+        &self,
+        (node, port): (&NodeName, &IfaceName),
+        need: &Need,
+        stack: &Stack,
+    ) -> Figures {
+        let mut worst = Figures::default();
+        for (end, loss) in &self.drops {
+            let is_here = *loss == Loss::Some && end.node == *node && end.port == *port;
+            if is_here && (end.scope == Scope::All || end.carries(need, stack)) {
+                worst.merge(self.figures_at(end));
+            }
+        }
+        worst
+    }
+
+    /// Returns the partial loss that a need cannot avoid: that at the best of its ports in use.
+    pub fn partial_loss(&self, node: &NodeName, need: &Need) -> Option<Figures> {
+        if self.drops.is_empty() {
+            return None;
+        }
+
+        let mut losses = Vec::new();
+        for path in need.paths.iter().filter(|path| !path.is_backup) {
+            let stack = &path.stack;
+            let at_card = match stack.card() {
+                Some(card) => self.partial_loss_at((node, card), need, stack),
+                None => Figures::default(),
+            };
+            if at_card.loss_permille > 0 {
+                losses.push(at_card);
+                continue;
+            }
+
+            for port in &stack.ports {
+                if port.state != PathState::Down && !port.is_standby {
+                    losses.push(self.partial_loss_at((node, &port.name), need, stack));
+                }
+            }
+        }
+
+        let least = losses.into_iter().min_by_key(|loss| loss.loss_permille)?;
+        (least.loss_permille > 0).then_some(least)
     }
 
     /// Whether some of a need's frames are lost on the way to other nodes, at no single port.

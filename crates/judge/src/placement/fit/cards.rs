@@ -45,7 +45,7 @@ impl Fit<'_> {
     fn check_attachment(&self, card: &GuestNet) -> Found {
         let purpose = network_of(card)?;
         let Some(need) = self
-            .destination()
+            .destination
             .and_then(|node| self.placement.need(node, &purpose))
         else {
             return Some((Cause::Unknown(Family::Links), Possible));
@@ -75,6 +75,9 @@ impl Fit<'_> {
         if self.is_lost_on_destination(&purpose) || self.placement.is_broken(self.to, &need) {
             return Some((Cause::Broken(purpose), CutOff));
         }
+        if let Some(lossy) = self.check_packet_loss(&need) {
+            return Some(lossy);
+        }
 
         let at_home = self.placement.need(self.from, &purpose)?;
         let at_home: &Stack = at_home.only_stack()?;
@@ -91,7 +94,7 @@ impl Fit<'_> {
     /// Finds a VLAN of the card's trunks that the guest has now, and would lose.
     fn check_trunks(&self, card: &GuestNet) -> Found {
         let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
-        let destination = self.destination()?;
+        let destination = self.destination?;
 
         let mut found = Vec::new();
         for Trunked { purpose, is_named } in self.placement.trunked_vlans(self.from, card) {

@@ -36,7 +36,7 @@ impl Fit<'_> {
     /// is pinned to.
     fn check_threads(&self, config: &GuestConfig) -> Found {
         let (wanted, pinned) = (config.total_cores(), config.first_pinned_cpu);
-        let there = self.destination().and_then(|node| node.host());
+        let there = self.destination.and_then(|node| node.host());
         let Some(available) = there.and_then(|host| host.cpu_threads) else {
             let (proven, proven_cpu) = if self.stays_on_own_node() {
                 (self.current.total_cores(), self.current.first_pinned_cpu)
@@ -59,7 +59,7 @@ impl Fit<'_> {
         if !config.has_host_cpu || self.transfer != Transfer::Live {
             return None;
         }
-        let there = self.destination().and_then(|node| node.host());
+        let there = self.destination.and_then(|node| node.host());
         let Some(there) = there.filter(|host| host.cpu_threads.is_some()) else {
             return Some((Cause::Unknown(Family::Host), Possible));
         };
@@ -70,7 +70,7 @@ impl Fit<'_> {
     }
 
     fn check_kvm(&self, config: &GuestConfig) -> Found {
-        if config.is_emulated || self.destination()?.host()?.has_kvm {
+        if config.is_emulated || self.destination?.host()?.has_kvm {
             return None;
         }
 
@@ -83,7 +83,7 @@ impl Fit<'_> {
     /// the version is that of the QEMU which first started the VM, and is unknown.
     fn check_qemu(&self, config: &GuestConfig) -> Found {
         let wanted = config.machine_version?;
-        let node = self.destination()?;
+        let node = self.destination?;
         if node.packages().is_none() && !self.stays_on_own_node() {
             return Some((Cause::Unknown(Family::Packages), Possible));
         }
@@ -97,7 +97,7 @@ impl Fit<'_> {
         let wanted_mib = config.memory_mib?;
         let current_mib = self.current.memory_mib.unwrap_or(0);
 
-        let memory = self.destination()?.host()?.memory.as_ref()?;
+        let memory = self.destination?.host()?.memory.as_ref()?;
         let mut free_mib = memory.available_bytes >> 20;
         if self.stays_on_own_node() {
             free_mib = free_mib

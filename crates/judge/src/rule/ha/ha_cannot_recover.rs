@@ -118,7 +118,11 @@ fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
     };
 
     match &obstacle.cause {
-        Cause::Broken(_) | Cause::Mtu { .. } | Cause::Replication | Cause::Unknown(_) => None,
+        Cause::Broken(_)
+        | Cause::Lossy(..)
+        | Cause::Mtu { .. }
+        | Cause::Replication
+        | Cause::Unknown(_) => None,
         // A node can lack a bridge on purpose, but a VLAN that is missing on one is a fault.
         Cause::Absent(Purpose::Guests { bridge, .. }) => scene
             .node(&obstacle.node)?

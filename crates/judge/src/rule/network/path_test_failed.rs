@@ -32,9 +32,6 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "no test fails there any more",
 });
 
-/// From this share of lost packets, TCP hardly gets anything through.
-const CRITICAL_PERMILLE: u32 = 100;
-
 const VXLAN_REMEDY: &str = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the \
                             zone's peers on all nodes.";
 
@@ -181,19 +178,19 @@ fn vxlan_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Findin
 fn partial_loss_finding(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Finding {
     let needs = place.needs(graph);
     let purposes = BTreeSet::from_iter(needs.iter().map(|(_, need)| &need.purpose));
-    let permille = place.test_figures(graph).loss_permille.min(1_000);
-    let share = match permille {
+    let figures = place.test_figures(graph);
+    let share = match figures.loss_percent() {
         0 => "the packets of some nodes".to_owned(),
-        _ => format!("about {} % of the test packets", permille.div_ceil(10)),
+        percent => format!("about {percent} % of the test packets"),
     };
 
-    let (name, remedy) = lossy_name_and_remedy(graph, place, permille);
+    let (name, remedy) = lossy_name_and_remedy(graph, place, figures.loss_permille);
     let mut text = Text::new(format!("{name} loses packets"), share).and(&place.detail);
     if !purposes.is_empty() {
         text = text.and(&format!("it carries {}", purpose::listed(purposes)));
     }
 
-    let is_heavy = permille >= CRITICAL_PERMILLE && needs.iter().any(|(_, need)| need.is_vital());
+    let is_heavy = figures.is_heavy_loss() && needs.iter().any(|(_, need)| need.is_vital());
     let severity = if is_heavy {
         Severity::Critical
     } else {

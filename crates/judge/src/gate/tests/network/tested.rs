@@ -3,7 +3,35 @@
 use super::*;
 use facts::bond::HashPolicy;
 use facts::network_tests::Delivery;
-use health::cluster::tested_testing::{bad_end, bad_port, test_echoes, test_frames};
+use health::cluster::tested_testing::{bad_end, bad_port, set_echoes, test_echoes, test_frames};
+
+/// Lowers the loss of all tests to 3 %.
+fn lighten_loss(fixture: &mut ClusterFixture) {
+    fixture.edit_all(|_, report| {
+        let tests = value(&mut report.tests);
+        for echo in &mut tests.echoes {
+            echo.loss_permille = echo.loss_permille.min(Some(30));
+        }
+        for arrival in tests
+            .frames
+            .iter_mut()
+            .flat_map(|frames| &mut frames.arrivals)
+        {
+            arrival.loss_permille = arrival.loss_permille.min(Some(30));
+        }
+    });
+}
+
+/// Returns what a reboot of pve-01 is told by the reasons of one kind.
+fn reboot_reasons(fixture: &ClusterFixture, kind: ReasonKind) -> String {
+    let mut lines = Vec::new();
+    for reason in reboot(fixture, "pve-01").reasons {
+        if reason.kind == kind {
+            lines.push(format!("{}: {}", reason.answer, reason.text));
+        }
+    }
+    lines.join("\n")
+}
 
 #[test]
 fn recent_frame_tests_prove_standby_ports() {
@@ -84,8 +112,15 @@ fn lossy_bond_member_is_named_before_it_takes_over() {
         let mut reasons = take_down(&fixture, "sw-a").reasons;
         reasons.retain(|reason| reason.kind == ReasonKind::NetworkLost);
         let [reason] = reasons.try_into().unwrap();
-        assert_eq!(reason.answer, Answer::Warn);
+        assert_eq!(reason.answer, Answer::NoGo);
         assert_eq!(reason.subject, port("pve-02", "nic1"));
+
+        lighten_loss(&mut fixture);
+        expect(
+            &take_down(&fixture, "sw-a"),
+            Answer::Warn,
+            ReasonKind::NetworkLost,
+        );
     }
 }
 
@@ -146,6 +181,90 @@ fn guest_does_not_move_to_a_port_that_failed_its_test() {
         assert!(!is_stranded((2, 1)), "{vlan}: a standby port");
         assert!(!is_stranded((1, 0)), "{vlan}: the node that it leaves");
     }
+}
+
+#[test]
+fn guest_does_not_move_to_a_node_that_loses_packets() {
+    for mut fixture in [
+        stock(3),
+        separate(),
+        trunk(ACTIVE_BACKUP),
+        trunk(LACP),
+        open_vswitch(),
+    ] {
+        migrate_by_ha(&mut fixture);
+        set_echoes(&mut fixture, "", bad_end(2, Delivery::Lossy));
+        expect(
+            &reboot(&fixture, "pve-01"),
+            Answer::NoGo,
+            ReasonKind::GuestStranded,
+        );
+
+        lighten_loss(&mut fixture);
+        expect(
+            &reboot(&fixture, "pve-01"),
+            Answer::Warn,
+            ReasonKind::GuestStranded,
+        );
+    }
+}
+
+#[test]
+fn guest_on_ceph_does_not_move_to_a_node_that_loses_ceph_packets() {
+    let site = format!(
+        "extends = 'simulated/four-cards'\nrings = ['10.20.0.{{n}}']\nceph = '10.40.0.{{n}}'\n\
+         files.'/etc/network/interfaces' = '''{STOCK}{SEPARATE}'''\n"
+    );
+    let mut fixture: ClusterFixture =
+        health::cluster::testing::ClusterFixture::of_site(&site).into();
+    fixture.edit_all(|_, report| {
+        let config = value(&mut report.guests).here[0].config.as_mut().unwrap();
+        for disk in &mut config.disks {
+            disk.storage = Some("rbd".to_owned());
+        }
+    });
+    migrate_by_ha(&mut fixture);
+    assert_eq!(reboot_reasons(&fixture, ReasonKind::GuestStranded), "");
+
+    set_echoes(&mut fixture, "10.40.", bad_end(2, Delivery::Lossy));
+    expect![[r#"NO-GO: HA would move VM 101 "web-1" to pve-02: Ceph's public network loses about 30 % of its packets to pve-02"#]].assert_eq(&reboot_reasons(&fixture, ReasonKind::GuestStranded));
+}
+
+#[test]
+fn packet_loss_counts_where_a_move_would_meet_it() {
+    let with_loss = |cards: &[(u32, u32)]| {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        migrate_by_ha(&mut fixture);
+        // The guest does not use this VLAN.
+        test_frames(&mut fixture, None, |from, to, vlan| {
+            match vlan == 20 && (cards.contains(&from) || cards.contains(&to)) {
+                true => Delivery::Lossy,
+                false => Delivery::Passed,
+            }
+        });
+        reboot_reasons(&fixture, ReasonKind::GuestStranded)
+    };
+    let (source, destination, second_choice, standby) = ((1, 0), (2, 0), (3, 0), (2, 1));
+
+    expect![[r#"NO-GO: HA would move VM 101 "web-1" to pve-02: storage nas loses about 30 % of its packets on pve-02"#]].assert_eq(&with_loss(&[destination]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-03: storage nas loses about 30 % of its packets on pve-03; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[second_choice]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: the management network loses about 30 % of its packets to pve-02; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[source]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: storage nas loses about 30 % of its packets on pve-02; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[source, destination]));
+    assert_eq!(with_loss(&[standby]), "");
+}
+
+#[test]
+fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
+    let with_loss = |mut fixture: ClusterFixture, subnet, node| {
+        set_echoes(&mut fixture, subnet, bad_end(node, Delivery::Lossy));
+        reboot_reasons(&fixture, ReasonKind::NodeUnwell)
+    };
+
+    expect!["WARN: quorum would depend on pve-02: all corosync links lose packets there"]
+        .assert_eq(&with_loss(stock(3), "", 2));
+    assert_eq!(with_loss(stock(3), "", 1), "", "the target");
+    assert_eq!(with_loss(stock(5), "", 2), "", "a spare vote");
+    assert_eq!(with_loss(separate(), "10.20.", 2), "", "a second link");
 }
 
 #[test]
