@@ -68,9 +68,17 @@ impl<'a> FaultGroup<'a> {
     }
 
     /// Returns the most severe of `members`, then the most urgent. Among equals the cause wins,
-    /// then the oldest.
+    /// then a fault of the whole cluster, then the oldest.
     pub fn worst_of(&self, members: impl Iterator<Item = &'a Fault>) -> Option<&'a Fault> {
-        members.max_by_key(|fault| (fault.rank(), fault.id == self.cause.id, Reverse(fault.id)))
+        members.max_by_key(|fault| {
+            let is_cause = fault.id == self.cause.id;
+            (
+                fault.rank(),
+                is_cause,
+                fault.is_cluster_wide(),
+                Reverse(fault.id),
+            )
+        })
     }
 }
 

@@ -271,3 +271,34 @@ fn muting_a_cause_stops_reminders_of_its_worst_effect() {
     let over = pipeline.chat.incidents.incident(1).unwrap();
     assert_eq!((over.is_open(), over.lead.rule), (false, both[1].rule));
 }
+
+#[test]
+fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
+    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE;
+    let [cause, of_node] = cause_and_effect(
+        (rule::link::port_down::RULE, Severity::Critical),
+        (quorum_lost, Severity::Critical),
+    );
+    let of_cluster = finding_of(
+        quorum_lost,
+        Severity::Critical,
+        Element::Cluster,
+        "no quorum",
+    )
+    .with_symptoms(of_node.symptoms.clone());
+
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    let [first] = pipeline
+        .run(&[cause.clone(), of_node], &[0, 4])
+        .try_into()
+        .unwrap();
+    assert_eq!(first.text.headline, EFFECT);
+
+    let [worse] = pipeline
+        .run(&[cause, of_cluster], &[1, 4, 61])
+        .try_into()
+        .unwrap();
+    assert_eq!(worse.kind, MessageKind::Worse);
+    assert_eq!(worse.text.headline, "no quorum");
+}
