@@ -156,19 +156,31 @@ impl Collector {
 
     /// Like `run`, with more variables in the environment, each as `NAME=VALUE`.
     pub fn run_with(&mut self, rack: &Rack, variables: &[&str]) -> Result<()> {
+        self.run_through(rack, "env", variables)
+    }
+
+    /// Like `run`, through a program that executes its last arguments.
+    fn run_through(&mut self, rack: &Rack, wrapper: &str, options: &[&str]) -> Result<()> {
         let binary = collector_binary()?;
         let binary = binary.to_string_lossy();
-        let program = match variables {
-            [] => rack.start(self.station, &binary, &["run"])?,
-            _ => rack.start(
-                self.station,
-                "env",
-                &[variables, &[&*binary, "run"][..]].concat(),
-            )?,
-        };
+        let program = rack.start(
+            self.station,
+            wrapper,
+            &[options, &[&*binary, "run"]].concat(),
+        )?;
         self.wait_for_port(rack, FLEET_PORT, &program)?;
         self.running = Some(program);
         Ok(())
+    }
+
+    /// Restarts the collector as an ordinary user.
+    pub fn restart_unprivileged(&mut self, rack: &Rack) -> Result<()> {
+        self.end()?;
+
+        let script = format!("chown -R nobody:nogroup {STATE} && chmod a+rx {STATE}/..");
+        output(rack.command(self.station, "sh")?, &["-c", &script])?;
+        let user = ["--reuid=nobody", "--regid=nogroup", "--clear-groups"];
+        self.run_through(rack, "setpriv", &user)
     }
 
     /// Kills the collector with SIGKILL.

@@ -21,7 +21,9 @@ const MEASURE: Duration = Duration::from_hours(1);
 pub(super) fn run() -> Result<Table> {
     let mut rack = Rack::new(NODES, LINKS)?;
     give_cluster_id(&rack, CLUSTER_ID)?;
-    let (collector, disk) = Collector::start_on_disk(&mut rack, LINKS, DISK_MIB)?;
+    let (mut collector, disk) = Collector::start_on_disk(&mut rack, LINKS, DISK_MIB)?;
+    // As root, SQLite would set the owner of its log each time, which the packaged service never does.
+    collector.restart_unprivileged(&rack)?;
     let _agents = Agent::on_every_node(&rack, &collector)?;
     collector.wait_for_agents(&rack, NODES)?;
     sleep(SETTLE);
