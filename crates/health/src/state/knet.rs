@@ -262,7 +262,7 @@ pub fn link_measures<'a>(
         .iter()
         .filter_map(|node| node.cmap())
         .flat_map(|cmap| cmap.below(STATISTICS));
-    if !entries.any(|(key, value)| key.ends_with(field) && value.as_count() >= Some(limit)) {
+    if !entries.any(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field)) {
         return by_pair;
     }
     let Some((_, conf)) = nodelist(nodes) else {

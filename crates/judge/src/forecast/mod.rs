@@ -153,10 +153,10 @@ impl<'a> Forecaster<'a> {
         all
     }
 
-    /// Adds the effects on guests to the outcome of a simulated failure.
-    pub fn forecast(&mut self, mut outcome: Outcome) -> Forecast {
-        let mut affected = self.guests_affected_on_running_nodes(&outcome);
-        if let Some(crash) = Crash::of(&outcome) {
+    /// Returns the effect of a simulated failure on each guest that it affects, ordered by id.
+    pub(crate) fn affected_guests(&mut self, outcome: &Outcome) -> Vec<GuestForecast> {
+        let mut affected = self.guests_affected_on_running_nodes(outcome);
+        if let Some(crash) = Crash::of(outcome) {
             affected.extend(self.after(&crash));
         }
 
@@ -165,7 +165,12 @@ impl<'a> Forecaster<'a> {
         for forecast in affected {
             guests.insert(forecast.guest.id, forecast);
         }
-        let guests = Vec::from_iter(guests.into_values());
+        Vec::from_iter(guests.into_values())
+    }
+
+    /// Adds the effects on guests to the outcome of a simulated failure.
+    pub fn forecast(&mut self, mut outcome: Outcome) -> Forecast {
+        let guests = self.affected_guests(&outcome);
 
         for guest in &guests {
             let (rank, worst) = match guest.effect {

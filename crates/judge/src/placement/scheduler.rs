@@ -145,12 +145,13 @@ pub(super) struct Scheduler<'p, 'a> {
 
 impl<'p, 'a> Scheduler<'p, 'a> {
     pub(super) fn new(placement: &'p Placement<'a>, ha: &'a Ha, online: Vec<&'a NodeName>) -> Self {
+        let positions = positions(ha);
         let mut scheduler = Self {
             placement,
             online,
-            certain: positions(ha),
+            certain: positions.clone(),
             undecided: BTreeMap::new(),
-            expected: positions(ha),
+            expected: positions,
             loads: None,
             free_mib: placement.free_mib(),
             moved_mib: BTreeMap::new(),
@@ -303,7 +304,7 @@ impl<'p, 'a> Scheduler<'p, 'a> {
 
         match predicted {
             Some(first) => {
-                choices.sort_by_key(|choice| (choice.node != first, self.load(choice.node)))
+                choices.sort_by_cached_key(|choice| (choice.node != first, self.load(choice.node)))
             }
             None => choices.sort_by_key(Choice::impact),
         }

@@ -89,7 +89,7 @@ fn simulate_each_crash(scene: &Scene<'_>, nodes: &[FreshNode<'_>]) -> Option<Sur
             continue;
         };
 
-        let mut guests = forecaster.forecast(outcome).guests;
+        let mut guests = forecaster.affected_guests(&outcome);
         guests.retain(|forecast| forecast.guest.node == *node.name());
 
         for forecast in guests {

@@ -223,9 +223,13 @@ fn orphaned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<Problem>
 /// Finds cards that a kernel of another series can rename.
 fn unpinned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<Problem> {
     let next = &kernels.next.as_ref()?.version;
+    if is_same_series(next, &kernels.running) {
+        return None;
+    }
+
     let unpinned = cards.iter().filter(|card| can_be_renamed(kernels, card));
     let names = listed(unpinned.map(|card| &card.name));
-    if names.is_empty() || is_same_series(next, &kernels.running) {
+    if names.is_empty() {
         return None;
     }
 
