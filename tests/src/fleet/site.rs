@@ -151,6 +151,7 @@ impl DemoSite {
             site: self.clone(),
             node: Node(number),
             last_read: None,
+            interval: READ_EVERY,
             report: NodeReport::never_heard(),
         }
     }
@@ -163,6 +164,7 @@ pub(super) struct DemoNode {
     node: Node,
     /// The site's revision and the time at which `report` was read.
     last_read: Option<(u64, Instant)>,
+    interval: Duration,
     report: NodeReport,
 }
 
@@ -186,11 +188,13 @@ impl DemoNode {
         let simulator = self.site.now()?;
         if let Some((revision, at)) = self.last_read
             && revision == simulator.revision()
-            && at.elapsed() < READ_EVERY
+            && at.elapsed() < self.interval
         {
             return Ok(None);
         }
-        self.last_read = Some((simulator.revision(), Instant::now()));
+
+        let (began, nodes) = (Instant::now(), u32::try_from(simulator.site().nodes)?);
+        self.last_read = Some((simulator.revision(), began));
         let (report, boot_id) = (simulator.report(self.node)?, simulator.boot_id(self.node));
         drop(simulator);
 
@@ -213,6 +217,10 @@ impl DemoNode {
             }
         }
         self.report = report;
+
+        // All nodes share one process. On a slow machine, their readings must leave half of the
+        // time to their connections, or those time out.
+        self.interval = READ_EVERY.max(began.elapsed() * nodes * 2);
         Ok(Some(update))
     }
 }
