@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Health, State, Status, knet};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
-use crate::topology::{Need, PathState, Stack, endpoints};
+use crate::topology::{Need, Stack, endpoints};
 
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;
@@ -366,7 +366,7 @@ fn receiving_interfaces(stack: &Stack) -> impl Iterator<Item = (&IfaceName, Opti
     }
 
     for port in &stack.ports {
-        if port.state != PathState::Down && !port.is_standby {
+        if port.is_in_use() {
             places.push((&port.name, stack.outer_vlan()));
         }
     }

@@ -57,6 +57,13 @@ pub struct StackPort {
     pub peer: Option<NodeName>,
 }
 
+impl StackPort {
+    /// Whether the port carries traffic now, as far as is known.
+    pub fn is_in_use(&self) -> bool {
+        self.state != PathState::Down && !self.is_standby
+    }
+}
+
 /// How the ports of a stack are combined.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum PortGrouping {

@@ -60,7 +60,7 @@ pub(super) fn evaluate(
     reasons.extend(unread);
     reasons.extend(unplaced_server_warnings(case, what_if, when_down));
     reasons.extend(when_down.networks.iter().map(corosync_link_down_note));
-    reasons.extend(untested_failover_warnings(case, what_if, when_down));
+    reasons.extend(failover_reasons(case, what_if, when_down));
     if when_down.is_quorum_kept() == Certainty::Yes {
         reasons.extend(blackholing_switch_warning(case, what_if));
     }
@@ -347,12 +347,8 @@ fn corosync_link_down_note(loss: &NetworkLoss) -> Reason {
     Reason::note(ReasonKind::PathsGone, Element::Network(loss.link), text)
 }
 
-/// Warns of each port that would take over traffic that it was never seen carrying.
-fn untested_failover_warnings(
-    case: &Case<'_>,
-    what_if: &mut WhatIf,
-    when_down: &Outcome,
-) -> Vec<Reason> {
+/// Returns a reason for each port that would take over traffic that it is not known to carry well.
+fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) -> Vec<Reason> {
     let Ok(failed) = what_if.failed(&Hypothesis::down(case.request.parts())) else {
         return Vec::new();
     };
@@ -398,7 +394,7 @@ fn untested_failover_warnings(
     reasons
 }
 
-/// Whether one of the node's corosync links is left alone. Corosync then needs no standby port.
+/// Whether one of the node's good corosync links is left alone. Corosync then needs no standby port.
 fn keeps_unaffected_corosync_link(
     case: &Case<'_>,
     graph: &Graph,
@@ -421,6 +417,7 @@ fn keeps_unaffected_corosync_link(
         !moves
             && !is_lost
             && graph.state(name, need) == PathState::Up
+            && !graph.tested.has_heavy_loss(name, need)
             && case.health.traced_need_status(name, need).state.is_usable()
     })
 }

@@ -10,7 +10,7 @@ use crate::text::Text;
 use facts::name::NodeName;
 use health::cluster::witness;
 use health::element::Element;
-use health::whatif::{Certainty, Hypothesis};
+use health::whatif::{Certainty, Hypothesis, WhatIf};
 
 /// The suspect nodes that the action relies on, each with the reason.
 #[derive(Debug, Default)]
@@ -31,7 +31,9 @@ impl Reliance {
         for name in guest_destinations(case) {
             reliance.0.insert(name, "guests move to it");
         }
-        if !keeps_quorum_without(case, &suspects) {
+
+        let what_if = case.scene.what_if();
+        if !what_if.is_ok_and(|mut what_if| keeps_quorum_without(case, &mut what_if, &suspects)) {
             for name in suspects {
                 reliance.0.insert(name.clone(), "its vote is needed");
             }
@@ -69,11 +71,11 @@ fn suspect_node(finding: &Finding) -> Option<&NodeName> {
 }
 
 /// Whether quorum survives the action even if the suspect nodes fail too.
-pub(super) fn keeps_quorum_without(case: &Case<'_>, suspects: &[&NodeName]) -> bool {
-    let Ok(mut what_if) = case.scene.what_if() else {
-        return false;
-    };
-
+pub(super) fn keeps_quorum_without(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    suspects: &[&NodeName],
+) -> bool {
     let nodes = suspects.iter().map(|name| Element::Node((*name).clone()));
     let outcome = what_if.simulate(&Hypothesis::down(case.request.parts().chain(nodes)));
     outcome.is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes)

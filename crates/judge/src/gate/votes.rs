@@ -19,9 +19,8 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::membership::{is_quorate, lacks_quorum};
 use health::state::votes::{self, VoteCount};
-use health::topology::tested::Figures;
 use health::topology::{Graph, PathState};
-use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
+use health::whatif::{Certainty, Hypothesis, NetworkLoss, Outcome, Partition, WhatIf};
 
 /// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]
@@ -108,7 +107,7 @@ fn simulate_request(
     reasons.extend(slow_regrouping_warning(&outcome));
 
     let kept = remaining_partition(case, before, &outcome, reasons)?;
-    reasons.extend(lossy_voter_warning(case, &what_if.topology().graph));
+    reasons.extend(lossy_voter_warning(case, &mut what_if, &outcome.networks));
 
     let before = before?;
     let enough = EnoughVotes {
@@ -127,36 +126,49 @@ fn simulate_request(
     Some(enough)
 }
 
-/// Warns if quorum would rest on nodes that can drop out at any moment, because of packet loss.
-fn lossy_voter_warning(case: &Case<'_>, graph: &Graph) -> Option<Reason> {
+/// Warns of nodes that can drop out at any moment because of packet loss, if quorum would rest on
+/// them, or if the request takes their last good link.
+fn lossy_voter_warning(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    lost: &[NetworkLoss],
+) -> Option<Reason> {
     let mut lossy = Vec::from_iter(case.remaining_members());
-    lossy.retain(|name| has_only_lossy_links(graph, name));
-
-    let first = *lossy.first()?;
-    if keeps_quorum_without(case, &lossy) {
+    lossy.retain(|name| has_only_lossy_links(&what_if.topology().graph, name, lost));
+    if lossy.is_empty() {
         return None;
     }
 
+    let headline = if keeps_quorum_without(case, what_if, &lossy) {
+        // The request changes nothing for a node that has no good link now.
+        lossy.retain(|name| !has_only_lossy_links(&what_if.topology().graph, name, &[]));
+        format!("{} could drop out of the cluster", listed(&lossy))
+    } else {
+        format!("quorum would depend on {}", listed(&lossy))
+    };
+
+    let first = *lossy.first()?;
     let text = Text::new(
-        format!("quorum would depend on {}", listed(&lossy)),
-        "all corosync links lose packets there",
+        headline,
+        "every corosync link that stays up loses packets there",
     );
     let reason = Reason::warning(ReasonKind::NodeUnwell, Element::Node(first.clone()), text);
     Some(reason.remedy("Repair the port that `quorate status` names first."))
 }
 
-/// Whether each of the node's corosync links that is up has a heavy loss.
-fn has_only_lossy_links(graph: &Graph, name: &NodeName) -> bool {
+/// Whether each of the node's corosync links that is up, and not `lost`, has a heavy loss.
+fn has_only_lossy_links(graph: &Graph, name: &NodeName, lost: &[NetworkLoss]) -> bool {
     let mut has_link = false;
     for need in graph.needs_of(name) {
-        if !matches!(need.purpose, Purpose::Corosync(_))
-            || graph.state(name, need) == PathState::Down
-        {
+        let Purpose::Corosync(link) = need.purpose else {
+            continue;
+        };
+        let is_lost = lost.iter().any(|loss| loss.link == link);
+        if is_lost || graph.state(name, need) == PathState::Down {
             continue;
         }
 
-        let loss = graph.tested.partial_loss(name, need);
-        if !loss.is_some_and(Figures::is_heavy_loss) {
+        if !graph.tested.has_heavy_loss(name, need) {
             return false;
         }
         has_link = true;

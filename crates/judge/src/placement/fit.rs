@@ -17,7 +17,6 @@ use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::topology::tested::Figures;
 use health::topology::{Need, PathState};
 
 /// The result of one check: an obstacle that does not name its node yet, or nothing.
@@ -535,8 +534,8 @@ impl Fit<'_> {
         let loss = tested.partial_loss(self.to, need)?;
 
         let at_home = self.placement.need(self.from, &need.purpose);
-        let loss_at_home = at_home.and_then(|need| tested.partial_loss(self.from.name(), &need));
-        let is_cut_off = loss.is_heavy_loss() && !loss_at_home.is_some_and(Figures::is_heavy_loss);
+        let has_it_now = at_home.is_some_and(|need| tested.has_heavy_loss(self.from.name(), &need));
+        let is_cut_off = loss.is_heavy_loss() && !has_it_now;
 
         let cause = Cause::Lossy(need.purpose.clone(), loss.loss_percent());
         Some((cause, if is_cut_off { CutOff } else { Possible }))

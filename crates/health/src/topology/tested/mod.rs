@@ -606,7 +606,7 @@ impl Tested {
             }
 
             for port in &stack.ports {
-                if port.state != PathState::Down && !port.is_standby {
+                if port.is_in_use() {
                     losses.push(self.partial_loss_at((node, &port.name), need, stack));
                 }
             }
@@ -614,6 +614,11 @@ impl Tested {
 
         let least = losses.into_iter().min_by_key(|loss| loss.loss_permille)?;
         (least.loss_permille > 0).then_some(least)
+    }
+
+    pub fn has_heavy_loss(&self, node: &NodeName, need: &Need) -> bool {
+        self.partial_loss(node, need)
+            .is_some_and(Figures::is_heavy_loss)
     }
 
     /// Whether some of a need's frames are lost on the way to other nodes, at no single port.
@@ -694,7 +699,7 @@ impl Tested {
         }
 
         let mut active = Vec::from_iter(&stack.ports);
-        active.retain(|port| port.state != PathState::Down && !port.is_standby);
+        active.retain(|port| port.is_in_use());
         !active.is_empty()
             && active
                 .iter()

@@ -260,11 +260,29 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
         reboot_reasons(&fixture, ReasonKind::NodeUnwell)
     };
 
-    expect!["WARN: quorum would depend on pve-02: all corosync links lose packets there"]
-        .assert_eq(&with_loss(stock(3), "", 2));
+    expect![
+        "WARN: quorum would depend on pve-02: every corosync link that stays up loses packets there"
+    ]
+    .assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
     assert_eq!(with_loss(stock(5), "", 2), "", "a spare vote");
     assert_eq!(with_loss(separate(), "10.20.", 2), "", "a second link");
+}
+
+#[test]
+fn clean_corosync_link_does_not_count_if_the_action_takes_it_down() {
+    let mut fixture = separate();
+    set_echoes(&mut fixture, "10.20.", bad_end(2, Delivery::Lossy));
+
+    let warnings = |switch| {
+        let mut reasons = take_down(&fixture, switch).reasons;
+        reasons.retain(|reason| reason.kind == ReasonKind::NodeUnwell);
+        Vec::from_iter(reasons.into_iter().map(|reason| reason.text.headline))
+    };
+
+    assert_eq!(warnings("sw-m"), ["pve-02 could drop out of the cluster"]);
+    assert!(warnings("sw-c").is_empty(), "the link that loses packets");
+    assert!(warnings("sw-g").is_empty(), "no corosync link");
 }
 
 #[test]
