@@ -1,6 +1,7 @@
 //! Checks that all other nodes are members, and that none is shutting down or booting.
 
 use super::case::Case;
+use super::reliance::guest_destinations;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use crate::answer::Answer;
@@ -82,13 +83,14 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     (is_known && silent.len() < 2).then_some(AllThere(()))
 }
 
-/// One silent agent on a member is a warning. Several leave too much unknown.
+/// One silent agent on a member is a warning, unless guests move there. Several leave too much
+/// unknown.
 fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let port = silent.iter().find_map(|name| case.cause_of_silence(name));
     let (reason, remedy) = match silent {
         [] => return None,
         [name] => (
-            silent_agent_warning(name),
+            silent_agent_reason(case, name),
             format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
         ),
         several => (
@@ -99,12 +101,19 @@ fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason>
     Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
 }
 
-fn silent_agent_warning(name: &NodeName) -> Reason {
+fn silent_agent_reason(case: &Case<'_>, name: &NodeName) -> Reason {
+    let subject = Element::Node(name.clone());
     let text = Text::new(
         format!("the agent on {name} does not report"),
         format!("{name} is up, but Quorate cannot check its health"),
     );
-    Reason::warning(ReasonKind::AgentSilent, Element::Node(name.clone()), text)
+
+    // Whatever cuts off the agent can cut off a guest too.
+    if guest_destinations(case).contains(name) {
+        let text = text.and("HA can move guests to it");
+        return Reason::missing(ReasonKind::AgentSilent, subject, text);
+    }
+    Reason::warning(ReasonKind::AgentSilent, subject, text)
 }
 
 /// Builds the UNKNOWN reason for several silent agents. It outweighs the warning about a failed

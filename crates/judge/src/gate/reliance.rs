@@ -82,7 +82,7 @@ pub(super) fn keeps_quorum_without(
 }
 
 /// Returns the nodes to which HA moves guests. Where its choice is unknown, all candidates count.
-fn guest_destinations(case: &Case<'_>) -> Vec<NodeName> {
+pub(super) fn guest_destinations(case: &Case<'_>) -> Vec<NodeName> {
     let mut receivers = Vec::new();
     let witness = witness::quorate(&case.fresh_nodes).into_iter().next();
     let Some(witness) = witness.filter(|_| case.request.action.stops_guests()) else {

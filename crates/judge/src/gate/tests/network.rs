@@ -315,6 +315,17 @@ fn agent_behind_a_dead_card_is_not_to_be_restarted() {
 }
 
 #[test]
+fn guest_does_not_move_to_a_node_whose_agent_is_silent() {
+    // HA moves the guest of pve-01 to pve-02.
+    for (silent, answer) in [("pve-02", Answer::Unknown), ("pve-05", Answer::Warn)] {
+        let mut fixture = stock(5);
+        migrate_by_ha(&mut fixture);
+        fixture.connection(silent, ConnectionState::Silent);
+        expect(&reboot(&fixture, "pve-01"), answer, ReasonKind::AgentSilent);
+    }
+}
+
+#[test]
 fn last_member_of_an_open_vswitch_bond_is_refused() {
     let mut fixture = open_vswitch();
     pull(&mut fixture, "pve-02", "nic1");
