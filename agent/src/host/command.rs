@@ -16,10 +16,10 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 
-use super::HostError;
 use super::file::{MAX_TEXT_BYTES, into_text, is_not_found_error};
 use super::hang_guard::{StuckProcess, open_with_shared_lock};
 use super::timeouts::{Resource, Timeouts};
+use super::{CEPH, COROSYNC, HostError};
 
 /// First interval for polling whether a tool has exited. It usually exits right after closing its
 /// pipes.
@@ -58,6 +58,16 @@ impl HostCommand {
 
     pub(crate) fn program(&self) -> &'static str {
         self.path.rsplit('/').next().unwrap_or(self.path)
+    }
+
+    /// Returns the resource that this command waits for. It is never a mount: on a busy node, a
+    /// tool can miss its deadline although the files that it reads answer at once.
+    pub(super) fn resource(&self) -> Resource {
+        match self.program() {
+            CEPH => Resource::named(CEPH),
+            program if program.starts_with("corosync-") => Resource::named(COROSYNC),
+            _ => Resource::named(self.path),
+        }
     }
 
     /// Returns whether the captured file `name` holds the output of this command or of a variant of

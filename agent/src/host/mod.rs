@@ -513,7 +513,7 @@ impl Host {
         command: &HostCommand,
         timeouts: &Timeouts,
     ) -> Result<Option<Arc<RawText>>, HostError> {
-        let resource = self.resource_of(command, timeouts);
+        let resource = command.resource();
         let output = self.unless_hanging(command.path, &resource, || {
             command::run(command.path, command.args, &resource, timeouts)
         })?;
@@ -535,19 +535,6 @@ impl Host {
             file::locate(&self.root, path)
         } else {
             Ok(self.root.join(path))
-        }
-    }
-
-    /// Returns the resource that a command waits for.
-    fn resource_of(&self, command: &HostCommand, timeouts: &Timeouts) -> Resource {
-        match command.program() {
-            "pvecm" | "openssl" => {
-                let path = self.root.join(pmxcfs::MOUNT_POINT);
-                timeouts.mounts().resource_of(&self.root, &path)
-            }
-            CEPH => Resource::named(CEPH),
-            program if program.starts_with("corosync-") => Resource::named(COROSYNC),
-            _ => Resource::named(command.path),
         }
     }
 
@@ -795,6 +782,27 @@ mod tests {
         );
         assert!(host.list("etc/pve/nodes").is_err());
         assert!(host.read("proc/version").is_ok());
+    }
+
+    #[test]
+    fn slow_tool_is_not_taken_for_a_hang_of_etc_pve() {
+        let root = tempfile::tempdir().unwrap();
+        let timeouts = Timeouts::new(Duration::from_secs(60)).for_slow_commands(1, Duration::ZERO);
+        let host = Host::live_below(root.path(), &timeouts);
+
+        for program in ["openssl", "pvecm"] {
+            let path = root.path().join(program);
+            std::os::unix::fs::symlink("/bin/sleep", &path).unwrap();
+            let slow = HostCommand {
+                path: path.display().to_string().leak(),
+                args: &["60"],
+                words: &[],
+            };
+
+            let late = host.run(&slow, &timeouts);
+            assert!(late.is_err());
+            assert!(host.read("etc/pve/.members").is_ok(), "{program}");
+        }
     }
 
     #[test]

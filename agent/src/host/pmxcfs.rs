@@ -9,7 +9,7 @@ use super::HostError;
 
 /// The pmxcfs executable. If it is installed, an empty `/etc/pve` means that pmxcfs is not mounted.
 const SERVER: &str = "usr/bin/pmxcfs";
-pub(super) const MOUNT_POINT: &str = "etc/pve";
+const MOUNT_POINT: &str = "etc/pve";
 
 pub(super) fn contains_path(root: &Path, path: &Path) -> bool {
     let below = path.strip_prefix(root);
