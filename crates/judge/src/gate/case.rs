@@ -1,6 +1,7 @@
 //! The input of the gate's checks: a request, such as a reboot, with the current state of the
 //! cluster.
 
+use std::cell::OnceCell;
 use std::collections::BTreeSet;
 
 use super::Request;
@@ -9,6 +10,7 @@ use crate::finding::Finding;
 use crate::input::{self, Gap};
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
+use crate::placement::{Fate, Placement};
 use crate::rule::findings_of;
 use crate::rule::link::port_unreachable;
 use crate::scene::Scene;
@@ -16,7 +18,7 @@ use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
+use health::cluster::witness::{self, nodelist};
 use health::element::Element;
 use health::state::Health;
 use health::state::membership::{agreed_membership, names};
@@ -31,6 +33,7 @@ pub(super) struct Case<'a> {
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
+    destinations: OnceCell<BTreeSet<NodeName>>,
 }
 
 impl<'a> Case<'a> {
@@ -44,6 +47,7 @@ impl<'a> Case<'a> {
             health: scene.health(),
             names: agreed.unwrap_or_default(),
             fresh_nodes,
+            destinations: OnceCell::new(),
         }
     }
 
@@ -77,6 +81,30 @@ impl<'a> Case<'a> {
     pub(super) fn remaining_members(&self) -> impl Iterator<Item = &NodeName> {
         let names = self.names.iter().map(|(_, name)| name);
         names.filter(move |name| !self.is_target(name) && !self.is_out(name))
+    }
+
+    /// The nodes to which HA moves guests. Where its choice is unknown, all candidates count.
+    pub(super) fn guest_destinations(&self) -> &BTreeSet<NodeName> {
+        self.destinations.get_or_init(|| self.find_destinations())
+    }
+
+    fn find_destinations(&self) -> BTreeSet<NodeName> {
+        let mut destinations = BTreeSet::new();
+        let quorate = witness::quorate(&self.fresh_nodes).into_iter();
+        let witness = quorate.min_by_key(|node| !self.is_fully_read(node, Family::Ha));
+        let Some(witness) = witness.filter(|_| self.request.action.stops_guests()) else {
+            return destinations;
+        };
+
+        let mut placement = Placement::new(self.scene, &self.fresh_nodes, witness);
+        for outcome in placement.evacuate(self.request, |node| self.is_out(node)) {
+            match (outcome.fate, outcome.destination) {
+                (Fate::Moves(_), Some(destination)) => destinations.extend([destination]),
+                (Fate::Moves(_), None) => destinations.extend(outcome.candidates),
+                _ => {}
+            }
+        }
+        destinations
     }
 
     /// The subject of a reason about all targets: the only target node, or else the cluster.

@@ -1,8 +1,8 @@
 //! The effect of missing readings on a verdict, as [`crate::input`] declares it.
 
 use super::case::Case;
+use super::reliance::why_needed;
 use super::verdict::Reason;
-use super::votes;
 use crate::answer::Answer;
 use crate::input::{Dependence, Gap, Input};
 use crate::kind::ReasonKind;
@@ -108,7 +108,7 @@ fn unchecked_corosync_start_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Opt
 }
 
 /// Returns one reason that lists all missing or partial facts of a node that stays up. It is
-/// UNKNOWN if they could hide a blocker and quorum needs the node, and otherwise a warning.
+/// UNKNOWN if they could hide a blocker and the action needs the node, and otherwise a warning.
 fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let (mut lost, mut partial) = (Vec::new(), Vec::new());
     let mut could_refuse = false;
@@ -144,11 +144,12 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
         return None;
     }
 
-    let answer = if could_refuse && !has_quorum_without(case, node) {
-        Answer::Unknown
-    } else {
-        Answer::Warn
-    };
+    let mut answer = Answer::Warn;
+    if could_refuse && let Some(why) = why_needed(case, node.name()) {
+        answer = Answer::Unknown;
+        clauses.push(why.to_owned());
+    }
+
     let headline = format!("{} cannot be checked fully", node.name());
     let text = Text::new(headline, clauses.join("; "));
     Some(unread_fact_reason(
@@ -157,15 +158,6 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
         ReasonKind::ReadingMissing,
         text,
     ))
-}
-
-/// Whether the cluster keeps its quorum if this node goes down during the action.
-fn has_quorum_without(case: &Case<'_>, node: &FreshNode<'_>) -> bool {
-    let mut request = case.request.clone();
-    request.nodes.insert(node.name().clone());
-
-    let without = Case::new(case.scene, &request, case.is_holder);
-    votes::evaluate(&without, &mut Vec::new()).is_some()
 }
 
 /// Names the nodes that lack a reading which could only have warned.

@@ -1,7 +1,7 @@
 //! Checks that all other nodes are members, and that none is shutting down or booting.
 
 use super::case::Case;
-use super::reliance::guest_destinations;
+use super::reliance::why_needed;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use crate::answer::Answer;
@@ -83,37 +83,40 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     (is_known && silent.len() < 2).then_some(AllThere(()))
 }
 
-/// One silent agent on a member is a warning, unless guests move there. Several leave too much
-/// unknown.
+/// One silent agent on a member is a warning, unless the action needs that node. Several leave too
+/// much unknown.
 fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
     let port = silent.iter().find_map(|name| case.cause_of_silence(name));
+    let dead_port = port.as_ref().map(|port| &port.subject);
     let (reason, remedy) = match silent {
         [] => return None,
         [name] => (
-            silent_agent_reason(case, name),
+            silent_agent_reason(case, name, dead_port),
             format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
         ),
         several => (
-            several_silent_agents_reason(several, port.as_ref().map(|port| &port.subject)),
+            several_silent_agents_reason(several, dead_port),
             "Run `systemctl status quorate-agent` on each of them.".to_owned(),
         ),
     };
     Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
 }
 
-fn silent_agent_reason(case: &Case<'_>, name: &NodeName) -> Reason {
+fn silent_agent_reason(case: &Case<'_>, name: &NodeName, port: Option<&Element>) -> Reason {
     let subject = Element::Node(name.clone());
-    let text = Text::new(
+    let mut text = Text::new(
         format!("the agent on {name} does not report"),
         format!("{name} is up, but Quorate cannot check its health"),
     );
+    let Some(why) = why_needed(case, name) else {
+        return Reason::warning(ReasonKind::AgentSilent, subject, text);
+    };
 
-    // Whatever cuts off the agent can cut off a guest too.
-    if guest_destinations(case).contains(name) {
-        let text = text.and("HA can move guests to it");
-        return Reason::missing(ReasonKind::AgentSilent, subject, text);
+    // This outweighs the warning about the failed port.
+    if let Some(port) = port {
+        text.headline = format!("{port} is unreachable, and {}", text.headline);
     }
-    Reason::warning(ReasonKind::AgentSilent, subject, text)
+    Reason::missing(ReasonKind::AgentSilent, subject, text.and(why))
 }
 
 /// Builds the UNKNOWN reason for several silent agents. It outweighs the warning about a failed

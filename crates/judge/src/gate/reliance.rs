@@ -1,14 +1,12 @@
-//! Finds the nodes that an action relies on, among those that findings cast doubt on.
+//! Finds the nodes that an action relies on, among those that are unwell or cannot be checked.
 
 use std::collections::BTreeMap;
 
 use super::case::Case;
 use crate::finding::Finding;
-use crate::placement::{Fate, Placement};
 use crate::rule::{GateEffect, GatePolicy, When};
 use crate::text::Text;
 use facts::name::NodeName;
-use health::cluster::witness;
 use health::element::Element;
 use health::whatif::{Certainty, Hypothesis, WhatIf};
 
@@ -22,19 +20,22 @@ impl Reliance {
     pub(super) fn on_suspect_nodes(case: &Case<'_>, found: &[Finding]) -> Self {
         let mut suspects: Vec<&NodeName> = found.iter().filter_map(suspect_node).collect();
         suspects.retain(|name| !case.is_target(name));
+        Self::on_nodes(case, &suspects)
+    }
 
+    fn on_nodes(case: &Case<'_>, suspects: &[&NodeName]) -> Self {
         let mut reliance = Self::default();
         if suspects.is_empty() {
             return reliance;
         }
 
-        for name in guest_destinations(case) {
-            reliance.0.insert(name, "guests move to it");
+        for name in case.guest_destinations() {
+            reliance.0.insert(name.clone(), "guests move to it");
         }
 
         let what_if = case.scene.what_if();
-        if !what_if.is_ok_and(|mut what_if| keeps_quorum_without(case, &mut what_if, &suspects)) {
-            for name in suspects {
+        if !what_if.is_ok_and(|mut what_if| keeps_quorum_without(case, &mut what_if, suspects)) {
+            for &name in suspects {
                 reliance.0.insert(name.clone(), "its vote is needed");
             }
         }
@@ -59,6 +60,11 @@ impl Reliance {
     }
 }
 
+/// Returns why the action would not be safe without this node, which stays up.
+pub(super) fn why_needed(case: &Case<'_>, name: &NodeName) -> Option<&'static str> {
+    Reliance::on_nodes(case, &[name]).0.remove(name)
+}
+
 /// Returns the finding's node if the finding warns only when an action needs that node.
 fn suspect_node(finding: &Finding) -> Option<&NodeName> {
     let GateEffect::Counts { elsewhere, .. } = finding.rule.gate else {
@@ -79,23 +85,4 @@ pub(super) fn keeps_quorum_without(
     let nodes = suspects.iter().map(|name| Element::Node((*name).clone()));
     let outcome = what_if.simulate(&Hypothesis::down(case.request.parts().chain(nodes)));
     outcome.is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes)
-}
-
-/// Returns the nodes to which HA moves guests. Where its choice is unknown, all candidates count.
-pub(super) fn guest_destinations(case: &Case<'_>) -> Vec<NodeName> {
-    let mut receivers = Vec::new();
-    let witness = witness::quorate(&case.fresh_nodes).into_iter().next();
-    let Some(witness) = witness.filter(|_| case.request.action.stops_guests()) else {
-        return receivers;
-    };
-
-    let mut placement = Placement::new(case.scene, &case.fresh_nodes, witness);
-    for outcome in placement.evacuate(case.request, |node| case.is_out(node)) {
-        match (outcome.fate, outcome.destination) {
-            (Fate::Moves(_), Some(destination)) => receivers.push(destination),
-            (Fate::Moves(_), None) => receivers.extend(outcome.candidates),
-            _ => {}
-        }
-    }
-    receivers
 }

@@ -7,8 +7,11 @@ mod servers;
 mod tested;
 
 use super::*;
+use crate::input::{Dependence, Input};
 use crate::network_testing::*;
 use facts::link::Link;
+use facts::read_error::ReadError;
+use facts::report::Family;
 use facts::routes::NeighbourEntry;
 use health::whatif::{Certainty, Hypothesis, Outcome, Rank, WhatIf};
 
@@ -322,7 +325,45 @@ fn guest_does_not_move_to_a_node_whose_agent_is_silent() {
         migrate_by_ha(&mut fixture);
         fixture.connection(silent, ConnectionState::Silent);
         expect(&reboot(&fixture, "pve-01"), answer, ReasonKind::AgentSilent);
+
+        // The other nodes know as well what HA will do.
+        fixture.edit("pve-01", |report| {
+            report.replace(Family::Ha.failed(ReadError::other("it failed")));
+        });
+        let reasons = reboot(&fixture, "pve-01").reasons;
+        let reason = reasons.iter().find(|it| it.kind == ReasonKind::AgentSilent);
+        assert_eq!(reason.unwrap().answer, answer);
     }
+}
+
+#[test]
+fn vote_of_a_node_whose_agent_is_silent_is_not_relied_on() {
+    for (nodes, answer) in [(3, Answer::Unknown), (5, Answer::Warn)] {
+        let mut fixture = stock(nodes);
+        fixture.connection("pve-03", ConnectionState::Silent);
+        expect(&reboot(&fixture, "pve-01"), answer, ReasonKind::AgentSilent);
+    }
+}
+
+#[test]
+fn guest_does_not_move_to_a_node_that_lacks_a_reading() {
+    let answer_without = |node: &str, family: Family| {
+        let mut fixture = stock(5);
+        migrate_by_ha(&mut fixture);
+        fixture.edit(node, |report| {
+            report.replace(family.failed(ReadError::other("it failed")));
+        });
+        reboot(&fixture, "pve-01").answer
+    };
+
+    // HA moves the guest of pve-01 to pve-02.
+    for &family in Family::ALL {
+        if Input::of(family).elsewhere == Dependence::Refusal {
+            let answer = answer_without("pve-02", family);
+            assert!(answer >= Answer::Unknown, "{family:?}: {answer}");
+        }
+    }
+    assert_eq!(answer_without("pve-05", Family::Links), Answer::Warn);
 }
 
 #[test]

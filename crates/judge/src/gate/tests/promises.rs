@@ -200,19 +200,16 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         .advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let [other, own] = ["pve-01", "pve-03"].map(|node| reboot(&fixture, node));
-    for verdict in [&other, &own] {
-        let first = &verdict.reasons[0].text.headline;
-        assert_eq!(first, "pve-03 is unreachable over nic0");
-    }
+    expect!["pve-03/nic0 is unreachable, and the agent on pve-03 does not report"]
+        .assert_eq(&other.reasons[0].text.headline);
+    expect!["pve-03 is unreachable over nic0"].assert_eq(&own.reasons[0].text.headline);
     expect![[r#"
-        Quorum Warn: the agent on pve-03 does not report
+        Quorum Unknown: pve-03/nic0 is unreachable, and the agent on pve-03 does not report
         Network Warn: pve-03 is unreachable over nic0
         Guests Go: 1 stops and starts again at boot (vm:101)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
+          Unknown Some(Quorum): pve-03/nic0 is unreachable, and the agent on pve-03 does not report
           Warn Some(Network): pve-03 is unreachable over nic0
-          Warn Some(Quorum): the agent on pve-03 does not report
-          Go Some(Quorum): 2 of 3 votes remain, 2 needed
-          Go Some(Quorum): if another node fails meanwhile, quorum is lost
         not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost

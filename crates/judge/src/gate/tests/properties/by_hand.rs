@@ -216,6 +216,11 @@ pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static
     if situation.silent.iter().filter(|id| **id != target).count() > 1 {
         return Some("several agents are silent");
     }
+    for id in situation.silent.difference(&situation.away) {
+        if !enough_stay(situation, &BTreeSet::from([target, *id])) {
+            return Some("a node that quorum needs is silent");
+        }
+    }
     let reports_votes =
         |id: &u32| situation.is_reporting(*id) && !situation.lacks(*id, Family::Corosync);
     let reports_nodes =
