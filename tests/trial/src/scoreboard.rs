@@ -47,6 +47,10 @@ pub(crate) fn open(resume: bool) -> Result<Run> {
 
 /// Adds entries to the run of this commit, and writes the page. A run of another commit is replaced.
 pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
+    // Several commands can record at once.
+    let lock = fs::File::open(root())?;
+    lock.lock()?;
+
     // Trials take hours, and use the scripts and programs that the tree has at that time.
     let mut run = open(false)?;
     ensure!(
