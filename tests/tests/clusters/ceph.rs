@@ -84,6 +84,18 @@ fn osd_is_needed_on(cluster: &TestCluster, nodes: &[&str]) {
     }
 }
 
+/// Waits for a verdict with one of these answers, in which Ceph can spare the monitor and the OSD.
+fn wait_for_yes_from_ceph(cluster: &TestCluster, answers: &[&str]) -> Value {
+    wait_until("Ceph's yes to be reported", TIMEOUT, || {
+        let verdict = check(cluster);
+        let notes = kinds(&verdict, "GO");
+        let yes = notes.iter().filter(|kind| *kind == "ceph-ok").count();
+        let is_expected = answers.iter().any(|answer| verdict["answer"] == *answer);
+        Ok((yes == 2 && is_expected).then_some(verdict))
+    })
+    .unwrap()
+}
+
 /// Waits for a refusal that rests on pve-01 alone.
 fn pve_01_alone_refuses(cluster: &TestCluster) {
     osd_is_needed_on(cluster, &["pve-01"]);
@@ -144,9 +156,21 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
     let ceph = dir.path().join("python3");
     std::fs::write(&ceph, FAKE).unwrap();
     std::fs::set_permissions(&ceph, std::fs::Permissions::from_mode(0o755)).unwrap();
-    osd_is_needed_on(&cluster, &["pve-01", "pve-02", "pve-03"]);
     install(&mut cluster, &ceph);
 
+    wait_for_yes_from_ceph(&cluster, &["GO", "WARN"]);
+    let granted = begin(&cluster);
+    assert_eq!(granted["outcome"]["status"], "done", "{granted:#}");
+    wait_until("the maintenance to end", TIMEOUT, || {
+        let ended = ask(
+            &cluster,
+            &["maintenance", "end", "pve-03", "--not-rebooted"],
+        );
+        Ok(ended.status.success().then_some(()))
+    })
+    .unwrap();
+
+    osd_is_needed_on(&cluster, &["pve-01", "pve-02", "pve-03"]);
     wait_until("Ceph's no to be reported", TIMEOUT, || {
         let verdict = check(&cluster);
         let is_reported = kinds(&verdict, "NO-GO") == ["ceph-not-ok"];
@@ -170,14 +194,8 @@ fn reboot_verdict_depends_on_the_answer_from_ceph() {
 
     let revoke = ["node", "revoke", "pve-01"];
     cluster.collector.command(&cluster.rack, &revoke).unwrap();
-    wait_until("Ceph's yes to be reported", TIMEOUT, || {
-        let verdict = check(&cluster);
-        let notes = kinds(&verdict, "GO");
-        let yes = notes.iter().filter(|kind| *kind == "ceph-ok").count();
-        let may = ["GO", "WARN"].map(Value::from).contains(&verdict["answer"]);
-        Ok((yes == 2 && may).then_some(()))
-    })
-    .unwrap();
-    let granted = begin(&cluster);
-    assert_eq!(granted["outcome"]["status"], "done", "{granted:#}");
+
+    // Its refusal is gone, but nobody can check the node now, and its vote is needed.
+    let verdict = wait_for_yes_from_ceph(&cluster, &["UNKNOWN"]);
+    assert_eq!(kinds(&verdict, "UNKNOWN"), ["agent-silent"]);
 }
