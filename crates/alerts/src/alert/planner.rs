@@ -397,29 +397,33 @@ impl Planner<'_> {
             || self.is_later_and_wider(lead.fault, thread.sent)
     }
 
-    /// Whether a critical fault began long after the last notification, and affects further nodes. It
-    /// is then a new problem, even if it would explain the earlier one.
+    /// Whether a critical fault began long after those already reported, and affects further nodes.
+    /// It is then a new problem, even if it would explain the earlier one.
     fn is_later_and_wider(&self, fault: &Fault, sent: &Thread) -> bool {
         let (incident, notified_ms) = (fault.place.incident, sent.notified_unix_ms);
-        let settled_ms = notified_ms.saturating_add_unsigned(CAUSE_SETTLES_MS);
 
         // A start in the future dates from before the clock was set back.
         let since_ms = fault.since_unix_ms();
-        let is_later = settled_ms < since_ms && since_ms <= self.input.unix_ms;
+        let is_later = notified_ms < since_ms && since_ms <= self.input.unix_ms;
         if !is_later || fault.said.severity != Severity::Critical || fault.is_attached() {
             return false;
         }
 
         let mut further = fault.said.nodes.clone();
+        let mut last_start_ms = None;
         for earlier in self.input.incidents.faults() {
             if earlier.is_part_of(incident) && earlier.since_unix_ms() <= notified_ms {
                 if earlier.subject == Element::Cluster {
                     return false;
                 }
                 further.retain(|node| !earlier.said.nodes.contains(node));
+                last_start_ms = last_start_ms.max(Some(earlier.since_unix_ms()));
             }
         }
-        !further.is_empty()
+
+        // A reminder, or a message that an old fault got worse, does not make that fault recent.
+        let last_start_ms = last_start_ms.unwrap_or(notified_ms);
+        last_start_ms.saturating_add_unsigned(CAUSE_SETTLES_MS) < since_ms && !further.is_empty()
     }
 
     /// Whether an effect that began after the last notification has brought harm that none has told

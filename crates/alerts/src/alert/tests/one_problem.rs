@@ -124,6 +124,28 @@ fn much_later_cause_notifies_if_it_affects_further_nodes() {
 }
 
 #[test]
+fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
+    let port = Element::Iface(node("pve-02"), iface("eno3"));
+    let rule = rule::network::path_test_failed::RULE;
+    let lossy = |severity| finding_of(rule, severity, port.clone(), "loss").affects(port.nodes());
+
+    let switch = Element::Switch("sw-a".to_owned());
+    let rule = rule::network::bridge_loop::RULE;
+    let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
+    looped.nodes = ["pve-01", "pve-02"].into_iter().map(node).collect();
+    looped.impact.insert(port.clone());
+
+    let mut pipeline = pipeline();
+    pipeline.run(&[lossy(Severity::Warning)], &[0, 4, 20, 120]);
+    let sent = pipeline.run(&[lossy(Severity::Critical)], &[0, 4, 20]);
+    assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
+
+    let mut sent = pipeline.run(&[looped, lossy(Severity::Critical)], &[1, 4, 20, 40]);
+    sent.retain(|message| message.kind != MessageKind::Changed);
+    assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
+}
+
+#[test]
 fn same_finding_much_later_is_another_incident() {
     let rule = rule::node::node_overloaded::RULE;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
