@@ -95,6 +95,15 @@ fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
     assert_eq!(kinds(&later), [(MessageKind::Opened, 2)]);
 }
 
+fn loop_that_explains(port: &Element, nodes: &[&str]) -> Finding {
+    let switch = Element::Switch("sw-a".to_owned());
+    let rule = rule::network::bridge_loop::RULE;
+    let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
+    looped.nodes = nodes.iter().map(|name| node(name)).collect();
+    looped.impact.insert(port.clone());
+    looped
+}
+
 #[test]
 fn much_later_cause_notifies_if_it_affects_further_nodes() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
@@ -107,12 +116,7 @@ fn much_later_cause_notifies_if_it_affects_further_nodes() {
         (20, &["pve-01", "pve-02"], false),
         (120, &["pve-02"], false),
     ] {
-        let switch = Element::Switch("sw-a".to_owned());
-        let rule = rule::network::bridge_loop::RULE;
-        let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
-        looped.nodes = nodes.iter().map(|name| node(name)).collect();
-        looped.impact.insert(port.clone());
-
+        let looped = loop_that_explains(&port, nodes);
         let mut pipeline = pipeline();
         pipeline.run(std::slice::from_ref(&lossy), &[0, 4, 20, after_s]);
         let mut sent = pipeline.run(&[looped, lossy.clone()], &[0, 4, 20, 40]);
@@ -128,12 +132,7 @@ fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
     let rule = rule::network::path_test_failed::RULE;
     let lossy = |severity| finding_of(rule, severity, port.clone(), "loss").affects(port.nodes());
-
-    let switch = Element::Switch("sw-a".to_owned());
-    let rule = rule::network::bridge_loop::RULE;
-    let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
-    looped.nodes = ["pve-01", "pve-02"].into_iter().map(node).collect();
-    looped.impact.insert(port.clone());
+    let looped = loop_that_explains(&port, &["pve-01", "pve-02"]);
 
     let mut pipeline = pipeline();
     pipeline.run(&[lossy(Severity::Warning)], &[0, 4, 20, 120]);
