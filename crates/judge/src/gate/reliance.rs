@@ -10,6 +10,8 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::whatif::{Certainty, Hypothesis, WhatIf};
 
+const VOTE_IS_NEEDED: &str = "its vote is needed";
+
 /// The suspect nodes that the action relies on, each with the reason.
 #[derive(Debug, Default)]
 pub(super) struct Reliance(BTreeMap<NodeName, &'static str>);
@@ -33,10 +35,13 @@ impl Reliance {
             reliance.0.insert(name.clone(), "guests move to it");
         }
 
-        let what_if = case.scene.what_if();
-        if !what_if.is_ok_and(|mut what_if| keeps_quorum_without(case, &mut what_if, suspects)) {
+        let why = match case.scene.what_if() {
+            Ok(mut what_if) => why_quorum_needs(case, &mut what_if, suspects),
+            Err(_) => Some(VOTE_IS_NEEDED),
+        };
+        if let Some(why) = why {
             for &name in suspects {
-                reliance.0.insert(name.clone(), "its vote is needed");
+                reliance.0.insert(name.clone(), why);
             }
         }
         reliance
@@ -76,13 +81,43 @@ fn suspect_node(finding: &Finding) -> Option<&NodeName> {
     node.filter(|_| policy == GatePolicy::Warn(When::NodeIsNeeded))
 }
 
-/// Whether quorum survives the action even if the suspect nodes fail too.
-pub(super) fn keeps_quorum_without(
+/// Returns why a node would lose quorum if the suspect nodes failed during the action.
+pub(super) fn why_quorum_needs(
     case: &Case<'_>,
     what_if: &mut WhatIf,
     suspects: &[&NodeName],
-) -> bool {
-    let nodes = suspects.iter().map(|name| Element::Node((*name).clone()));
-    let outcome = what_if.simulate(&Hypothesis::down(case.request.parts().chain(nodes)));
-    outcome.is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes)
+) -> Option<&'static str> {
+    let without = quorate_nodes_without(case, what_if, suspects);
+    if without.is_empty() {
+        return Some(VOTE_IS_NEEDED);
+    }
+
+    // In a routed ring, a majority can remain while the nodes between the two gaps are cut off.
+    for name in quorate_nodes_without(case, what_if, &[]) {
+        if !without.contains(&name) && !suspects.contains(&&name) {
+            return Some("another node would reach the cluster only through it");
+        }
+    }
+    None
+}
+
+/// Returns the nodes that are certain to keep quorum during the action if these nodes fail too.
+fn quorate_nodes_without(
+    case: &Case<'_>,
+    what_if: &mut WhatIf,
+    failed: &[&NodeName],
+) -> Vec<NodeName> {
+    let failed = failed.iter().map(|name| Element::Node((*name).clone()));
+    let Ok(outcome) = what_if.simulate(&Hypothesis::down(case.request.parts().chain(failed)))
+    else {
+        return Vec::new();
+    };
+
+    let mut quorate = Vec::new();
+    for partition in outcome.partitions {
+        if partition.quorate == Certainty::Yes {
+            quorate.extend(partition.nodes);
+        }
+    }
+    quorate
 }

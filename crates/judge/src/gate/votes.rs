@@ -4,7 +4,7 @@
 use std::fmt;
 
 use super::case::Case;
-use super::reliance::keeps_quorum_without;
+use super::reliance::why_quorum_needs;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use super::{paths, qdevice};
@@ -139,7 +139,7 @@ fn lossy_voter_warning(
         return None;
     }
 
-    let headline = if keeps_quorum_without(case, what_if, &lossy) {
+    let headline = if why_quorum_needs(case, what_if, &lossy).is_none() {
         // The request changes nothing for a node that has no good link now.
         lossy.retain(|name| !has_only_lossy_links(&what_if.topology().graph, name, &[]));
         format!("{} could drop out of the cluster", listed(&lossy))

@@ -11,7 +11,8 @@ use crate::gate::{Action, Answer, Reason, ReasonKind, Request, check};
 use crate::rule;
 use crate::testing::{ClusterFixture, START_UNIX_MS, mac, value};
 use facts::network_tests::{Arrival, Delivery, Flow, FrameTests, TestPort};
-use facts::report::NodeReport;
+use facts::read_error::ReadError;
+use facts::report::{Family, NodeReport};
 use health::cluster::ConnectionState;
 use health::topology::endpoints::{self, GuestNetworks};
 use health::topology::{DeclaredSwitch, PortPattern};
@@ -350,4 +351,22 @@ fn lost_readings_never_lift_a_refusal() {
             }
         }
     }
+}
+
+#[test]
+fn ring_relies_on_a_node_that_would_be_the_only_way_to_another() {
+    let reboot_without_reading_of = |node: &str| {
+        let mut fixture = ClusterFixture::of_site("extends = 'mesh-fabric'\nnodes = 7\n");
+        fixture.edit(node, |report| {
+            report.replace(Family::Bonds.failed(ReadError::other("it failed")));
+        });
+        reboot(&fixture, "pve-01")
+    };
+
+    // Four of seven votes would remain without pve-03, but pve-02 would be cut off.
+    let verdict = reboot_without_reading_of("pve-03");
+    assert_eq!(verdict.answer, Answer::Unknown, "{}", verdict.sentence());
+
+    let verdict = reboot_without_reading_of("pve-02");
+    assert_eq!(verdict.answer, Answer::Warn, "{}", verdict.sentence());
 }
