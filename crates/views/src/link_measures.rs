@@ -131,20 +131,16 @@ fn measure_latencies(node: &FreshNode<'_>) -> Vec<PairMeasure> {
 }
 
 /// Counts how often each of the node's corosync links went down in the last day, other than by
-/// reboots.
+/// restarts.
 fn count_link_losses(node: &FreshNode<'_>) -> Vec<PairMeasure> {
-    let own_boots = node.node.past.boots.within(DAY_MS, node.now);
-
     let mut losses = Vec::new();
     for (id, link, changes) in knet::all_transitions(node) {
         let Some(peer) = peer_name(node, id).and_then(|name| node.cluster.nodes.get(&name)) else {
             continue;
         };
 
-        // Each outage is two state changes, down and up; the latest may lack its up. Subtract the
-        // changes that reboots caused.
-        let boots = own_boots + peer.past.boots.within(DAY_MS, node.now);
-        let changes = changes.within(DAY_MS, node.now).saturating_sub(2 * boots);
+        // Each outage is two state changes, down and up; the latest may lack its up.
+        let changes = knet::unexplained_changes(node, &peer.name, changes, DAY_MS);
         if changes > 0 {
             losses.push(PairMeasure {
                 node: node.name().to_string(),

@@ -171,12 +171,31 @@ pub struct PortPast {
     /// Whether the port had no LLDP neighbour when it last received a frame.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacks_lldp: bool,
+    /// The hardware addresses that the interface gave up, each with the time. Newest first.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub former_macs: VecDeque<(HardwareAddress, u64)>,
 }
 
 impl PortPast {
     /// Whether the port's switch sends LLDP frames, so that a working port is never quiet.
     pub fn expects_lldp(&self) -> bool {
         self.chassis.is_some() && !self.lacks_lldp
+    }
+
+    /// Whether the interface gave up this hardware address within the last `window_ms`.
+    pub fn had_mac(&self, mac: &HardwareAddress, window_ms: u64, now: Now) -> bool {
+        self.former_macs
+            .iter()
+            .any(|(former, until_ms)| former == mac && now.is_within(Some(*until_ms), window_ms))
+    }
+
+    fn learn_mac(&mut self, before: &Link, link: &Link, now: Now) {
+        if let Some(former) = &before.mac
+            && before.mac != link.mac
+        {
+            self.former_macs.truncate(MAX_TRANSITIONS - 1);
+            self.former_macs.push_front((former.clone(), now.mono_ms));
+        }
     }
 
     /// Records a short outage that ends with this report. Call it before `lost_carrier_ms` is updated.
@@ -392,6 +411,9 @@ pub struct NodePast {
     pub regained_pmxcfs_ms: Option<u64>,
     /// When corosync last stopped in an orderly way.
     pub stopped_corosync_ms: Option<u64>,
+    /// The times at which corosync was stopped, or ended by a reboot.
+    #[serde(default, skip_serializing_if = "TransitionTimes::is_empty")]
+    pub corosync_ends: TransitionTimes,
     /// The wall-clock time at which pmxcfs stopped answering.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     /// The wall-clock time at which the node's HA resource manager (LRM) lost its lock.
@@ -448,6 +470,18 @@ impl Remaining {
 }
 
 impl NodePast {
+    /// Whether the node regained quorum or pmxcfs within the last `window_ms`. A node that booted or
+    /// was silent may have lost either unseen.
+    pub fn has_returned_within(&self, window_ms: u64, now: Now) -> bool {
+        let returns_ms = [
+            self.regained_quorum_ms,
+            self.regained_pmxcfs_ms,
+            self.boots.latest_ms(),
+            self.last_return.map(|back| back.at_ms),
+        ];
+        now.is_within(returns_ms.into_iter().flatten().max(), window_ms)
+    }
+
     /// Restores a historical value after a collector restart. Values observed since the restart
     /// take precedence.
     pub(super) fn recall(&mut self, recall: &RememberedValue) {
@@ -493,8 +527,13 @@ impl NodePast {
     /// Updates the history with the facts that have changed between two reports.
     pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         self.learn_silence(seen, now);
-        if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
+
+        let has_booted = !before.boot_id.is_empty() && before.boot_id != seen.boot_id;
+        if has_booted {
             self.learn_boot(now);
+        }
+        if !is_corosync_stopped(before) && (has_booted || is_corosync_stopped(seen)) {
+            self.corosync_ends.record(now);
         }
         self.learn_power(seen, now);
         self.learn_ceph(before, seen);
@@ -603,11 +642,11 @@ impl NodePast {
     fn learn_quorum(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         use ReadErrorKind::{Crashed, Stopped, Timeout};
 
-        let failure = read_error_kind(Family::Corosync, seen);
-        if failure == Some(Stopped) && read_error_kind(Family::Corosync, before) != failure {
+        if is_corosync_stopped(seen) && !is_corosync_stopped(before) {
             self.stopped_corosync_ms = Some(now.mono_ms);
         }
 
+        let failure = read_error_kind(Family::Corosync, seen);
         let was_quorate = before.corosync().and_then(|corosync| corosync.quorate);
         let is_quorate = seen.corosync().and_then(|corosync| corosync.quorate);
         if is_quorate == Some(true) {
@@ -726,6 +765,7 @@ impl NodePast {
             }
 
             if let Some(before) = before {
+                port.learn_mac(before, link, now);
                 port.learn_short_outage(before, link, now);
             }
             port.learn_carrier(before.and_then(|before| before.carrier), link.carrier, now);
@@ -875,6 +915,10 @@ fn has_new_fact(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
     };
     let was = before.facts.get(&family);
     was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact))
+}
+
+fn is_corosync_stopped(facts: &NodeFacts) -> bool {
+    read_error_kind(Family::Corosync, facts) == Some(ReadErrorKind::Stopped)
 }
 
 /// Returns why the node could not read this kind of fact, if it could not.

@@ -240,6 +240,24 @@ pub fn transitions<'a>(
         .get(&format!("{STATISTICS}{id}.link{link}"))
 }
 
+/// Counts a link's changes in the last `window_ms`, without those that are no fault of the link: it
+/// goes down and up whenever corosync restarts at one of its ends.
+pub fn unexplained_changes(
+    node: &FreshNode<'_>,
+    peer: &NodeName,
+    changes: &TransitionTimes,
+    window_ms: u64,
+) -> usize {
+    let mut restarts = node.node.past.corosync_ends.within(window_ms, node.now);
+    if let Some(peer) = node.cluster.nodes.get(peer) {
+        restarts += peer.past.corosync_ends.within(window_ms, node.now);
+    }
+
+    changes
+        .within(window_ms, node.now)
+        .saturating_sub(2 * restarts)
+}
+
 /// Returns the transitions of each of the node's links, with the peer's id.
 pub fn all_transitions<'a>(
     node: &FreshNode<'a>,

@@ -87,15 +87,10 @@ pub(super) fn is_watchdog_armed(node: &FreshNode<'_>) -> bool {
 }
 
 /// Delays a finding about a late LRM if the node has just regained quorum or pmxcfs, because the
-/// LRM needs time to catch up. A node that was silent may have lost either unseen.
+/// LRM needs time to catch up.
 pub(super) fn delay_after_recent_outage(found: Finding, node: &FreshNode<'_>) -> Finding {
     let past = &node.node.past;
-    let regained_ms = past.regained_quorum_ms.max(past.regained_pmxcfs_ms);
-    let returned_ms = past.last_return.map(|back| back.at_ms);
-    if node
-        .now
-        .is_within(regained_ms.max(returned_ms), Delay::LASTING.ms())
-    {
+    if past.has_returned_within(Delay::LASTING.ms(), node.now) {
         found.delay(Delay::LASTING)
     } else {
         found

@@ -13,7 +13,9 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::knet::{FaultGroup, NodePair, groups, statistics, transitions};
+use health::state::knet::{
+    FaultGroup, NodePair, groups, statistics, transitions, unexplained_changes,
+};
 use health::state::membership::name_of;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -120,17 +122,10 @@ fn flapping_and_known_pairs(
                 continue;
             };
 
-            // A reboot takes a node's links down and up again. Those changes are not flapping.
-            let mut boots = node.node.past.boots.within(window_ms, scene.now);
-            if let Some(peer) = scene.cluster.nodes.get(&name) {
-                boots += peer.past.boots.within(window_ms, scene.now);
-            }
+            let changes = transitions(node, id, number)
+                .map_or(0, |past| unexplained_changes(node, &name, past, window_ms));
 
             let pair = NodePair::new(number, node.name().clone(), name);
-            let past = transitions(node, id, number);
-            let changes = past.map_or(0, |past| past.within(window_ms, scene.now));
-            let changes = changes.saturating_sub(2 * boots);
-
             if changes >= usize::try_from(thresholds.flaps()).unwrap_or(usize::MAX) {
                 let max_changes = flapping.entry(pair.clone()).or_insert(changes);
                 *max_changes = changes.max(*max_changes);
@@ -147,6 +142,8 @@ mod tests {
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
+    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::reading::Reading;
 
     fn connected(fixture: &mut ClusterFixture, to: u32, bit: u8) {
         let keys = [1, 2, 3, 4].map(|id| {
@@ -174,6 +171,45 @@ mod tests {
         expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min"].assert_eq(&fixture.sentences(RULE));
         fixture.advance_s(700);
         assert!(fixture.found(RULE).is_empty());
+    }
+
+    /// Ends corosync on pve-02 and starts it again, while pve-01 watches its link.
+    fn restart_corosync(fixture: &mut ClusterFixture, end: ReadErrorKind, with_reboot: bool) {
+        let mut other = Reading::Failed(ReadError::new(end, "not running"));
+        fixture.edit("pve-02", |it| std::mem::swap(&mut it.corosync, &mut other));
+        connected(fixture, 2, 0);
+
+        if with_reboot {
+            fixture.reboot("pve-02");
+        }
+        fixture.edit("pve-02", |it| it.corosync = other);
+        connected(fixture, 2, 1);
+    }
+
+    #[test]
+    fn restarts_of_corosync_neither_count_nor_hide_flapping() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        connected(&mut fixture, 2, 1);
+        for with_reboot in [false, true, false, false] {
+            restart_corosync(&mut fixture, ReadErrorKind::Stopped, with_reboot);
+        }
+
+        for _ in 0..3 {
+            assert!(fixture.found(RULE).is_empty());
+            connected(&mut fixture, 2, 0);
+            connected(&mut fixture, 2, 1);
+        }
+        assert_eq!(fixture.found(RULE).len(), 1);
+    }
+
+    #[test]
+    fn corosync_that_keeps_hanging_counts_as_flapping() {
+        let mut fixture = ClusterFixture::with_nodes(4);
+        connected(&mut fixture, 2, 1);
+        for _ in 0..3 {
+            restart_corosync(&mut fixture, ReadErrorKind::Timeout, false);
+        }
+        assert_eq!(fixture.found(RULE).len(), 1);
     }
 
     #[test]
