@@ -37,6 +37,9 @@ pub const RULE: RuleId = RuleId::new(&Rule {
     recovery: "only one machine uses the address",
 });
 
+/// How long a node's peers can report a hardware address that it has given up.
+const FORMER_MAC_MS: u64 = 600_000;
+
 /// The hardware addresses that answer for one IP address, and the nodes that saw them.
 #[derive(Default)]
 struct Claims<'a> {
@@ -279,6 +282,10 @@ fn node_address_conflict(
     if is_only_owner {
         // A floating address moves between the nodes on purpose.
         foreign.retain(|mac| !nodes.values().any(|other| has_mac(other, mac)));
+        // A bridge without a fixed hardware address borrows that of a port, also of a guest's port.
+        if let Some(past) = node.past.ports.get(&home.name) {
+            foreign.retain(|mac| !past.had_mac(mac, FORMER_MAC_MS, scene.now));
+        }
     } else {
         foreign.retain(|mac| !has_mac(node, mac));
     }
@@ -344,6 +351,31 @@ mod tests {
         assert!(see(&[]).is_empty());
         assert!(see(&[OWN, "02:00:00:00:03:01"]).is_empty());
         expect!["critical pve-03/vmbr0: another machine uses 10.10.0.3, the address of pve-03: it answers as 52:54:00:12:34:56, so pve-03 loses traffic on vmbr0"].assert_eq(&see(&[OWN, OUTSIDE]));
+    }
+
+    #[test]
+    fn mac_that_a_bridge_gave_up_is_foreign_only_if_it_keeps_answering() {
+        const OWN: &str = "fe:00:00:00:03:00";
+        const BORROWED: &str = "02:00:00:00:03:77";
+        let mut fixture = stock(3);
+        for address in [OWN, BORROWED, OWN] {
+            fixture.edit("pve-03", |it| link(it, "vmbr0").mac = Some(mac(address)));
+        }
+        let see = |fixture: &mut ClusterFixture, rivals: &[&str]| {
+            let entry = NeighbourEntry {
+                rivals: rivals.iter().map(|it| mac(it)).collect(),
+                ..neighbour("10.10.0.3", "vmbr0", OWN)
+            };
+            fixture.edit("pve-01", |it| {
+                value(&mut it.routes).neighbours = vec![entry]
+            });
+            fixture.found(super::RULE).len()
+        };
+
+        assert_eq!(see(&mut fixture, &[OWN, BORROWED]), 0);
+        assert_eq!(see(&mut fixture, &[OWN, BORROWED, OUTSIDE]), 1);
+        fixture.advance_s(600);
+        assert_eq!(see(&mut fixture, &[OWN, BORROWED]), 1);
     }
 
     #[test]
