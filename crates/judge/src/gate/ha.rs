@@ -5,6 +5,7 @@ use super::case::Case;
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
+use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
@@ -40,10 +41,20 @@ pub(super) fn evaluate(
 ) -> Option<NothingStuck> {
     let mut witnesses = witnesses(&case.fresh_nodes);
     witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
-    let mut results = merge_witness_reasons(witnesses.iter().map(|&(witness, ha)| {
+    let (behind, current): (Vec<_>, Vec<_>) = witnesses
+        .iter()
+        .copied()
+        .partition(|(witness, ha)| is_catching_up(witness, ha, &witnesses));
+
+    let mut results = merge_witness_reasons(current.iter().map(|&(witness, ha)| {
         let report = HaReport { witness, ha };
         (witness.name(), check_report(case, report, found))
     }));
+    results.extend(
+        behind
+            .iter()
+            .map(|(node, _)| outdated_copy_reason(case, node)),
+    );
 
     for node in case.targets() {
         // For a node outside the membership, the report of a quorate member is enough.
@@ -60,6 +71,36 @@ pub(super) fn evaluate(
     reasons.extend(results);
     reasons.extend(disarm_note(case));
     is_clear.then_some(NothingStuck(()))
+}
+
+/// Whether a node that has just come back still reports its old copy of `/etc/pve`. In that copy, a
+/// master that another node sees working looks dead.
+fn is_catching_up(node: &FreshNode<'_>, ha: &Ha, witnesses: &[(&FreshNode<'_>, &Ha)]) -> bool {
+    let past = &node.node.past;
+    if ha.has_master() != Some(false) || !past.has_returned_within(Delay::LASTING.ms(), node.now) {
+        return false;
+    }
+
+    let written_at = |ha: &Ha| ha.manager.as_ref()?.timestamp;
+    witnesses
+        .iter()
+        .any(|(_, other)| other.has_master() == Some(true) && written_at(other) > written_at(ha))
+}
+
+fn outdated_copy_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+    let name = node.name();
+    let text = Text::new(
+        format!("{name} has only just come back"),
+        "its copy of the HA state is not up to date yet",
+    );
+
+    Reason::blocker(ReasonKind::NodeComing, Element::Node(name.clone()), text)
+        .seen(case.evidence(
+            node,
+            Family::Ha,
+            "manager_status is older than on other nodes",
+        ))
+        .remedy("Check again in 10 s.")
 }
 
 /// Mentions that HA can be disarmed for network work, if a watchdog is armed and every node has the

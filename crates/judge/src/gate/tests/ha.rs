@@ -57,6 +57,56 @@ fn reboot_is_refused_if_the_master_reports_its_own_status_as_stale() {
 }
 
 #[test]
+fn old_copy_of_a_returning_node_does_not_blame_the_other_nodes() {
+    let mut fixture = with(&ServiceState::Started);
+    let now = jiff::Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
+    manager(&mut fixture, |manager| {
+        manager.timestamp = Some(now);
+        manager.is_old = Some(false);
+    });
+
+    fixture.reboot("pve-03");
+    fixture.edit("pve-03", |report| {
+        let ha = value(&mut report.ha);
+        let manager = ha.manager.as_mut().unwrap();
+        manager.timestamp = Some(now - jiff::SignedDuration::from_mins(3));
+        manager.is_old = Some(true);
+        ha.lrm.entry(name("pve-01")).or_default().is_old = Some(true);
+    });
+
+    for target in ["pve-03", "pve-04"] {
+        let verdict = reboot(&fixture, target);
+        let refusals = verdict.reasons.iter().filter(|it| it.answer > Answer::Warn);
+        assert_eq!(
+            Vec::from_iter(refusals.map(|it| it.text.headline.as_str())),
+            ["pve-03 has only just come back"]
+        );
+    }
+
+    // A copy that stays old is a contradiction.
+    fixture.advance_s(120);
+    expect(
+        &reboot(&fixture, "pve-03"),
+        Answer::NoGo,
+        ReasonKind::HaMaster,
+    );
+}
+
+#[test]
+fn returning_node_does_not_hide_that_the_master_is_dead() {
+    let mut fixture = with(&ServiceState::Started);
+    fixture.reboot("pve-03");
+    manager(&mut fixture, |manager| manager.is_old = Some(true));
+
+    expect(
+        &reboot(&fixture, "pve-03"),
+        Answer::NoGo,
+        ReasonKind::HaMaster,
+    );
+    assert_eq!(reboot(&fixture, "pve-04").answer, Answer::Go);
+}
+
+#[test]
 fn revoking_a_single_dissenter_ends_its_refusal() {
     type Lie = fn(&mut facts::report::NodeReport);
     let lies: [(Lie, bool); 5] = [
