@@ -101,6 +101,11 @@ fn read_pid(host: &Host) -> Result<Option<String>, HostError> {
     Ok(host.read(PID)?.map(|file| file.text.trim().to_owned()))
 }
 
+/// Returns the process id of a corosync that is known to run.
+pub(super) fn running_pid(host: &Host) -> Option<u32> {
+    read_pid(host).ok()??.parse().ok()
+}
+
 /// Returns how corosync ended, or `Other` if its process may still run.
 fn exit_kind(host: &Host) -> ReadErrorKind {
     let pid = match read_pid(host) {

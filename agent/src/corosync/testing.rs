@@ -148,9 +148,9 @@ impl Rack {
         self.corosyncs[node].wait().unwrap();
     }
 
-    /// Restarts a killed corosync in the caller's namespaces. Call this from the closure passed to
-    /// `on`.
-    pub(super) fn start_again(&mut self, node: usize) {
+    /// Restarts a killed corosync in the caller's namespaces, and returns its process id. Call this
+    /// from the closure passed to `on`.
+    pub(super) fn start_again(&mut self, node: usize) -> u32 {
         let conf = self.home(node).join("corosync.conf");
         self.corosyncs[node] = Command::new("corosync")
             .process_group(0)
@@ -160,6 +160,7 @@ impl Rack {
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
+        self.corosyncs[node].id()
     }
 
     /// Runs a tool on a node and returns its output.

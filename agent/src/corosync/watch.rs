@@ -17,7 +17,7 @@ use mio::{Events, Interest, Poll, Token};
 
 use super::backoff::CorosyncBackoff;
 use super::connection::{CorosyncConnection, CorosyncReadings};
-use super::error::CorosyncError;
+use super::error::{CorosyncError, running_pid};
 use super::keys::MapPart;
 use super::links::PeerLinks;
 use super::supervisor::Heartbeat;
@@ -60,6 +60,8 @@ pub(super) struct CorosyncWatch<S> {
     sink: S,
     /// The last corosync state passed to the output callback (`sink`).
     reported: Reading<Corosync>,
+    /// The process at the other end of the connection.
+    pid: Option<u32>,
 }
 
 impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
@@ -71,6 +73,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             timeouts,
             sink,
             reported: Reading::NeverHeard,
+            pid: None,
         }
     }
 
@@ -136,6 +139,7 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
         &mut self,
         connection: &mut CorosyncConnection,
     ) -> Result<(), CorosyncError> {
+        self.pid = running_pid(&Host::live(&self.timeouts));
         connection.subscribe_to_changes()?;
         let fds = connection.notification_fds()?;
 
@@ -248,7 +252,11 @@ impl<S: FnMut(Fact, Instant)> CorosyncWatch<S> {
             connection.reread_statistics()?;
         }
 
-        let readings = connection.readings()?;
+        let mut readings = connection.readings()?;
+        if let Reading::Known { value, .. } = &mut readings.corosync {
+            value.pid = self.pid;
+        }
+
         let is_new = !is_same_ignoring_time(&self.reported, &readings.corosync);
         if is_new || plan.measures {
             self.reported = readings.corosync.clone();

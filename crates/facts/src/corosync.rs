@@ -28,6 +28,9 @@ pub struct Corosync {
     pub not_members: Option<Vec<Member>>,
     pub qdevice: Option<Qdevice>,
     pub links: Option<Vec<LinkStatus>>,
+    /// The process that a running agent is connected to. A new one shows a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pid: Option<u32>,
 }
 
 /// One node in corosync's membership table.

@@ -227,8 +227,8 @@ fn watcher_reports_when_corosync_changes_or_hangs_or_exits() {
             rack.kill(0);
             updates.wait_until(|reading| failed_with(reading, "corosync "));
             assert_eq!(shared_memory_mappings(), 0);
-            rack.start_again(0);
-            updates.wait_until(|reading| reading.known().is_some());
+            let pid = rack.start_again(0);
+            updates.wait_until(|reading| reading.known().is_some_and(|it| it.pid == Some(pid)));
             assert_eq!(shared_memory_mappings(), before);
         }
     });

@@ -411,9 +411,12 @@ pub struct NodePast {
     pub regained_pmxcfs_ms: Option<u64>,
     /// When corosync last stopped in an orderly way.
     pub stopped_corosync_ms: Option<u64>,
-    /// The times at which corosync was stopped, or ended by a reboot.
+    /// Corosync's last known process. `None` after a crash or a reboot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub corosync_pid: Option<u32>,
+    /// The times at which corosync was started again, except after a crash or a reboot.
     #[serde(default, skip_serializing_if = "TransitionTimes::is_empty")]
-    pub corosync_ends: TransitionTimes,
+    pub corosync_restarts: TransitionTimes,
     /// The wall-clock time at which pmxcfs stopped answering.
     pub lost_pmxcfs_unix_ms: Option<i64>,
     /// The wall-clock time at which the node's HA resource manager (LRM) lost its lock.
@@ -527,13 +530,8 @@ impl NodePast {
     /// Updates the history with the facts that have changed between two reports.
     pub(super) fn learn(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         self.learn_silence(seen, now);
-
-        let has_booted = !before.boot_id.is_empty() && before.boot_id != seen.boot_id;
-        if has_booted {
+        if !before.boot_id.is_empty() && before.boot_id != seen.boot_id {
             self.learn_boot(now);
-        }
-        if !is_corosync_stopped(before) && (has_booted || is_corosync_stopped(seen)) {
-            self.corosync_ends.record(now);
         }
         self.learn_power(seen, now);
         self.learn_ceph(before, seen);
@@ -573,6 +571,7 @@ impl NodePast {
 
         if has_new_fact(Family::Corosync, before, seen) {
             self.learn_quorum(before, seen, now);
+            self.learn_corosync_restart(seen, now);
         }
         if has_new_fact(Family::Cmap, before, seen)
             && let Some(cmap) = seen.cmap()
@@ -616,6 +615,7 @@ impl NodePast {
     /// Records a reboot, and resets the history that does not survive one.
     fn learn_boot(&mut self, now: Now) {
         self.boots.record(now);
+        self.corosync_pid = None;
         self.lost_quorum_ms = None;
         self.had_quorum = false;
 
@@ -642,11 +642,11 @@ impl NodePast {
     fn learn_quorum(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
         use ReadErrorKind::{Crashed, Stopped, Timeout};
 
-        if is_corosync_stopped(seen) && !is_corosync_stopped(before) {
+        let failure = read_error_kind(Family::Corosync, seen);
+        if failure == Some(Stopped) && read_error_kind(Family::Corosync, before) != failure {
             self.stopped_corosync_ms = Some(now.mono_ms);
         }
 
-        let failure = read_error_kind(Family::Corosync, seen);
         let was_quorate = before.corosync().and_then(|corosync| corosync.quorate);
         let is_quorate = seen.corosync().and_then(|corosync| corosync.quorate);
         if is_quorate == Some(true) {
@@ -661,6 +661,21 @@ impl NodePast {
             && std::mem::take(&mut self.had_quorum)
         {
             self.lost_quorum_ms = Some(now.mono_ms);
+        }
+    }
+
+    /// Records that corosync runs as a new process. A restart is usually too quick for the agent to
+    /// find corosync stopped.
+    fn learn_corosync_restart(&mut self, seen: &NodeFacts, now: Now) {
+        if read_error_kind(Family::Corosync, seen) == Some(ReadErrorKind::Crashed) {
+            self.corosync_pid = None;
+        }
+        let Some(pid) = seen.corosync().and_then(|corosync| corosync.pid) else {
+            return;
+        };
+
+        if self.corosync_pid.replace(pid).is_some_and(|was| was != pid) {
+            self.corosync_restarts.record(now);
         }
     }
 
@@ -915,10 +930,6 @@ fn has_new_fact(family: Family, before: &NodeFacts, seen: &NodeFacts) -> bool {
     };
     let was = before.facts.get(&family);
     was.is_none_or(|was| !Arc::ptr_eq(&was.fact, &is.fact))
-}
-
-fn is_corosync_stopped(facts: &NodeFacts) -> bool {
-    read_error_kind(Family::Corosync, facts) == Some(ReadErrorKind::Stopped)
 }
 
 /// Returns why the node could not read this kind of fact, if it could not.

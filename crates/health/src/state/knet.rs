@@ -248,9 +248,13 @@ pub fn unexplained_changes(
     changes: &TransitionTimes,
     window_ms: u64,
 ) -> usize {
-    let mut restarts = node.node.past.corosync_ends.within(window_ms, node.now);
-    if let Some(peer) = node.cluster.nodes.get(peer) {
-        restarts += peer.past.corosync_ends.within(window_ms, node.now);
+    let mut restarts = 0;
+    for name in [node.name(), peer] {
+        let Some(end) = node.cluster.nodes.get(name) else {
+            continue;
+        };
+        restarts += end.past.boots.within(window_ms, node.now);
+        restarts += end.past.corosync_restarts.within(window_ms, node.now);
     }
 
     changes

@@ -139,7 +139,7 @@ fn flapping_and_known_pairs(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::testing::{ClusterFixture, known};
+    use crate::testing::{ClusterFixture, known, value};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
     use facts::read_error::{ReadError, ReadErrorKind};
@@ -182,6 +182,7 @@ mod tests {
         if with_reboot {
             fixture.reboot("pve-02");
         }
+        *value(&mut other).pid.as_mut().unwrap() += 1;
         fixture.edit("pve-02", |it| it.corosync = other);
         connected(fixture, 2, 1);
     }
@@ -189,9 +190,10 @@ mod tests {
     #[test]
     fn restarts_of_corosync_neither_count_nor_hide_flapping() {
         let mut fixture = ClusterFixture::with_nodes(4);
+        fixture.edit("pve-02", |it| value(&mut it.corosync).pid = Some(700));
         connected(&mut fixture, 2, 1);
         for with_reboot in [false, true, false, false] {
-            restart_corosync(&mut fixture, ReadErrorKind::Stopped, with_reboot);
+            restart_corosync(&mut fixture, ReadErrorKind::Other, with_reboot);
         }
 
         for _ in 0..3 {
@@ -203,11 +205,12 @@ mod tests {
     }
 
     #[test]
-    fn corosync_that_keeps_hanging_counts_as_flapping() {
+    fn corosync_that_keeps_crashing_counts_as_flapping() {
         let mut fixture = ClusterFixture::with_nodes(4);
+        fixture.edit("pve-02", |it| value(&mut it.corosync).pid = Some(700));
         connected(&mut fixture, 2, 1);
         for _ in 0..3 {
-            restart_corosync(&mut fixture, ReadErrorKind::Timeout, false);
+            restart_corosync(&mut fixture, ReadErrorKind::Crashed, false);
         }
         assert_eq!(fixture.found(RULE).len(), 1);
     }

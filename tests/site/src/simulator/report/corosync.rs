@@ -71,6 +71,7 @@ impl Sources<'_> {
                 flags: None,
             }),
             links: Some(self.knet_links()?),
+            pid: None,
         })
     }
 
