@@ -52,6 +52,7 @@ const LINK_STATE: &[&str] = &["connected", "mtu"];
 const LINK_MEASURES: &[&str] = &[
     "latency_ave",
     "latency_samples",
+    "tx_ping_retries",
     "tx_ping_packets",
     "rx_pong_packets",
     "down_count",

@@ -20,9 +20,10 @@ use loss::Loss;
 type Keys = BTreeMap<String, CmapValue>;
 
 /// The fields of a link that are read only for this module, and are not sent.
-const CONSUMED: [&str; 4] = [
+const CONSUMED: [&str; 5] = [
     "latency_ave",
     "latency_samples",
+    "tx_ping_retries",
     "tx_ping_packets",
     "rx_pong_packets",
 ];
@@ -48,7 +49,7 @@ struct Sample {
 impl Sample {
     /// Removes the link's ping counters from `keys`, and returns them if all are there.
     fn take_from_keys(keys: &mut Keys, link: PeerLink, at: Instant) -> Option<Self> {
-        let [average_us, averaged, pings, pongs] =
+        let [average_us, averaged, retries, attempts, pongs] =
             CONSUMED.map(|field| keys.remove(&link_stats_key(link, field))?.as_count());
         let count = |field: &str| keys.get(&link_stats_key(link, field))?.as_count();
 
@@ -56,7 +57,9 @@ impl Sample {
             at,
             average_us: average_us?,
             averaged: averaged?,
-            pings: pings?,
+            // Knet counts every attempt to send. An ICMP error from a stopped peer fails the next one
+            // on the shared socket, even if that is for a healthy peer.
+            pings: attempts?.saturating_sub(retries.unwrap_or(0)),
             pongs: pongs?,
             is_connected: count("connected")? != 0,
             downs: count("down_count")?,

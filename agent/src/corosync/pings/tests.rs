@@ -8,6 +8,7 @@ const LINK: PeerLink = (2, 0);
 struct Knet {
     tracker: Pings,
     sample: Sample,
+    retries: u64,
     sent: Keys,
 }
 
@@ -27,6 +28,7 @@ impl Knet {
         let mut knet = Self {
             tracker: Pings::default(),
             sample,
+            retries: 0,
             sent: Keys::new(),
         };
         knet.run(seconds, |_| Some(300));
@@ -64,7 +66,8 @@ impl Knet {
         let fields = [
             ("latency_ave", it.average_us),
             ("latency_samples", it.averaged),
-            ("tx_ping_packets", it.pings),
+            ("tx_ping_retries", self.retries),
+            ("tx_ping_packets", it.pings + self.retries),
             ("rx_pong_packets", it.pongs),
             ("connected", it.is_connected.into()),
             ("down_count", it.downs),
@@ -143,9 +146,21 @@ fn cleared_statistics_change_nothing() {
 }
 
 #[test]
+fn retries_of_a_ping_are_no_loss_and_hide_none() {
+    for is_lossy in [false, true] {
+        let mut knet = Knet::healthy_for(120);
+        for _ in 0..30 {
+            knet.retries += 4;
+            knet.run(10, |second| (!is_lossy || second > 0).then_some(300));
+        }
+        assert_eq!(knet.get(RECENT_LOSS).is_some(), is_lossy);
+    }
+}
+
+#[test]
 fn ping_counters_are_not_sent() {
     let knet = Knet::healthy_for(120);
-    assert_eq!(CONSUMED.map(|field| knet.get(field)), [None; 4]);
+    assert_eq!(CONSUMED.map(|field| knet.get(field)), [None; 5]);
     assert!(!knet.tracker.has_losses());
 }
 
