@@ -164,5 +164,11 @@ fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     rack.plug_cable("pve-03", 0).unwrap();
     collector.wait_for_agents(&rack, 3).unwrap();
     set_clock(0);
-    expect_message(&hook, "the resolution", NODE_LEFT, true);
+
+    // If the agent returns before corosync, the alert goes on as a loss of quorum, and ends as one.
+    wait_until("the resolution", TIMEOUT, || {
+        let mut bodies = hook.deliveries().into_iter().map(|one| one.body);
+        Ok(bodies.find(|body| body["thread"] == alert["thread"] && body["kind"] == "over"))
+    })
+    .unwrap_or_else(|error| panic!("{error}: {:#?}", hook.deliveries()));
 }
