@@ -27,10 +27,17 @@ fn listen(rack: &Rack, collector: &Collector) -> Hook {
 /// Waits for a message about `rule` that is or is not a resolution, and returns it.
 #[track_caller]
 fn expect_message(hook: &Hook, what: &str, rule: &str, is_over: bool) -> Value {
+    expect_matching(hook, what, |body| {
+        body["incident"]["rule"] == rule && (body["kind"] == "over") == is_over
+    })
+}
+
+/// Waits for a message that `is_wanted` accepts, returns it, and forgets all messages so far.
+#[track_caller]
+fn expect_matching(hook: &Hook, what: &str, is_wanted: impl Fn(&Value) -> bool) -> Value {
     let message = wait_until(what, TIMEOUT, || {
         let mut bodies = hook.deliveries().into_iter().map(|one| one.body);
-        Ok(bodies
-            .find(|body| body["incident"]["rule"] == rule && (body["kind"] == "over") == is_over))
+        Ok(bodies.find(&is_wanted))
     });
     let message = message.unwrap_or_else(|error| panic!("{error}: {:#?}", hook.deliveries()));
     hook.forget();
@@ -166,9 +173,7 @@ fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     set_clock(0);
 
     // If the agent returns before corosync, the alert goes on as a loss of quorum, and ends as one.
-    wait_until("the resolution", TIMEOUT, || {
-        let mut bodies = hook.deliveries().into_iter().map(|one| one.body);
-        Ok(bodies.find(|body| body["thread"] == alert["thread"] && body["kind"] == "over"))
-    })
-    .unwrap_or_else(|error| panic!("{error}: {:#?}", hook.deliveries()));
+    expect_matching(&hook, "the resolution", |body| {
+        body["thread"] == alert["thread"] && body["kind"] == "over"
+    });
 }
