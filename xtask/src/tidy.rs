@@ -43,7 +43,6 @@ const PURE_DEPENDENCIES: &[&str] = &[
     "glob",
     "ipnet",
     "jiff",
-    "schemars",
     "serde",
     "serde_json",
     "serde_path_to_error",

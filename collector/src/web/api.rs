@@ -1,5 +1,5 @@
 //! The web UI's JSON API: the objects that the CLI prints with `--json`, and `glance`, a summary of
-//! ten flat fields. [`openapi`] lists them.
+//! ten flat fields. `proto/generate/src/openapi.rs` lists them.
 
 use std::sync::Arc;
 
@@ -13,7 +13,6 @@ use tonic::{Code, Status};
 
 use super::compression::Precompressed;
 use super::maker::PageMaker;
-use super::openapi;
 use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use super::target::{last_query_value, query_values};
@@ -30,10 +29,9 @@ pub(super) async fn serve_api(
     parts: Parts,
 ) -> Response {
     if name == "openapi.json" {
-        let document = server.openapi.get_or_init(|| {
-            let json = openapi::document(&server.settings.base).to_string();
-            Precompressed::new("application/json", json)
-        });
+        let document = server
+            .openapi
+            .get_or_init(|| Precompressed::new("application/json", json::OPENAPI.as_bytes()));
         return document.response(&parts.headers);
     }
 
@@ -158,10 +156,7 @@ async fn render_json(
             json::to_line(alerts.list_mutes(request).await?.get_ref())
         }
         _ => {
-            let why = format!(
-                "there is no {name:?}; there are {}",
-                openapi::endpoint_names().join(", ")
-            );
+            let why = format!("there is no {name:?}; `openapi.json` lists the endpoints");
             return Err(Status::not_found(why));
         }
     })

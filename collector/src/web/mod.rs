@@ -18,7 +18,6 @@ mod login;
 mod login_links;
 mod maker;
 mod oidc;
-mod openapi;
 mod outlook;
 mod page_version;
 mod pages;

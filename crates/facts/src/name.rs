@@ -4,7 +4,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use quorum::conf::LinkNumber;
@@ -24,9 +23,7 @@ pub enum BadName {
 }
 
 /// The name of a cluster node, as in corosync's nodelist and Proxmox VE's `.members`.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NodeName(Arc<str>);
 
@@ -53,9 +50,7 @@ impl NodeName {
 }
 
 /// A network interface of the Linux kernel: at most 15 bytes (IFNAMSIZ less the final NUL).
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct IfaceName(Arc<str>);
 

@@ -2,7 +2,6 @@
 //! systemd, `/run/systemd/shutdown` and the kernel's boot id.
 
 use jiff::Timestamp;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::word::words;
@@ -50,9 +49,7 @@ impl Power {
 }
 
 /// The kind of shutdown, which determines whether the node comes back by itself.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ShutdownKind {
     Reboot,

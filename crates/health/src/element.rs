@@ -3,16 +3,13 @@
 use std::fmt;
 use std::mem::discriminant;
 
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::purpose::Purpose;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
 /// A part of the cluster that can fail or be needed.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Element {
     Cluster,
@@ -38,7 +35,7 @@ pub enum Element {
     /// The switches that no node can identify, treated as one.
     UnknownSwitches,
     /// A VLAN on every node and switch.
-    SiteVlan(#[schemars(with = "u16")] VlanId),
+    SiteVlan(VlanId),
     Qdevice,
     /// The votes that may still be lost.
     Margin,
@@ -72,9 +69,7 @@ pub enum Element {
 }
 
 /// A part of Quorate's collector.
-#[derive(
-    Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CollectorPart {
     /// The ledger, on SQLite or on PostgreSQL.

@@ -11,13 +11,12 @@ use std::fmt;
 
 use facts::identity::short_name;
 use health::state::{Guest, Harm, HurtGuest};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The description of a finding, a reason, an incident or a message.
 ///
 /// `Display` gives `title: details`, without people. [`Text::attributed`] adds them.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Text {
     /// The fault or other news, in about twelve words at most. It makes sense alone.
     pub headline: String,
@@ -30,7 +29,7 @@ pub struct Text {
 }
 
 /// A person's part in something, with the reason that the person gave.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Attribution {
     pub action: PersonAction,
     /// The identity in the person's certificate or login.
@@ -39,7 +38,7 @@ pub struct Attribution {
 }
 
 /// The action that an [`Attribution`] records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PersonAction {
     /// Began a maintenance, and owns it.

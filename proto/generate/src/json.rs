@@ -1,4 +1,4 @@
-//! Chooses the serde and schemars attributes that give response messages their JSON form.
+//! Chooses the serde attributes that give response messages their JSON form.
 //!
 //! The mapping is documented in `proto/src/json/mod.rs`. It follows from the types and names in the
 //! .proto files, so a new message or field needs no change here.
@@ -6,8 +6,9 @@
 use std::collections::BTreeSet;
 
 use protox::prost_reflect::{
-    DescriptorPool, EnumDescriptor, FieldDescriptor, Kind, MessageDescriptor,
+    DescriptorPool, EnumDescriptor, EnumValueDescriptor, FieldDescriptor, Kind, MessageDescriptor,
 };
+use serde_json::{Value, json};
 use tonic_prost_build::Builder;
 
 /// The .proto files whose messages get a JSON form, except for the requests in them.
@@ -21,7 +22,7 @@ const ANSWER_FILES: &[&str] = &[
 ];
 /// The enum whose JSON values are upper case, as the terminal prints them: `NO-GO`.
 const UPPER_CASE_ENUM: &str = "quorate.v1.Answer";
-const DERIVE: &str = "#[derive(serde::Serialize, schemars::JsonSchema)]";
+const DERIVE: &str = "#[derive(serde::Serialize)]";
 
 /// Adds the attributes for all answers, and for the types that they contain.
 ///
@@ -43,7 +44,7 @@ pub(crate) fn derive(mut builder: Builder, pool: &DescriptorPool) -> Builder {
 }
 
 /// The full names of the response messages and of all messages and enums that they refer to.
-fn answer_types(pool: &DescriptorPool) -> BTreeSet<String> {
+pub(crate) fn answer_types(pool: &DescriptorPool) -> BTreeSet<String> {
     let mut pending: Vec<_> = pool.all_messages().filter(is_answer).collect();
     let mut types = BTreeSet::new();
     while let Some(message) = pending.pop() {
@@ -81,19 +82,13 @@ fn derive_message(mut builder: Builder, message: &MessageDescriptor) -> Builder 
             continue;
         };
         let oneof = field.containing_oneof();
-        let (parent, schema) = match &oneof {
-            Some(oneof) if !oneof.is_synthetic() => (oneof.full_name(), conversion.schema),
-            Some(_) => (
-                message.full_name(),
-                format!("Option<{}>", conversion.schema),
-            ),
-            None if field.is_list() => (message.full_name(), format!("Vec<{}>", conversion.schema)),
-            None => (message.full_name(), conversion.schema),
+        let parent = match &oneof {
+            Some(oneof) if !oneof.is_synthetic() => oneof.full_name(),
+            _ => message.full_name(),
         };
         let FieldConversion { key, function, .. } = conversion;
         let attributes = format!(
-            "#[serde(rename = {key:?}, serialize_with = \"crate::json::field::{function}\")]\n\
-             #[schemars(with = {schema:?})]"
+            "#[serde(rename = {key:?}, serialize_with = \"crate::json::field::{function}\")]"
         );
         builder = builder.field_attribute(format!("{parent}.{}", field.name()), attributes);
     }
@@ -101,71 +96,87 @@ fn derive_message(mut builder: Builder, message: &MessageDescriptor) -> Builder 
 }
 
 /// The JSON form of a field that differs from its Rust type.
-struct FieldConversion {
-    key: String,
+pub(crate) struct FieldConversion {
+    pub(crate) key: String,
     /// The function in `proto::json::field` that serializes it.
     function: String,
-    /// The Rust type whose schema describes one value.
-    schema: String,
+    /// The JSON schema of one value.
+    pub(crate) schema: Value,
 }
 
 impl FieldConversion {
-    fn new(key: &str, function: &str, schema: &str) -> Self {
+    fn new(key: &str, function: &str, schema: Value) -> Self {
         Self {
             key: key.to_owned(),
             function: function.to_owned(),
-            schema: schema.to_owned(),
+            schema,
         }
     }
 }
 
 /// Chooses a field's JSON form by its type and the end of its name. `None` if serde's default fits.
-fn conversion(field: &FieldDescriptor) -> Option<FieldConversion> {
+pub(crate) fn conversion(field: &FieldDescriptor) -> Option<FieldConversion> {
     let name = field.name();
     match field.kind() {
         Kind::Enum(enumeration) => {
             let path = rust_path(&enumeration);
             let function = format!("word::<{path}, _>");
-            Some(FieldConversion::new(name, &function, &path))
+            let schema = reference(enumeration.full_name());
+            Some(FieldConversion::new(name, &function, schema))
         }
         Kind::Int64 => {
+            let time = json!({ "type": "string", "format": "date-time" });
             if let Some(key) = name.strip_suffix("_unix_ms") {
-                return Some(FieldConversion::new(key, "unix_ms", "jiff::Timestamp"));
+                return Some(FieldConversion::new(key, "unix_ms", time));
             }
             let key = name.strip_suffix("_unix_s")?;
-            Some(FieldConversion::new(key, "unix_s", "jiff::Timestamp"))
+            Some(FieldConversion::new(key, "unix_s", time))
         }
         Kind::String => {
             let key = name.strip_suffix("_json")?;
-            Some(FieldConversion::new(key, "embedded", "serde_json::Value"))
+            Some(FieldConversion::new(key, "embedded", json!({})))
         }
-        Kind::Bytes => Some(FieldConversion::new(name, "hex", "String")),
+        Kind::Bytes => Some(FieldConversion::new(
+            name,
+            "hex",
+            json!({ "type": "string" }),
+        )),
         _ => None,
     }
 }
 
+/// Returns a schema that refers to the message or enum with this name.
+pub(crate) fn reference(name: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{}", without_package(name)) })
+}
+
+pub(crate) fn without_package(name: &str) -> &str {
+    name.trim_start_matches("quorate.v1.")
+}
+
 fn derive_enum(mut builder: Builder, enumeration: &EnumDescriptor) -> Builder {
     builder = builder.type_attribute(enumeration.full_name(), DERIVE);
-    let prefix = format!("{}_", snake_case(enumeration.name()).to_uppercase());
-    let has_unknown = enumeration.get_value_by_name(&format!("{prefix}UNKNOWN"));
     for value in enumeration.values() {
         let path = format!("{}.{}", enumeration.full_name(), value.name());
-        let mut name = value.name().strip_prefix(&prefix).unwrap_or(value.name());
-        if name == "UNSPECIFIED" {
-            name = "UNKNOWN";
-            if has_unknown.is_some() {
-                // Omit `UNSPECIFIED` from the schema: it serializes like `UNKNOWN`, and a duplicate
-                // in `oneOf` is invalid.
-                builder = builder.field_attribute(&path, "#[schemars(skip)]");
-            }
-        }
-        let word = match enumeration.full_name() {
-            UPPER_CASE_ENUM => name.replace('_', "-"),
-            _ => name.to_lowercase(),
-        };
+        let word = enum_word(&value);
         builder = builder.field_attribute(&path, format!("#[serde(rename = {word:?})]"));
     }
     builder
+}
+
+/// Returns the JSON string of an enum's value.
+pub(crate) fn enum_word(value: &EnumValueDescriptor) -> String {
+    let enumeration = value.parent_enum();
+    let prefix = format!("{}_", snake_case(enumeration.name()).to_uppercase());
+    let mut name = value.name().strip_prefix(&prefix).unwrap_or(value.name());
+    if name == "UNSPECIFIED" {
+        name = "UNKNOWN";
+    }
+
+    match enumeration.full_name() {
+        UPPER_CASE_ENUM => name.replace('_', "-"),
+        _ => name.to_lowercase(),
+    }
 }
 
 /// The path of the generated enum. Prost puts nested types into a module named after the message.

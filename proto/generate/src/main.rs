@@ -5,6 +5,8 @@
 //! regenerates the code and compares it.
 
 mod json;
+mod openapi;
+mod schema;
 mod wire;
 
 use std::path::{Path, PathBuf};
@@ -17,6 +19,7 @@ const SOURCES: &str = "proto/proto";
 const GENERATED: &str = "proto/src/generated";
 /// The name of the file with the protobuf descriptors, for gRPC reflection.
 const DESCRIPTORS: &str = "quorate.v1.bin";
+const OPENAPI: &str = "openapi.json";
 
 fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
@@ -61,6 +64,10 @@ fn generate(into: &Path) -> Result<String> {
         .codec_path("crate::codec::BoundedCodec")
         .compile_fds(descriptors.clone())
         .context("the code cannot be generated")?;
+
+    let document = serde_json::to_string_pretty(&openapi::document(&pool))?;
+    std::fs::write(into.join(OPENAPI), document + "\n")?;
+
     // Strip comments: reflection clients do not need them.
     let mut descriptors = descriptors;
     for file in &mut descriptors.file {

@@ -1,9 +1,9 @@
 //! The JSON form of answers, for `--json` and the HTTP API.
 //!
-//! The protobuf message is the one type of an answer. `cargo xtask gen` derives `Serialize` and
-//! `JsonSchema` for every message in query.proto, network.proto, gate.proto, alerts.proto and
-//! subject.proto whose name does not end in `Request`, and for the types that these contain.
-//! Comments in the .proto files become the descriptions in the schema.
+//! The protobuf message is the one type of an answer. `cargo xtask gen` derives `Serialize` for
+//! every message in query.proto, network.proto, gate.proto, alerts.proto and subject.proto whose name
+//! does not end in `Request`, and for the types that these contain. It writes their schemas into
+//! [`OPENAPI`], with the comments of the .proto files as descriptions.
 //!
 //! | in the .proto file | in JSON |
 //! | --- | --- |
@@ -22,6 +22,9 @@ pub(crate) mod field;
 use serde::Serialize;
 
 use crate::v1::ErrorResponse;
+
+/// The OpenAPI document of the HTTP API, with the schemas of all answers.
+pub const OPENAPI: &str = include_str!("../generated/openapi.json");
 
 /// Serializes an answer as one line of JSON, with the newline.
 pub fn to_line(answer: &impl Serialize) -> String {

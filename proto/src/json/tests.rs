@@ -1,20 +1,20 @@
 //! Tests for the JSON form of messages.
 
+use std::collections::BTreeSet;
+
 use expect_test::expect;
-use schemars::generate::SchemaSettings;
 use serde_json::{Value, json};
 
-use super::to_line;
+use super::{OPENAPI, to_line};
 use crate::v1;
 
 fn value(message: &impl serde::Serialize) -> Value {
     serde_json::from_str(&to_line(message)).unwrap()
 }
 
-fn schema<T: schemars::JsonSchema>() -> Value {
-    let generator = SchemaSettings::draft2020_12().for_serialize();
-    let schema = generator.into_generator().into_root_schema_for::<T>();
-    schema.to_value()
+fn schema(name: &str) -> Value {
+    let document: Value = serde_json::from_str(OPENAPI).unwrap();
+    document["components"]["schemas"][name].clone()
 }
 
 #[test]
@@ -38,7 +38,7 @@ fn verdict_answers_serialize_in_upper_case() {
         value(&[Go, Warn, NoGo, Unknown, Unspecified]),
         json!(["GO", "WARN", "NO-GO", "UNKNOWN", "UNKNOWN"])
     );
-    let schema = schema::<v1::Answer>().to_string();
+    let schema = schema("Answer").to_string();
     assert_eq!(schema.matches(r#""UNKNOWN""#).count(), 1, "{schema}");
 }
 
@@ -75,10 +75,36 @@ fn oneofs_are_flattened_and_json_payloads_are_embedded() {
 
 #[test]
 fn json_schemas_match_the_serialized_form() {
-    let schema = schema::<v1::Incident>();
+    let schema = schema("Incident");
     let closed = &schema["properties"]["closed"];
     assert_eq!(closed["type"], json!(["string", "null"]));
     assert_eq!(closed["format"], "date-time");
     assert!(closed["description"].is_string());
-    assert_eq!(schema["properties"]["severity"]["$ref"], "#/$defs/Severity");
+    assert_eq!(
+        schema["properties"]["severity"]["$ref"],
+        "#/components/schemas/Severity"
+    );
+}
+
+#[test]
+fn schemas_require_the_serialized_keys() {
+    for (name, message) in [
+        ("Incident", value(&v1::Incident::default())),
+        ("Verdict", value(&v1::Verdict::default())),
+        ("Event", value(&v1::Event::default())),
+    ] {
+        let keys = BTreeSet::from_iter(message.as_object().unwrap().keys().cloned());
+        let required: BTreeSet<String> =
+            serde_json::from_value(schema(name)["required"].take()).unwrap();
+        assert_eq!(required, keys, "{name}");
+    }
+}
+
+#[test]
+fn schema_references_resolve() {
+    let document: Value = serde_json::from_str(OPENAPI).unwrap();
+    for rest in OPENAPI.split("\"$ref\": \"#").skip(1) {
+        let (pointer, _) = rest.split_once('"').unwrap();
+        assert!(document.pointer(pointer).is_some(), "{pointer}");
+    }
 }

@@ -6,7 +6,6 @@ use std::fmt;
 use facts::guests::GuestKind;
 use facts::name::{NodeName, enumerated};
 use facts::report::{Facts as _, Family};
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Health, State, Status};
@@ -21,10 +20,9 @@ const MAX_NAME_CHARS: usize = 20;
 const MAX_NAMED: usize = 3;
 
 /// A guest, as messages name it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Guest {
     pub id: u32,
-    #[schemars(with = "String")]
     pub kind: GuestKind,
     /// The name, shortened and reduced to the characters of a host name.
     pub name: Option<String>,

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Guest, Health, State};
@@ -12,9 +11,7 @@ use crate::element::Element;
 use crate::purpose::Purpose;
 
 /// What a fault does to a guest, from the worst to the mildest.
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
-)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
     Stopped,
@@ -30,7 +27,7 @@ pub enum Harm {
     MayBeOffline,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HurtGuest {
     pub harm: Harm,
     pub guest: Guest,

@@ -1,10 +1,10 @@
-//! Generates `openapi.json`, which describes the JSON API. The schemas are derived from the
-//! response types.
+//! Generates `openapi.json`, which describes the JSON API in `collector/src/web/api.rs`.
 
-use proto::v1;
-use schemars::generate::SchemaSettings;
-use schemars::{Schema, SchemaGenerator};
+use protox::prost_reflect::DescriptorPool;
 use serde_json::{Map, Value, json};
+
+use crate::json::reference;
+use crate::schema;
 
 /// One endpoint of the API.
 struct ApiEndpoint {
@@ -13,89 +13,85 @@ struct ApiEndpoint {
     /// The repeatable query parameters and their value patterns. Every endpoint also takes
     /// `cluster`.
     parameters: &'static [(&'static str, &'static str)],
-    schema: fn(&mut SchemaGenerator) -> Schema,
+    /// The name of the response message.
+    answer: &'static str,
 }
 
 const fn endpoint(
     name: &'static str,
     summary: &'static str,
     parameters: &'static [(&'static str, &'static str)],
-    schema: fn(&mut SchemaGenerator) -> Schema,
+    answer: &'static str,
 ) -> ApiEndpoint {
     ApiEndpoint {
         name,
         summary,
         parameters,
-        schema,
+        answer,
     }
 }
 
 const NODE: &str = "^[A-Za-z0-9._-]{1,63}$";
 const SWITCH: &str = "^[ -~]{1,64}$";
-/// The regular expression for a failure to simulate, such as `link:0`. See [`views::failure`].
+/// The regular expression for a failure to simulate, such as `link:0`. See `views::failure`.
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 
 const ENDPOINTS: &[ApiEndpoint] = &[
-    endpoint(
-        "glance",
-        "The cluster in ten flat fields",
-        &[],
-        SchemaGenerator::subschema_for::<v1::Glance>,
-    ),
+    endpoint("glance", "The cluster in ten flat fields", &[], "Glance"),
     endpoint(
         "status",
         "As `quorate status --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
+        "GetStatusResponse",
     ),
     endpoint(
         "incidents",
         "As `quorate why --incidents --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::GetStatusResponse>,
+        "GetStatusResponse",
     ),
     endpoint(
         "network",
         "As `quorate network --json`",
         &[("node", NODE)],
-        SchemaGenerator::subschema_for::<v1::GetNetworkResponse>,
+        "GetNetworkResponse",
     ),
     endpoint(
         "risks",
         "As `quorate what-if --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::ListRisksResponse>,
+        "ListRisksResponse",
     ),
     endpoint(
         "what-if",
         "As `quorate what-if --json`; `down` as in the page's addresses",
         &[("down", FAILURE)],
-        SchemaGenerator::subschema_for::<v1::WhatIfResponse>,
+        "WhatIfResponse",
     ),
     endpoint(
         "check",
         "As `quorate check --json`, of all that is named together",
         &[("node", NODE), ("switch", SWITCH)],
-        SchemaGenerator::subschema_for::<v1::Verdict>,
+        "Verdict",
     ),
     endpoint(
         "maintenance",
         "As `quorate maintenance list --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::ListLeasesResponse>,
+        "ListLeasesResponse",
     ),
     endpoint(
         "rollout",
         "As `quorate rollout --json`, without asking Ceph",
         &[],
-        SchemaGenerator::subschema_for::<v1::Rollout>,
+        "Rollout",
     ),
     endpoint(
         "mutes",
         "As `quorate mute --json`",
         &[],
-        SchemaGenerator::subschema_for::<v1::ListMutesResponse>,
+        "ListMutesResponse",
     ),
 ];
 
@@ -109,39 +105,29 @@ const ERRORS: &[(&str, &str)] = &[
     ("503", "There is no answer now"),
 ];
 
-pub(super) fn endpoint_names() -> Vec<&'static str> {
-    ENDPOINTS.iter().map(|row| row.name).collect()
-}
-
-/// Builds the OpenAPI document. `base` is the prefix of all paths.
-pub(super) fn document(base: &str) -> Value {
-    let settings = SchemaSettings::draft2020_12().for_serialize();
-    let settings = settings.with(|settings| {
-        settings.definitions_path = "/components/schemas".into();
-    });
-    let mut schemas = settings.into_generator();
-    let error = json_content(&schemas.subschema_for::<v1::ErrorResponse>());
-
+/// Builds the OpenAPI document.
+pub(crate) fn document(pool: &DescriptorPool) -> Value {
     let mut paths = Map::new();
     for row in ENDPOINTS {
-        let schema = (row.schema)(&mut schemas);
-        paths.insert(format!("/{}", row.name), path_item(row, &schema, &error));
+        paths.insert(format!("/{}", row.name), path_item(row));
     }
     json!({
         "openapi": "3.1.0",
-        "info": { "title": "Quorate", "version": env!("CARGO_PKG_VERSION") },
-        "servers": [{ "url": format!("{base}/api/v1") }],
+        "x-comment": "This file is @generated by `cargo xtask gen`.",
+        "info": { "title": "Quorate", "version": "1" },
+        // Relative to the document, because the prefix of the page is configurable.
+        "servers": [{ "url": "../v1" }],
         "security": [{ "key": [] }],
         "components": {
             "securitySchemes": { "key": { "type": "http", "scheme": "bearer" } },
-            "schemas": schemas.take_definitions(true),
+            "schemas": schema::of_answers(pool),
         },
         "paths": paths
     })
 }
 
 /// Describes one endpoint.
-fn path_item(row: &ApiEndpoint, schema: &Schema, error: &Value) -> Value {
+fn path_item(row: &ApiEndpoint) -> Value {
     let mut parameters = vec![json!({
         "name": "cluster", "in": "query", "schema": { "type": "string" },
         "description": "By name or id; not needed where there is only one"
@@ -153,8 +139,9 @@ fn path_item(row: &ApiEndpoint, schema: &Schema, error: &Value) -> Value {
     }
 
     let mut responses = Map::new();
-    let success = json!({ "description": row.summary, "content": json_content(schema) });
+    let success = json!({ "description": row.summary, "content": json_content(row.answer) });
     responses.insert("200".to_owned(), success);
+    let error = json_content("ErrorResponse");
     for (code, description) in ERRORS {
         let failure = json!({ "description": description, "content": error });
         responses.insert((*code).to_owned(), failure);
@@ -168,6 +155,6 @@ fn path_item(row: &ApiEndpoint, schema: &Schema, error: &Value) -> Value {
     } })
 }
 
-fn json_content(schema: &Schema) -> Value {
-    json!({ "application/json": { "schema": schema } })
+fn json_content(message: &str) -> Value {
+    json!({ "application/json": { "schema": reference(message) } })
 }
