@@ -63,7 +63,7 @@ enum CollectorCommand {
     /// Certificates for operators and viewers
     #[command(subcommand)]
     Operator(operator::OperatorCommand),
-    /// Keys for screens and programs, which open the page without a login
+    /// Keys that let programs read the JSON API
     #[command(subcommand)]
     Key(key::KeyCommand),
     /// Enrolled nodes

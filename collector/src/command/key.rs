@@ -1,5 +1,4 @@
-//! `quorate-collector key add|list|revoke`: keys that give screens and programs read access without
-//! a login.
+//! `quorate-collector key add|list|revoke`: keys that give programs read access to the JSON API.
 
 use anyhow::bail;
 use facts::identity::{ClusterId, Identity, Role};
@@ -23,7 +22,7 @@ pub(crate) enum KeyCommand {
     Revoke(Revoke),
 }
 
-/// Creates a key for a wall screen, badges or a program; it is shown only once
+/// Creates a key with which a program reads all that a viewer sees; it is shown only once
 #[derive(Debug, clap::Args)]
 pub(crate) struct Add {
     #[command(flatten)]
@@ -31,9 +30,6 @@ pub(crate) struct Add {
     /// A name for the key: letters, digits, '-', '_' and '.'
     #[arg(value_parser = parse_name)]
     name: NodeName,
-    /// Allow reading all that a viewer sees, including people's names. Default: only wall, badges and glance
-    #[arg(long)]
-    api: bool,
     #[command(flatten)]
     scope: ScopeArg,
 }
@@ -67,7 +63,7 @@ fn revoke_keys(args: &Revoke) -> anyhow::Result<()> {
     Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
 }
 
-/// Creates an API key, or a wall key and a badge key, and prints example URLs with them.
+/// Creates an API key, and prints how to use it.
 fn add_key(args: &Add) -> anyhow::Result<()> {
     let (config, identities) = args.config_file.open()?;
     let Some(page) = config.page(&identities)? else {
@@ -75,31 +71,20 @@ fn add_key(args: &Add) -> anyhow::Result<()> {
     };
 
     let holder = Identity::person(args.scope.cluster.clone(), Role::Viewer, args.name.clone())?;
-    let make = |kind| identities.make_access_token(kind, &holder.to_string(), Timestamp::now());
     let address = page.address();
     let mut clusters = identities.clusters()?;
     clusters.retain(|cluster| holder.belongs_to(&cluster.id));
 
-    let uses = if args.api {
-        let key = make(AccessTokenKind::Api)?;
-        examples_per_cluster(&clusters, |cluster| {
-            format!(
-                "curl --header 'Authorization: Bearer {key}' '{address}/api/v1/status?{cluster}'"
-            )
-        })
-    } else {
-        let (wall, badge) = (make(AccessTokenKind::Wall)?, make(AccessTokenKind::Badge)?);
-        examples_per_cluster(&clusters, |cluster| {
-            format!(
-                "For a screen:              {address}/wall/{wall}?{cluster}\n\
-                 For Proxmox VE's notes:    ![pve-01]({address}/badge/{badge}/pve-01.svg?{cluster})\n\
-                 For dashboards, scripts:   {address}/api/v1/glance?key={wall}&{cluster}"
-            )
-        })
-    };
+    let key = identities.make_access_token(
+        AccessTokenKind::Api,
+        &holder.to_string(),
+        Timestamp::now(),
+    )?;
+    let uses = examples_per_cluster(&clusters, |cluster| {
+        format!("curl --header 'Authorization: Bearer {key}' '{address}/api/v1/status?{cluster}'")
+    });
 
-    let kind = if args.api { "an API key" } else { "a wall key" };
-    let did = format!("made {kind} for {holder}");
+    let did = format!("made an API key for {holder}");
     identities.record(&AuditActor::terminal(), &did, Timestamp::now())?;
     print(format!(
         "{uses}\n\nCopy this now: keys are shown only once."
@@ -126,7 +111,6 @@ fn examples_per_cluster(clusters: &[KnownCluster], uses: impl Fn(&str) -> String
 #[derive(Serialize)]
 struct KeyRow {
     name: String,
-    opens: String,
     cluster: Option<ClusterId>,
     made: Timestamp,
 }
@@ -138,7 +122,6 @@ fn list_keys(args: &ListArgs) -> anyhow::Result<()> {
         let holder = Identity::parse(&key.holder)?;
         listed.push(KeyRow {
             name: holder.name().as_str().to_owned(),
-            opens: key.kind,
             cluster: holder.cluster().cloned(),
             made: Timestamp::from_second(key.made_unix_s)?,
         });
@@ -149,8 +132,8 @@ fn list_keys(args: &ListArgs) -> anyhow::Result<()> {
     }
     let row = |key: KeyRow| {
         let cluster = key.cluster.map_or("all".to_owned(), String::from);
-        [key.name, key.opens, format!("{:.0}", key.made), cluster]
+        [key.name, format!("{:.0}", key.made), cluster]
     };
-    let rows: Vec<[String; 4]> = listed.into_iter().map(row).collect();
-    print(table(["NAME", "OPENS", "MADE", "CLUSTER"], &rows))
+    let rows: Vec<[String; 3]> = listed.into_iter().map(row).collect();
+    print(table(["NAME", "MADE", "CLUSTER"], &rows))
 }

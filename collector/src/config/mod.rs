@@ -50,7 +50,6 @@ config_file::keys! {
     "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
     "web.key" => web_key: Option<PathBuf> = None, absolute_or_none;
     "web.base" => web_base: String = "/quorate".to_owned(), web::parse_base_path;
-    "web.frames" => web_frames: Vec<String> = Vec::new(), web::parse_frame_origins;
     "web.trusted_proxies" => web_trusted_proxies: Vec<IpAddr> = Vec::new(), web::parse_proxy_addresses;
     "web.proxy_user" => web_proxy_user: String = String::new(), web::parse_header_name;
     "web.proxy_secret" => web_proxy_secret: Secret = Secret::Unset, secret;

@@ -310,12 +310,12 @@ fn all_invalid_keys_and_values_are_reported() {
          [enrolments]\n\
          listen = 'x'\n",
         &expect![[r#"
-            collector.toml:1: unknown key `lsiten`; did you mean `listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
+            collector.toml:1: unknown key `lsiten`; did you mean `listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
             collector.toml:2: `state_dir` must be an absolute path in quotes, and is "relative"
             collector.toml:3: `listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is a number
             collector.toml:4: `addresses` must be a list of addresses in quotes, such as ["quorate.example"]: "a b" is not an address: HOST, HOST:PORT, or [IPV6]:PORT
             collector.toml:6: `enrolment.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is "localhost"
-            collector.toml:7: unknown key `enrolments`; did you mean `enrolment.listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.frames, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
+            collector.toml:7: unknown key `enrolments`; did you mean `enrolment.listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
         "#]],
     );
     check_wrong(

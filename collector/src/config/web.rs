@@ -41,7 +41,6 @@ impl Config {
             url: self.alerts_page.clone(),
             addresses: addresses.collect::<Result<_, BadAddress>>()?,
             machine_hosts: machine::hosts(),
-            frames: self.web_frames.clone(),
             trusted_proxies: self.web_trusted_proxies.clone(),
             proxy_login,
             oidc: self.oidc_settings()?,
@@ -87,31 +86,12 @@ fn is_base_path(base: &str) -> bool {
     path.len() <= MAX_CHARS && path.split('/').all(|segment| is_word(segment, b"-_"))
 }
 
-fn is_origin(origin: &str) -> bool {
-    let host = origin
-        .strip_prefix("https://")
-        .or_else(|| origin.strip_prefix("http://"));
-    host.is_some_and(|host| host.len() <= 255 && is_word(host, b"-.:[]"))
-}
-
 /// Whether `word` is not empty, and has only ASCII letters, digits and bytes of `punctuation`.
 fn is_word(word: &str, punctuation: &[u8]) -> bool {
     !word.is_empty()
         && word
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || punctuation.contains(&byte))
-}
-
-pub(super) fn parse_frame_origins(value: &Value<'_>) -> Parsed<Vec<String>> {
-    const ALLOWED: &str = "a list of origins in quotes, such as [\"https://home.example\"]";
-    let mut frames = Vec::new();
-    for origin in texts(value, ALLOWED)? {
-        if !is_origin(origin) {
-            return Err(invalid_value(ALLOWED, format_args!("{origin:?}")));
-        }
-        frames.push(origin.to_owned());
-    }
-    Ok(frames)
 }
 
 pub(super) fn parse_proxy_addresses(value: &Value<'_>) -> Parsed<Vec<IpAddr>> {

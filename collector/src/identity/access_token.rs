@@ -1,5 +1,5 @@
-//! The secrets that give access to the web UI: login links and sessions for people, keys for wall
-//! screens and programs.
+//! The secrets that give access to the web UI: login links and sessions for people, keys for
+//! programs.
 //!
 //! Only their hashes are stored. Like all of `identity.db` they are replicated to the other members,
 //! and a writer to PostgreSQL cannot forge one. A session or link is valid only while its person's
@@ -29,12 +29,6 @@ pub(crate) enum AccessTokenKind {
     Link,
     /// A browser's session cookie. Its holder is the serial of a person's certificate.
     Session,
-    /// A key for the wall screen (a status display without login) and the short JSON summary. Its
-    /// holder is an identity of its own, not a person.
-    Wall,
-    /// A key for status badges (SVG images) only, because their URLs end up where many people read
-    /// them. Its holder is an identity of its own, not a person.
-    Badge,
     /// A key for the JSON API, with a viewer's rights. Its holder is an identity of its own, not a
     /// person.
     Api,
@@ -45,8 +39,6 @@ impl AccessTokenKind {
         match self {
             Self::Link => "link",
             Self::Session => "session",
-            Self::Wall => "wall",
-            Self::Badge => "badge",
             Self::Api => "api",
         }
     }
@@ -56,7 +48,7 @@ impl AccessTokenKind {
         match self {
             Self::Link => Some(LINK_LIFETIME),
             Self::Session => Some(SESSION_LIFETIME),
-            Self::Wall | Self::Badge | Self::Api => None,
+            Self::Api => None,
         }
     }
 }
@@ -64,7 +56,6 @@ impl AccessTokenKind {
 /// An access key as shown in a list, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListedKey {
-    pub(crate) kind: String,
     pub(crate) holder: String,
     pub(crate) made_unix_s: i64,
 }
@@ -133,14 +124,13 @@ impl Identities {
         })
     }
 
-    /// Lists the keys of screens and programs, oldest first.
+    /// Lists the keys of programs, oldest first.
     pub(crate) fn access_keys(&self) -> Result<Vec<ListedKey>, IdentityError> {
-        let sql = "SELECT kind, holder, made_unix_s FROM access_token WHERE kind IN ('wall', 'badge', 'api') ORDER BY made_unix_s, rowid";
+        let sql = "SELECT holder, made_unix_s FROM access_token WHERE kind = 'api' ORDER BY made_unix_s, rowid";
         let keys = query_all(&self.reader(), sql, [], |row| {
             Ok(ListedKey {
-                kind: row.get(0)?,
-                holder: row.get(1)?,
-                made_unix_s: row.get(2)?,
+                holder: row.get(0)?,
+                made_unix_s: row.get(1)?,
             })
         });
         keys.doing("listing keys")
@@ -150,7 +140,8 @@ impl Identities {
     pub(crate) fn end_access_keys(&self, name: &str) -> Result<usize, IdentityError> {
         self.free_reserved_disk_space();
         self.write(|changes| {
-            let sql = "DELETE FROM access_token WHERE kind IN ('wall', 'badge', 'api') AND substr(holder, -length(?1)) = ?1";
+            let sql =
+                "DELETE FROM access_token WHERE kind = 'api' AND substr(holder, -length(?1)) = ?1";
             let ended = changes.execute(sql, params![format!("/{name}")]);
             ended.doing("ending keys")
         })
@@ -198,23 +189,23 @@ mod tests {
     }
 
     #[test]
-    fn badge_key_is_valid_only_for_badges_until_revoked() {
+    fn key_is_valid_only_for_the_api_until_revoked() {
         let dir = tempfile::tempdir().unwrap();
         let tokens = Identities::init(dir.path(), &[], Timestamp::now()).unwrap();
         let now = Timestamp::from_second(1_800_000_000).unwrap();
-        let badge = tokens
-            .make_access_token(AccessTokenKind::Badge, "viewer/lobby", now)
+        let key = tokens
+            .make_access_token(AccessTokenKind::Api, "viewer/lobby", now)
             .unwrap();
         let opens = |kind| {
             tokens
-                .access_token_holder(kind, &badge, now)
+                .access_token_holder(kind, &key, now)
                 .unwrap()
                 .is_some()
         };
-        assert!(opens(AccessTokenKind::Badge));
-        assert!(!opens(AccessTokenKind::Wall));
+        assert!(opens(AccessTokenKind::Api));
+        assert!(!opens(AccessTokenKind::Session));
         assert_eq!(tokens.end_access_keys("lobby").unwrap(), 1);
-        assert!(!opens(AccessTokenKind::Badge));
+        assert!(!opens(AccessTokenKind::Api));
     }
 
     #[test]

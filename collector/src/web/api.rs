@@ -13,13 +13,11 @@ use tonic::{Code, Status};
 
 use super::compression::Precompressed;
 use super::maker::PageMaker;
-use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use super::target::{last_query_value, query_values};
 use super::validator::etag;
 use super::visitor::bearer_key;
 use crate::authorization::peer::Peer;
-use crate::identity::access_token::AccessTokenKind;
 
 /// Handles `GET /api/v1/NAME`: authenticates the caller, and returns that endpoint's JSON.
 pub(super) async fn serve_api(
@@ -36,8 +34,8 @@ pub(super) async fn serve_api(
     }
 
     let query = uri.query().unwrap_or_default();
-    let Some(peer) = server.api_caller(&parts, query, &name) else {
-        let why = "no login: send a key of `quorate-collector key add NAME --api` as `Authorization: Bearer KEY`";
+    let Some(peer) = server.api_caller(&parts) else {
+        let why = "no login: send a key of `quorate-collector key add NAME` as `Authorization: Bearer KEY`";
         return json_error_response(StatusCode::UNAUTHORIZED, why);
     };
 
@@ -73,25 +71,13 @@ fn http_code(status: &Status) -> StatusCode {
 }
 
 impl WebServer {
-    /// Authenticates a program by its key, or a person by the browser session. A wall key gives
-    /// access to the glance only and can be in the URL. Other keys cannot, because proxies log
-    /// URLs.
-    pub(super) fn api_caller(&self, parts: &Parts, query: &str, name: &str) -> Option<Peer> {
-        if let Some(key) = bearer_key(&parts.headers) {
-            return self
-                .key_holder(AccessTokenKind::Api, key, LOCAL_ADDRESS)
-                .or_else(|| self.wall_caller(key, name));
+    /// Authenticates a program by its key, or a person by the browser session. A key cannot be in the
+    /// URL, because proxies log URLs.
+    pub(super) fn api_caller(&self, parts: &Parts) -> Option<Peer> {
+        match bearer_key(&parts.headers) {
+            Some(key) => self.key_holder(key),
+            None => Some(self.authenticate_visitor(parts)?.peer),
         }
-        if let Some(key) = query_values(query, "key").pop() {
-            return self.wall_caller(&key, name);
-        }
-        Some(self.authenticate_visitor(parts)?.peer)
-    }
-
-    /// Returns the holder of a wall key, if that key opens the endpoint `name`.
-    fn wall_caller(&self, key: &str, name: &str) -> Option<Peer> {
-        let holder = self.key_holder(AccessTokenKind::Wall, key, LOCAL_ADDRESS)?;
-        (name == "glance").then_some(holder)
     }
 }
 

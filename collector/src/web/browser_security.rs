@@ -16,6 +16,8 @@ use crate::authorization::peer::UnauthenticatedClient;
 use crate::authorization::refusal::RefusalReason;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+                      form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
 
 /// Middleware that rejects unknown host names and cross-site writes, and adds the security headers.
 pub(super) async fn protect_browser(
@@ -23,9 +25,6 @@ pub(super) async fn protect_browser(
     request: Request,
     next: Next,
 ) -> Response {
-    let wall = format!("{}/wall/", server.settings.base);
-    let is_wall = request.uri().path().starts_with(&wall);
-
     let refused = reason_to_refuse(&server, &request);
     let mut response = match refused {
         None => next.run(request).await,
@@ -39,13 +38,7 @@ pub(super) async fn protect_browser(
         }
     };
 
-    // Only the read-only wall screen can be embedded in a frame. A framed page with buttons would
-    // allow clickjacking.
-    let frames: &[String] = match is_wall {
-        true => &server.settings.frames,
-        false => &[],
-    };
-    add_headers(frames, response.headers_mut());
+    add_headers(response.headers_mut());
     response
 }
 
@@ -89,23 +82,9 @@ fn is_same_origin(server: &WebServer, headers: &HeaderMap, host: &str) -> bool {
     server.settings.is_own_origin(origin, host)
 }
 
-/// Adds the security headers. `frames` lists the origins that can embed the page in a frame.
-fn add_headers(frames: &[String], headers: &mut HeaderMap) {
-    let frames = match frames {
-        [] => "'none'".to_owned(),
-        frames => frames.join(" "),
-    };
-    let policy = format!(
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
-         base-uri 'none'; frame-ancestors {frames}"
-    );
-    if let Ok(policy) = HeaderValue::from_str(&policy) {
-        headers
-            .entry(header::CONTENT_SECURITY_POLICY)
-            .or_insert(policy);
-    }
-
+fn add_headers(headers: &mut HeaderMap) {
     let fixed = [
+        (header::CONTENT_SECURITY_POLICY, POLICY),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
         // With `no-referrer`, our own forms would have the `Origin` null.
         (header::REFERRER_POLICY, "same-origin"),

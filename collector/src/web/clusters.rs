@@ -81,18 +81,13 @@ pub(super) fn find_cluster(clusters: &[Cluster], wanted: &str) -> Result<Option<
 }
 
 /// Redirects to the first cluster if there are several and the URL names none. Only the start page
-/// and the wall screen redirect: a node name or incident number can mean something else in another
-/// cluster.
+/// redirects: a node name or incident number can mean something else in another cluster.
 pub(super) fn redirect_to_first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
-    if page.cluster.is_some() || !target.cluster.is_empty() {
+    if target.place != PagePlace::Cluster || page.cluster.is_some() || !target.cluster.is_empty() {
         return None;
     }
     let links = page.links.of_cluster(&page.clusters.first()?.id);
-    match &target.place {
-        PagePlace::Cluster => Some(Redirect::to(&links.cluster_page())),
-        PagePlace::Wall(key) => Some(Redirect::to(&links.wall(key))),
-        _ => None,
-    }
+    Some(Redirect::to(&links.cluster_page()))
 }
 
 #[cfg(test)]

@@ -21,11 +21,9 @@ use tokio::time::{Instant, sleep, timeout};
 use tower::ServiceExt as _;
 
 use super::forms::MAX_BODY_BYTES;
-use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use super::target::{Target, last_query_value, query_values};
 use crate::authorization::peer::{Peer, UnauthenticatedClient};
-use crate::identity::access_token::AccessTokenKind;
 
 /// The address that the forwarding member got the request from. Only members can set it.
 const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");
@@ -111,12 +109,8 @@ impl WebServer {
     fn caller_and_cluster(&self, parts: &Parts) -> Option<(Peer, String)> {
         let path = parts.uri.path().strip_prefix(&self.settings.base)?;
         let query = parts.uri.query().unwrap_or_default();
-        let of_page = |target: Target| {
-            Some((
-                self.authenticate_reader(parts, &target)?.peer,
-                target.cluster,
-            ))
-        };
+        let of_page =
+            |target: Target| Some((self.authenticate_visitor(parts)?.peer, target.cluster));
         let peer = match path.split('/').collect::<Vec<_>>().as_slice() {
             ["", "live"] => {
                 return of_page(Target::from_path_and_query(
@@ -124,8 +118,7 @@ impl WebServer {
                 )?);
             }
             ["", "settings"] => self.authenticate_visitor(parts)?.peer,
-            ["", "badge", key, _] => self.key_holder(AccessTokenKind::Badge, key, LOCAL_ADDRESS)?,
-            ["", "api", "v1", name] => self.api_caller(parts, query, name)?,
+            ["", "api", "v1", _] => self.api_caller(parts)?,
             _ if parts.method.is_safe() => return of_page(Target::parse(path, query)?),
             _ => self.authenticate_visitor(parts)?.peer,
         };

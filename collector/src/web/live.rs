@@ -154,13 +154,13 @@ pub(super) async fn stream_page_updates(
     let Some(target) = Target::from_path_and_query(&query.page) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let Some(reader) = server.authenticate_reader(&parts, &target) else {
+    let Some(reader) = server.authenticate_reader(&parts) else {
         return StatusCode::UNAUTHORIZED.into_response();
     };
 
     // An error page in the stream would make the browser reload. Without a stream it shows
     // UNKNOWN, and retries until it reaches the member that has the cluster.
-    let cluster = server.cluster_id(&reader.peer.identity, &target.cluster);
+    let cluster = server.cluster_id(&reader.visitor.peer.identity, &target.cluster);
     if has_moved(&server, cluster.as_ref()) {
         return StatusCode::SERVICE_UNAVAILABLE.into_response();
     }
@@ -171,7 +171,7 @@ pub(super) async fn stream_page_updates(
     };
     let page = server.subscribe_to_page(&PageKey {
         rights: reader.rights,
-        target: target.clone(),
+        target,
     });
 
     let (events, to_browser) = mpsc::channel(MAX_UNSENT);
@@ -193,7 +193,7 @@ pub(super) async fn stream_page_updates(
             // The reader may have been revoked or may have logged out.
             checked = Instant::now();
             identities.mark_unchanged();
-            server.authenticate_reader(&parts, &target).is_some()
+            server.authenticate_reader(&parts).is_some()
         };
         send_changes(page, is_still_allowed, events).await;
     });

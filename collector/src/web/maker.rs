@@ -16,7 +16,7 @@ use super::services::PersonalServices;
 use crate::authorization::peer::Peer;
 use crate::declarations::Declarations;
 
-/// How long a single answer, such as a badge, waits for the first computation of which nodes are safe to take down.
+/// How long a single answer, such as one of the API, waits for the first computation of which nodes are safe to take down.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);
 
 /// Renders the pages of one cluster with one reader's rights.

@@ -3,9 +3,7 @@
 //! Reads and actions go through the same services as the CLI, in the name of the visitor
 //! ([`services`]). The page has no cluster state of its own.
 
-mod anonymous;
 mod api;
-mod badge;
 mod browser_security;
 mod certificate;
 mod clusters;

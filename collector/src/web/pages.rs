@@ -23,7 +23,6 @@ use views::rules::RulesPage;
 use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::thing::ElementPage;
 
-use super::anonymous::hide_people;
 use super::live::RenderedPage;
 use super::maker::PageMaker;
 use super::outlook::VerdictOutlook;
@@ -158,7 +157,6 @@ impl PageMaker {
     ) -> Result<RenderedPage, Status> {
         match place {
             PagePlace::Cluster => self.cluster_page(Mode::Live).await,
-            PagePlace::Wall(_) => self.cluster_page(Mode::Wall).await,
             PagePlace::Rules => Ok(to_rendered_page(&RulesPage {
                 context: self.context(),
                 rule: None,
@@ -230,11 +228,11 @@ impl PageMaker {
         Ok(response.into_inner())
     }
 
-    /// Renders the cluster's overview page: live, as a wall screen, or with simulated failures.
+    /// Renders the cluster's overview page: live, or with simulated failures.
     async fn cluster_page(&self, mode: Mode<'_>) -> Result<RenderedPage, Status> {
         let mut response = self.fetch_status(true).await?;
-        let mut status = response.clusters.pop().unwrap_or_default();
-        let mut take_downs = self.take_downs();
+        let status = response.clusters.pop().unwrap_or_default();
+        let take_downs = self.take_downs();
 
         let request = v1::ListLeasesRequest {
             cluster: self.cluster_id(),
@@ -242,10 +240,7 @@ impl PageMaker {
         // Listing the maintenance leases fails while another collector also claims the cluster.
         // Show none then.
         let leases = self.services.gate().list_leases(request).await;
-        let mut leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
-        if mode == Mode::Wall {
-            hide_people(&mut leases, &mut status, &mut take_downs);
-        }
+        let leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
 
         let outlook = self.outlook.as_deref();
         Ok(to_rendered_page(&ClusterPage {

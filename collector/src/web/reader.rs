@@ -21,13 +21,12 @@ use views::region::PageContext;
 use super::clusters::redirect_to_first_cluster;
 use super::live::{PageKey, RenderedPage};
 use super::server::WebServer;
-use super::target::{PagePlace, Target};
+use super::target::Target;
 use super::validator::etag;
 use super::visitor::Visitor;
 use crate::authorization::peer::Peer;
 use crate::authorization::quota::QuotaPermit;
 use crate::authorization::refusal::RefusalReason;
-use crate::identity::access_token::AccessTokenKind;
 
 /// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";
@@ -41,40 +40,26 @@ pub(super) struct Reader {
     /// The placeholder identity for which the page is rendered. Readers with the same access rights
     /// share it.
     pub(super) rights: String,
-    /// The client whose quota is charged.
-    pub(super) peer: Peer,
-    /// `None` for a wall screen.
-    person: Option<Visitor>,
+    pub(super) visitor: Visitor,
 }
 
 impl WebServer {
-    /// Authenticates the reader of a page, or returns `None` if access is denied. The wall screen's
-    /// page requires its key and does not accept a session.
-    pub(super) fn authenticate_reader(&self, parts: &Parts, target: &Target) -> Option<Reader> {
-        if let PagePlace::Wall(key) = &target.place {
-            let peer = self.key_holder(AccessTokenKind::Wall, key, LOCAL_ADDRESS)?;
-            return Some(Reader {
-                rights: peer.identity.to_string(),
-                peer,
-                person: None,
-            });
-        }
-
+    /// Authenticates the reader of a page, or returns `None` if access is denied.
+    pub(super) fn authenticate_reader(&self, parts: &Parts) -> Option<Reader> {
         let visitor = self.authenticate_visitor(parts)?;
         let identity = &visitor.peer.identity;
         let (cluster, role) = (identity.cluster().cloned(), identity.role());
         let shared = Identity::person(cluster, role, NodeName::new(SHARED).ok()?).ok()?;
         Some(Reader {
             rights: shared.to_string(),
-            peer: visitor.peer.clone(),
-            person: Some(visitor),
+            visitor,
         })
     }
 
     /// Takes a quota permit, to be held while the request is served. The error is the response for
     /// a client that is over its quota.
     pub(super) fn page_permit(&self, reader: &Reader) -> Result<QuotaPermit, (StatusCode, String)> {
-        let peer = &reader.peer;
+        let peer = &reader.visitor.peer;
         self.page_quota.acquire(&peer.identity).map_err(|status| {
             self.refusals
                 .refuse_request(RefusalReason::TooManyQuestions, peer, &status);
@@ -91,17 +76,6 @@ impl WebServer {
         visitor: &Visitor,
         live: &str,
     ) -> Response {
-        self.framed_response(page, Some(visitor), live)
-    }
-
-    /// Wraps a rendered page in the site's layout, and adds an `ETag`. `person` is `None` for a
-    /// wall screen.
-    fn framed_response(
-        &self,
-        page: &RenderedPage,
-        person: Option<&Visitor>,
-        live: &str,
-    ) -> Response {
         let frame = Frame {
             context: PageContext {
                 links: &page.links,
@@ -110,8 +84,8 @@ impl WebServer {
             },
             clusters: &page.clusters,
             cluster: page.cluster.as_ref(),
-            operator: person.map(|visitor| visitor.peer.identity.name().as_str()),
-            token: person.map_or("", |visitor| &visitor.form_token),
+            operator: Some(visitor.peer.identity.name().as_str()),
+            token: &visitor.form_token,
             live,
         };
         let mut response = (page.code, Html(frame.render(page))).into_response();
@@ -153,7 +127,7 @@ pub(super) async fn serve_page(
         return StatusCode::NOT_FOUND.into_response();
     };
 
-    let Some(reader) = server.authenticate_reader(&parts, &target) else {
+    let Some(reader) = server.authenticate_reader(&parts) else {
         return super::login::login_required_page(&server);
     };
     let _permit = match server.page_permit(&reader) {
@@ -182,7 +156,7 @@ pub(super) async fn serve_page(
     let live = form_urlencoded::Serializer::new(format!("{}/live?", server.settings.base))
         .append_pair("page", &format!("{path}?{query}"))
         .finish();
-    server.framed_response(&page, reader.person.as_ref(), &live)
+    server.page_response(&page, &reader.visitor, &live)
 }
 
 /// Serves a static file. Its name changes with its content, so it can be cached forever.

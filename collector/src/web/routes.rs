@@ -12,7 +12,7 @@ use super::browser_security::protect_browser;
 use super::compression::finish_compression;
 use super::server::WebServer;
 use super::validator::reply_not_modified;
-use super::{api, badge, forms, forward, live, login, oidc, reader, search, settings_page};
+use super::{api, forms, forward, live, login, oidc, reader, search, settings_page};
 
 pub(super) fn routes(server: Arc<WebServer>) -> Router {
     let at = |path: &str| format!("{}{path}", server.settings.base);
@@ -22,7 +22,6 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
             &at("/settings"),
             get(settings_page::show_settings).post(settings_page::test_receiver),
         )
-        .route(&at("/badge/{key}/{picture}"), get(badge::serve_badge))
         .route(&at("/api/v1/{name}"), get(api::serve_api))
         .route(&at("/maintenance/begin"), post(forms::begin_maintenance))
         .route(&at("/maintenance/end"), post(forms::end_maintenance))

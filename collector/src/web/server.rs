@@ -24,7 +24,7 @@ use crate::serve::Collector;
 /// The most failed logins per address and minute.
 const MAX_FAILED_LOGINS: u32 = 20;
 
-/// The quota per person or wall screen: concurrent requests, and requests per minute. A page open
+/// The quota per person: concurrent requests, and requests per minute. A page open
 /// in a browser counts as one running request.
 const PAGES: Limits = ("the page", 32, 300);
 /// The same for forwarding to another member. Each request costs a TLS handshake.

@@ -23,8 +23,6 @@ pub(crate) struct PageSettings {
     pub(crate) addresses: Vec<HostAddress>,
     /// The name and addresses of this machine. A workstation may be in another network than the nodes.
     pub(crate) machine_hosts: Vec<String>,
-    /// The origins that can embed the wall screen's page in an `iframe`.
-    pub(crate) frames: Vec<String>,
     pub(crate) trusted_proxies: Vec<IpAddr>,
     pub(crate) proxy_login: Option<ProxyLogin>,
     pub(crate) oidc: Option<OidcSettings>,
@@ -160,7 +158,6 @@ pub(super) mod tests {
             url: url.to_owned(),
             addresses: vec![HostAddress::parse("pve-mon.lan:7460").unwrap()],
             machine_hosts: vec!["pve-mon".to_owned(), "[2001:db8::1]".to_owned()],
-            frames: Vec::new(),
             trusted_proxies: Vec::new(),
             proxy_login: None,
             oidc: None,

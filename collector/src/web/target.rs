@@ -30,7 +30,6 @@ pub(super) enum PagePlace {
     Maintenance(Option<FormTarget>),
     Rules,
     Rule(String),
-    Wall(String),
 }
 
 impl Target {
@@ -64,7 +63,6 @@ impl Target {
             }
             ["rules"] => PagePlace::Rules,
             ["rules", name] => PagePlace::Rule((*name).to_owned()),
-            ["wall", key] => PagePlace::Wall((*key).to_owned()),
             _ => return None,
         };
         Some(Self {

@@ -17,6 +17,7 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::fingerprint;
 
+use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
 use crate::authorization::peer::{Peer, UnauthenticatedClient};
 use crate::identity::access_token::AccessTokenKind;
@@ -113,19 +114,13 @@ impl WebServer {
         cookie_value(headers, &self.cookie_name())
     }
 
-    /// Returns the holder of a key of this kind. The key comes from the URL or from `Authorization:
-    /// Bearer KEY`.
-    pub(super) fn key_holder(
-        &self,
-        kind: AccessTokenKind,
-        key: &str,
-        address: SocketAddr,
-    ) -> Option<Peer> {
-        let holder = self.token_holder(kind, key)?;
+    /// Returns the holder of an API key.
+    pub(super) fn key_holder(&self, key: &str) -> Option<Peer> {
+        let holder = self.token_holder(AccessTokenKind::Api, key)?;
         Some(Peer {
             identity: Identity::parse(&holder).ok()?,
             serial: String::new(),
-            address,
+            address: LOCAL_ADDRESS,
         })
     }
 

@@ -94,7 +94,7 @@ fn keys_are_audited() {
     let dir = tempfile::tempdir().unwrap();
     let config = place_of(&dir.path().join("state"), dir.path());
     done(&config, &["init", "--address", "127.0.0.1"]);
-    done(&config, &["key", "add", "job", "--api"]);
+    done(&config, &["key", "add", "job"]);
     done(&config, &["key", "revoke", "job"]);
     let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
     assert_eq!(

@@ -160,7 +160,7 @@ pub(crate) fn cookies(response: &Response) -> Vec<String> {
 #[tokio::test]
 async fn unchanged_response_returns_not_modified() {
     let page = PageServer::start("");
-    let made = done(&page.config, &["key", "add", "job", "--api"]);
+    let made = done(&page.config, &["key", "add", "job"]);
     let key = made
         .split("Bearer ")
         .nth(1)

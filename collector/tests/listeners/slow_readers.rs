@@ -3,14 +3,13 @@
 
 use std::time::Duration;
 
-use reqwest::header::HeaderMap;
+use reqwest::header::{COOKIE, HeaderMap};
 use reqwest::{Response, StatusCode};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, timeout};
 
 use super::page::PageServer;
-use super::program::done;
 
 const CONNECTIONS: usize = 85;
 const REQUESTS: u32 = 128;
@@ -88,16 +87,16 @@ async fn peak_mib(page: &PageServer) -> u64 {
     }
 }
 
-/// Requests a page. A slow machine can still be answering the flood when the 10 s for rendering are
+/// Requests the page. A slow machine can still be answering the flood when the 10 s for rendering are
 /// over. All attempts together end before the collector closes the attacker's idle connections.
-async fn rendered(page: &PageServer, path: &str) -> Response {
+async fn rendered(page: &PageServer, session: &HeaderMap) -> Response {
     for _ in 0..3 {
-        let response = page.get(path, HeaderMap::new()).await;
+        let response = page.get("/", session.clone()).await;
         if response.status() != StatusCode::SERVICE_UNAVAILABLE {
             return response;
         }
     }
-    page.get(path, HeaderMap::new()).await
+    page.get("/", session.clone()).await
 }
 
 async fn next_event(live: &mut Response) {
@@ -110,16 +109,9 @@ async fn next_event(live: &mut Response) {
 async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
     let page = PageServer::start("");
     let host = page.address.split('/').nth(2).unwrap();
-    let keys = done(&page.config, &["key", "add", "screen"]);
-    let key = keys
-        .split("/wall/")
-        .nth(1)
-        .unwrap()
-        .split('?')
-        .next()
-        .unwrap();
-    let live = format!("/live?page=/wall/{key}");
-    let mut live = page.get(&live, HeaderMap::new()).await;
+    let cookie = page.session(&["anna"], "").await;
+    let session = HeaderMap::from_iter([(COOKIE, cookie.parse().unwrap())]);
+    let mut live = page.get("/live?page=/", session.clone()).await;
     assert_eq!(live.status(), StatusCode::OK);
     next_event(&mut live).await;
 
@@ -141,8 +133,8 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
 
         let style = page.get(&asset, HeaderMap::new()).await.bytes().await;
         assert_eq!(style.unwrap(), views::assets::STYLE.bytes);
-        let wall = rendered(&page, &format!("/wall/{key}")).await;
-        let (status, text) = (wall.status(), wall.text().await.unwrap());
+        let shown = rendered(&page, &session).await;
+        let (status, text) = (shown.status(), shown.text().await.unwrap());
         assert!(text.contains("</html>"), "{path}: {status}: {text}");
     }
     // Buffered events arrive at once, and a closed stream would end right after them.

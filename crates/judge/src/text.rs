@@ -3,8 +3,7 @@
 //! Each field is written where the facts are known. Terminal, web UI and chats combine the fields;
 //! no code parses them. [`Text::title`] and [`Text::details`] put the hurt guests into words.
 //!
-//! Names of people, and whatever they typed, are only ever in an
-//! [`Attribution`], so a view can hide personal data by dropping those.
+//! Names of people, and whatever they typed, are only ever in an [`Attribution`].
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -48,8 +48,6 @@ pub struct ClusterPage<'a> {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Mode<'a> {
     Live,
-    /// An unattended display without a login. It names no people, and no guests but those that are hurt.
-    Wall,
     /// The simulator, before a failure is chosen.
     Choosing,
     /// The chosen failures, with their outcome or the reason why they cannot be simulated.
@@ -60,33 +58,24 @@ impl Page for ClusterPage<'_> {
     fn title(&self) -> String {
         match self.mode {
             Mode::Live => "Cluster".to_owned(),
-            Mode::Wall => "Wall".to_owned(),
             Mode::Choosing => "Simulation".to_owned(),
             Mode::Simulating(..) => format!("Simulation without {}", self.failure_names()),
         }
     }
 
     fn layout(&self) -> Layout {
-        match self.mode {
-            Mode::Wall => Layout::Wall,
-            _ => Layout::Full(Some(Tab::Cluster)),
-        }
+        Layout::Full(Some(Tab::Cluster))
     }
 
     fn regions(&self) -> Vec<Region> {
-        let mut regions = vec![
+        vec![
             Region::new("news", &self.as_news()),
             Region::new("nodes", &self.as_nodes()),
-        ];
-        if self.mode != Mode::Wall {
-            regions.extend([
-                Region::new("outcome", &self.as_outcome()),
-                Region::new("links", &self.as_links()),
-                Region::new("next", &self.as_next()),
-                Region::new("advice", &self.as_advice()),
-            ]);
-        }
-        regions
+            Region::new("outcome", &self.as_outcome()),
+            Region::new("links", &self.as_links()),
+            Region::new("next", &self.as_next()),
+            Region::new("advice", &self.as_advice()),
+        ]
     }
 }
 
@@ -118,10 +107,7 @@ impl ClusterPage<'_> {
     /// Describes the current maintenance.
     fn maintenance_sentence(&self) -> Option<String> {
         let lease = self.leases.iter().find(|lease| lease.is_held())?;
-        Some(match self.mode {
-            Mode::Wall => format!("{} is in maintenance", lease.target()),
-            _ => leases::describe_work(lease),
-        })
+        Some(leases::describe_work(lease))
     }
 
     /// Returns the address of the section in Proxmox's manual that an incident's rule is based on.
@@ -150,7 +136,6 @@ impl ClusterPage<'_> {
     fn click_behaviour(&self) -> Clicks<'_> {
         match self.mode {
             Mode::Live => Clicks::Open(self.context.links),
-            Mode::Wall => Clicks::Nothing,
             _ => Clicks::Toggle(self.context.links, self.simulated_failures()),
         }
     }
@@ -181,7 +166,6 @@ impl ClusterPage<'_> {
         TableHtml {
             table,
             clicks: self.click_behaviour(),
-            names_all_guests: self.mode != Mode::Wall,
         }
     }
 

@@ -43,7 +43,6 @@ impl Report<'_> {
         Some(TableHtml {
             table: NodeTable::new(self.diagnosis.overview.as_ref()?),
             clicks: Clicks::Nothing,
-            names_all_guests: true,
         })
     }
 

@@ -98,7 +98,6 @@ impl FramedPage<'_> {
     fn layout_name(&self) -> &'static str {
         match self.layout {
             Layout::Full(_) => "full",
-            Layout::Wall => "wall",
             Layout::Plain => "plain",
         }
     }

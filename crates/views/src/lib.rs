@@ -46,7 +46,6 @@ pub mod maintenance;
 pub mod network;
 
 // The pages that are reached only by links.
-pub mod badge;
 pub mod notice;
 pub mod rules;
 pub mod search;

@@ -115,17 +115,6 @@ impl Links {
         self.build_url(&join_path("/rules", name), &[])
     }
 
-    /// The wall display, which is authorised by a key instead of a login.
-    pub fn wall(&self, key: &str) -> String {
-        self.build_url(&join_path("/wall", key), &[])
-    }
-
-    /// The URL of the image that shows whether a node is safe to reboot.
-    pub fn badge(&self, key: &str, node: &str) -> String {
-        let folder = join_path("/badge", key);
-        self.build_url(&format!("{}.svg", join_path(&folder, node)), &[])
-    }
-
     /// The page whose button redeems a login token.
     pub fn login(&self, token: &str) -> String {
         self.build_url(&join_path("/login", token), &[])

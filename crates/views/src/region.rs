@@ -49,8 +49,6 @@ pub enum Tab {
 pub enum Layout {
     /// A frame with navigation, and the tab to highlight in it.
     Full(Option<Tab>),
-    /// The frame for an unattended wall display.
-    Wall,
     /// The frame for users who are not logged in.
     Plain,
 }

@@ -124,23 +124,26 @@ fn pve_01_cannot_lift_the_refusal(cluster: &TestCluster) {
     .unwrap();
 }
 
-/// A wall display must not query Ceph every few seconds.
+/// An open page must not query Ceph every few seconds.
 fn the_page_asks_ceph_only_for_who_opens_the_node(cluster: &TestCluster) {
-    let keys = cluster
-        .collector
-        .command(&cluster.rack, &["key", "add", "lobby"]);
-    let keys = keys.unwrap();
-    let wall = keys.split_whitespace().find(|word| word.contains("/wall/"));
-    let shows_ask = || {
+    let link = json(&ask(cluster, &["login", "--json"]));
+    let link = link["url"].as_str().unwrap();
+    let (page, _) = link.split_once("login/").unwrap();
+    let curl = |args: &[&str]| {
         let station = cluster.collector.station();
-        let mut curl = cluster.rack.command(station, "curl")?;
-        let output = curl
-            .args(["--silent", "--insecure", wall.unwrap()])
-            .output()?;
+        let mut curl = cluster.rack.command(station, "curl").unwrap();
+        curl.args(["--silent", "--insecure"]).args(args).output()
+    };
+    curl(&["--cookie-jar", "/var/cookies", "--data", "", link]).unwrap();
+
+    let shows_ask = || {
+        let output = curl(&["--cookie", "/var/cookies", page])?;
         let html = String::from_utf8_lossy(&output.stdout);
-        let cell = html.split("<li").find(|cell| cell.contains(">pve-03<"));
-        Ok(cell
-            .is_some_and(|cell| cell.contains("<b>ask</b>"))
+        let row = html
+            .split("<tr")
+            .find(|row| row.contains("data-node=\"pve-03\""));
+        Ok(row
+            .is_some_and(|row| row.contains("<b>ask</b>"))
             .then_some(()))
     };
     wait_until("the cell of pve-03 to say `ask`", TIMEOUT, shows_ask).unwrap();

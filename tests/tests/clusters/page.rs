@@ -64,7 +64,7 @@ fn open_web_page_updates_without_a_reload() {
 
     maintenance_is_begun_and_ended(&cluster, &browser);
     a_cut_cable_is_shown_and_acknowledged(&mut cluster, &browser);
-    a_wall_and_a_page_without_script_keep_no_old_verdict(&cluster, &browser);
+    a_page_without_script_keeps_no_old_verdict(&browser);
 
     // A switch dies. The page is not reloaded.
     open(&browser, "/");
@@ -368,36 +368,7 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
     );
 }
 
-fn a_wall_and_a_page_without_script_keep_no_old_verdict(cluster: &TestCluster, browser: &Browser) {
-    let keys = cluster
-        .collector
-        .command(&cluster.rack, &["key", "add", "lobby"])
-        .unwrap();
-    let address = |of: &str| {
-        keys.split(['(', ')', ' ', '\n'])
-            .find(|word| word.contains(of))
-            .unwrap()
-    };
-    browser.go_to(address("/wall/")).unwrap();
-    wait_for(browser, "a verdict on the wall", &is_any_go());
-    is_whole(browser, "the wall");
-    let (collector, begun) = (cluster.collector.program().unwrap(), Instant::now());
-    collector.signal(Signal::SIGSTOP).unwrap();
-    wait_for(browser, "no GO on the wall", &format!("!{}", is_any_go()));
-    eprintln!(
-        "no GO is left on the wall after {} ms",
-        begun.elapsed().as_millis()
-    );
-    collector.signal(Signal::SIGCONT).unwrap();
-
-    browser.go_to(address("/badge/")).unwrap();
-    let is_grey = "getComputedStyle(document.querySelector('path')).fill === 'rgb(107, 110, 115)'";
-    wait_for(
-        browser,
-        "a grey badge",
-        &format!("(document.documentElement.setCurrentTime(61), {is_grey})"),
-    );
-
+fn a_page_without_script_keeps_no_old_verdict(browser: &Browser) {
     browser.allow_script(false).unwrap();
     browser.go_to(&format!("{PAGE}/")).unwrap();
     // Stop the page once it shows a verdict, to simulate a reload that hangs.

@@ -24,8 +24,6 @@ pub(crate) enum Clicks<'a> {
 pub(crate) struct TableHtml<'a> {
     pub(crate) table: NodeTable,
     pub(crate) clicks: Clicks<'a>,
-    /// Whether guests are named even if nothing hurts them.
-    pub(crate) names_all_guests: bool,
 }
 
 impl Clicks<'_> {

@@ -37,7 +37,7 @@ use views::notice::{ErrorPage, LoginPage};
 use views::rules::RulesPage;
 use views::take_down::{TakeDown, TakeDownTarget};
 use views::thing::ElementPage;
-use views::{Page, PageContext, assets, badge, failure};
+use views::{Page, PageContext, assets, failure};
 
 use sample::Sample;
 
@@ -58,7 +58,7 @@ impl Gallery<'_> {
             context: self.context,
             clusters: &[],
             cluster: Some(&cluster),
-            operator: Some("anna").filter(|_| !address.starts_with("/login") && address != "/wall"),
+            operator: Some("anna").filter(|_| !address.starts_with("/login")),
             token: "0123",
             live: &match address {
                 "/live" | "/what-if" => format!("{}/events", self.context.links.base),
@@ -83,7 +83,6 @@ fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
     };
     gallery.add("", &first_screen(sample, context, Mode::Live));
     gallery.add("/live", &first_screen(sample, context, Mode::Live));
-    gallery.add("/wall", &first_screen(sample, context, Mode::Wall));
     gallery.simulator();
     gallery.incidents();
     gallery.things();
@@ -286,8 +285,6 @@ fn every_page_is_well_formed() {
         ] {
             fs::write(own.join("assets").join(&asset.name), asset.bytes).unwrap();
         }
-        let picture = badge::svg("pve-03", v1::Answer::Go, sample::now());
-        fs::write(own.join("badge.svg"), picture).unwrap();
     }
 }
 

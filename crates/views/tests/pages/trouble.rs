@@ -128,10 +128,9 @@ fn failed_simulation_does_not_look_harmless() {
 }
 
 #[test]
-fn wall_names_no_healthy_guest() {
+fn healthy_guest_is_named() {
     let sample = sample("healthy");
     assert!(html(&sample, "").contains("web101"));
-    assert!(!html(&sample, "/wall").contains("web101"));
 }
 
 #[test]

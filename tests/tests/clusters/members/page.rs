@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use quorate_tests::{Browser, CLUSTER_ID, Program, TIMEOUT, wait_until};
 
-use super::site::{DATABASE, MemberSite, wait};
+use super::site::{MemberSite, wait};
 use crate::{ask, json};
 
 const BALANCER: &str = "balancer";
@@ -121,7 +121,7 @@ impl Visitor {
 
     pub(super) fn log_in(site: &MemberSite) -> Self {
         assert_eq!(Self::status(site, &["-d", "", &Self::link(site)]), "303");
-        let words = ["key", "add", "script", "--api"];
+        let words = ["key", "add", "script"];
         let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
         let bearer = format!("Authorization: Bearer {}", between(&key, "Bearer ", '\''));
         // Any member can stand in, and it knows only the sessions and keys that it fetched before the
@@ -230,21 +230,20 @@ fn page_and_keys_survive_failover_behind_nginx() {
             .command(&site.cluster.rack, words)
             .unwrap()
     };
-    let keys = command(&site, 1, &["key", "add", "lobby"]);
-    let api_key = command(&site, 2, &["key", "add", "script", "--api"]);
+    let api_key = command(&site, 2, &["key", "add", "script"]);
     let bearer = format!(
         "Authorization: Bearer {}",
         between(&api_key, "Bearer ", '\'')
     );
     let api = ["-H", &bearer, &format!("{PAGE}/api/v1/status")];
-    let badge = format!("{PAGE}/badge/{}/pve-01.svg", between(&keys, "/badge/", '/'));
+    let check = format!("{PAGE}/api/v1/check?node=pve-01");
     let check_keys = |site: &MemberSite| {
         assert_everywhere(site, &api, "200", "pve-02");
         let has_verdict = || {
-            let (code, svg) = curl(site, &[&badge]);
-            code == "200" && !svg.contains("UNKNOWN")
+            let (code, verdict) = curl(site, &["-H", &bearer, &check]);
+            code == "200" && !verdict.contains("UNKNOWN")
         };
-        wait("a verdict on the badge of every member", || {
+        wait("a verdict from every member", || {
             (0..3).all(|_| has_verdict())
         });
     };
@@ -253,7 +252,7 @@ fn page_and_keys_survive_failover_behind_nginx() {
     assert_everywhere(&site, &["-H", &bearer, "-d", "hours=1", &mute], "401", "");
     check_forms(&site);
 
-    let decider = fail_over_with_open_browsers(&mut site, &keys);
+    let decider = fail_over_with_open_page(&mut site);
     let living = if decider == 1 { 2 } else { 1 };
 
     check_keys(&site);
@@ -275,28 +274,14 @@ fn page_and_keys_survive_failover_behind_nginx() {
     });
 }
 
-/// Kills the deciding member while a page and a wall screen are open, and returns its index.
-fn fail_over_with_open_browsers(site: &mut MemberSite, keys: &str) -> usize {
-    let rack = &site.cluster.rack;
-    let browsers = [BALANCER, DATABASE].map(|station| Browser::open(rack, station).unwrap());
-    let [page, wall] = &browsers;
+/// Kills the deciding member while a page is open, and returns its index.
+fn fail_over_with_open_page(site: &mut MemberSite) -> usize {
+    let page = Browser::open(&site.cluster.rack, BALANCER).unwrap();
     page.go_to(&login_link(site)).unwrap();
     page.click("#login button").unwrap();
-    let (balancer, key) = (
-        rack.address(BALANCER, 0).unwrap(),
-        between(keys, "/wall/", '?'),
-    );
-    wall.go_to(&format!("http://{balancer}:8080/quorate/wall/{key}"))
-        .unwrap();
-    let all = |condition| {
-        browsers
-            .iter()
-            .all(|it| it.value(condition).is_ok_and(|is| is == true))
-    };
-    wait("verdicts on page and wall", || {
-        all(IS_LIVE) && all(SHOWS_GO)
-    });
-    assert!(all("window.isTheSame = true"));
+    let holds = |condition| page.value(condition).is_ok_and(|is| is == true);
+    wait("verdicts on the page", || holds(IS_LIVE) && holds(SHOWS_GO));
+    assert!(holds("window.isTheSame = true"));
 
     let decider = site.deciding();
     let first = site.sql("SELECT decider FROM head");
@@ -306,14 +291,14 @@ fn fail_over_with_open_browsers(site: &mut MemberSite, keys: &str) -> usize {
     wait("a takeover", || {
         site.sql("SELECT decider FROM head") != first
     });
-    wait("page and wall to be live", || all(IS_LIVE));
+    wait("the page to be live", || holds(IS_LIVE));
     let live = killed.elapsed();
-    wait("verdicts on page and wall", || all(SHOWS_GO));
+    wait("verdicts on the page", || holds(SHOWS_GO));
     println!(
-        "page and wall are live after {live:.1?}, and show verdicts after {:.1?}",
+        "the page is live after {live:.1?}, and shows verdicts after {:.1?}",
         killed.elapsed()
     );
     assert!(live < LIVE_WITHIN);
-    assert!(all("window.isTheSame"));
+    assert!(holds("window.isTheSame"));
     decider
 }
