@@ -56,17 +56,6 @@ CREATE TABLE certificate (
 CREATE INDEX certificate_identity ON certificate (identity);
 CREATE INDEX certificate_key ON certificate (key_hash);
 
-CREATE TABLE audit (
-    number INTEGER PRIMARY KEY,
-    at_unix_s INTEGER NOT NULL,
-    who TEXT NOT NULL,
-    origin TEXT,
-    did TEXT NOT NULL
-) STRICT;
--- The last entry that this machine has written to its journal.
-CREATE TABLE audit_position (logged INTEGER NOT NULL) STRICT;
-INSERT INTO audit_position VALUES (0);
-
 -- Login links, sessions and keys of the web page.
 CREATE TABLE access_token (
     secret_hash BLOB PRIMARY KEY,

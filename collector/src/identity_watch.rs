@@ -1,7 +1,7 @@
 //! Polls identity.db for changes while the collector runs.
 //!
-//! Commands write revocations and new tokens directly to identity.db. This task applies them, logs
-//! new audit entries, and closes connections with expired certificates.
+//! Commands write revocations and new tokens directly to identity.db. This task applies them, and
+//! closes connections with expired certificates.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,6 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::authorization::refusal::{RefusalReason, Refusals};
-use crate::identity::audit::AuditEntry;
 use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::members::OWNER_PREFIX;
@@ -46,8 +45,6 @@ struct WatchState {
     database: Connection,
     version: i64,
     tokens_at: Option<Instant>,
-    /// The newest entry of the audit log that was logged.
-    logged: i64,
     is_failing: bool,
     reserving: Option<JoinHandle<()>>,
 }
@@ -60,7 +57,6 @@ impl IdentityWatch {
             database: self.identities.open_read_connection()?,
             version: -1,
             tokens_at: None,
-            logged: 0,
             is_failing: false,
             reserving: None,
         };
@@ -90,8 +86,7 @@ impl IdentityWatch {
         }
     }
 
-    /// Closes connections with expired or revoked certificates, logs new audit entries, and opens
-    /// or closes enrolment.
+    /// Closes connections with expired or revoked certificates, and opens or closes enrolment.
     fn poll_database(
         &self,
         seen: &mut WatchState,
@@ -109,7 +104,6 @@ impl IdentityWatch {
         if has_changed {
             self.close_revoked_connections()?;
             self.identities.check_ca()?;
-            self.log_audit(seen)?;
             self.changes.send_modify(|changes| *changes += 1);
             seen.version = version;
         }
@@ -148,26 +142,6 @@ impl IdentityWatch {
                 let more = format!("{CONNECTION_CLOSED} (certificate {serial})");
                 self.refusals.refuse(RefusalReason::Revoked, address, more);
             }
-        }
-        Ok(())
-    }
-
-    /// Logs new audit entries, including those of commands that ran while the collector was
-    /// stopped.
-    fn log_audit(&self, seen: &mut WatchState) -> Result<(), IdentityError> {
-        let mut entries = self.identities.unlogged_audit_entries()?;
-        entries.retain(|entry| entry.number > seen.logged);
-        for AuditEntry {
-            number, actor, did, ..
-        } in &entries
-        {
-            tracing::info!(audit = number, "{actor} {did}");
-            seen.logged = *number;
-        }
-        if let Some(newest) = entries.last() {
-            let (identities, up_to) = (Arc::clone(&self.identities), newest.number);
-            // If this fails, the entries are logged again after the next start.
-            drop(spawn_blocking(move || identities.mark_audit_logged(up_to)));
         }
         Ok(())
     }

@@ -69,7 +69,6 @@ enum CollectorCommand {
     /// Enrolled nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
-    Audit(command::audit::Args),
     Backup(command::backup::Backup),
     Restore(command::backup::Restore),
     ResetLedger(command::reset_ledger::Args),
@@ -95,6 +94,10 @@ pub fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_usage(&error),
     };
+    if !matches!(cli.command, CollectorCommand::Run(_)) {
+        process::log::init_for_command();
+    }
+
     let done = catch_unwind(|| match &cli.command {
         CollectorCommand::Run(args) => run::run(args),
         CollectorCommand::Init(args) => init::run(args),
@@ -102,7 +105,6 @@ pub fn main() -> ExitCode {
         CollectorCommand::Operator(command) => operator::run(command),
         CollectorCommand::Key(command) => key::run(command),
         CollectorCommand::Node(command) => node::run(command),
-        CollectorCommand::Audit(args) => command::audit::run(args),
         CollectorCommand::Backup(args) => command::backup::backup(args),
         CollectorCommand::Restore(args) => command::backup::restore(args),
         CollectorCommand::ResetLedger(args) => command::reset_ledger::run(args),

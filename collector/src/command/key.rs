@@ -59,8 +59,8 @@ fn revoke_keys(args: &Revoke) -> anyhow::Result<()> {
     }
 
     let did = format!("revoked the keys of {name}");
-    print(&did)?;
-    Ok(identities.record(&AuditActor::terminal(), &did, Timestamp::now())?)
+    AuditActor::terminal().log(&did);
+    print(&did)
 }
 
 /// Creates an API key, and prints how to use it.
@@ -85,7 +85,7 @@ fn add_key(args: &Add) -> anyhow::Result<()> {
     });
 
     let did = format!("made an API key for {holder}");
-    identities.record(&AuditActor::terminal(), &did, Timestamp::now())?;
+    AuditActor::terminal().log(&did);
     print(format!(
         "{uses}\n\nCopy this now: keys are shown only once."
     ))

@@ -78,7 +78,7 @@ fn add_member(args: &AddMemberArgs) -> Result<()> {
     );
     // Write the file before dropping root. The new member finds its own entry in the store.
     backup::write(&config.state_dir, &args.out, None, now, |_| {})?;
-    args.config_file.open()?.1.add_member(&member, now)?;
+    args.config_file.open()?.1.add_member(&member)?;
     let (name, file) = (&member.name, args.out.display());
     print(format!(
         "{name} is a member. Copy {file} and collector.toml to it, and run there:\n\n    {}\n    \
@@ -183,7 +183,7 @@ fn remove_member(args: &RemoveMemberArgs) -> Result<()> {
     let is_own = identities.membership().is_some_and(|(own, _)| own == name);
     ensure!(!is_own, "{name} is this member: remove it on another one");
     ensure!(
-        identities.remove_member(name, Timestamp::now())?,
+        identities.remove_member(name)?,
         "there is no member {name}: see `quorate-collector member list`"
     );
     print(format!(

@@ -1,6 +1,5 @@
 //! The subcommands of `quorate-collector`, one file each.
 
-pub(crate) mod audit;
 pub(crate) mod backup;
 pub(crate) mod check_config;
 pub(crate) mod init;

@@ -4,7 +4,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::config::Config;
@@ -146,7 +145,7 @@ impl TargetStore {
         copied.context("cannot copy the ledger; this collector stays as it was")?;
 
         identities.save_store_url(&self.url)?;
-        identities.become_first_member(&member, Timestamp::now())?;
+        identities.become_first_member(&member)?;
         drop(ledger);
         Ok(std::fs::rename(&path, path.with_added_extension("moved"))?)
     }

@@ -58,7 +58,7 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
         }
         NodeCommand::RenameCluster(args) => {
             let (_, identities) = args.config_file.open()?;
-            let cluster = identities.rename_cluster(&args.cluster, &args.name, now)?;
+            let cluster = identities.rename_cluster(&args.cluster, &args.name)?;
             print(format!(
                 "the cluster {} is called {} now",
                 cluster.id, args.name

@@ -105,7 +105,7 @@ pub(crate) fn run(command: &OperatorCommand) -> anyhow::Result<()> {
         }
         OperatorCommand::Unbind(UnbindOperator { config_file, name }) => {
             let (_, identities) = config_file.open()?;
-            if !identities.unbind(name, Timestamp::now())? {
+            if !identities.unbind(name)? {
                 bail!("{name} is not bound to a user of the provider");
             }
             print(format!(

@@ -42,10 +42,10 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let new = work.path().join(LEDGER);
     drop(sqlite_schema::open(&new)?);
 
-    identities.record(&AuditActor::terminal(), "reset the ledger", now)?;
     let old = format!("{LEDGER}.damaged-{}", now.as_second());
     replace_ledger_file(&config.state_dir, &new, &old)
         .with_context(|| format!("cannot replace {}", path.display()))?;
+    AuditActor::terminal().log("reset the ledger");
     print(format!(
         "Created an empty ledger; a running collector uses it within seconds. Maintenance, mutes, accepted \
          warnings and history are forgotten. What was left of the old ledger is now {old}."

@@ -20,6 +20,7 @@ use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::grpc::accepted;
 use crate::grpc::gate::GateService;
 use crate::grpc::lease::{LeaseView, parse_single_line};
+use crate::grpc::requests::{LoggedResult, log_request};
 use crate::identity::node::KnownCluster;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::{AlertAnswer, LeaseRequest};
@@ -74,9 +75,7 @@ impl AlertsService {
         let outcome: v1::Outcome = outcome.into_message();
 
         let named = [format!("incident #{number}")];
-        self.gate
-            .log(caller, verb, cluster, &named, (&outcome).into())
-            .await;
+        log_request(caller, verb, cluster, &named, &LoggedResult::from(&outcome));
         outcome
     }
 

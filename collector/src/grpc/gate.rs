@@ -260,18 +260,6 @@ impl GateService {
         run_blocking(look).await
     }
 
-    /// Logs a request with its result. A successful change also goes to the audit log.
-    pub(crate) async fn log(
-        &self,
-        caller: &AuthorizedCaller,
-        what: &str,
-        cluster: &KnownCluster,
-        things: &[String],
-        outcome: LoggedResult,
-    ) {
-        log_request(&self.identities, caller, what, cluster, things, outcome).await;
-    }
-
     /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
     pub(super) async fn change_lease(
@@ -288,8 +276,8 @@ impl GateService {
         if let Some(verdict) = &response.verdict {
             self.given.count(verdict.answer());
         }
-        let result = (&response).into();
-        self.log(caller, verb, cluster, named, result).await;
+        let result = LoggedResult::from(&response);
+        log_request(caller, verb, cluster, named, &result);
         Ok(response)
     }
 
@@ -401,8 +389,8 @@ impl Gate for GateService {
         if !is_watch {
             self.given.count(verdict.answer());
         }
-        let outcome = (&verdict).into();
-        self.log(&caller, "check", &cluster, &named, outcome).await;
+        let outcome = LoggedResult::from(&verdict);
+        log_request(&caller, "check", &cluster, &named, &outcome);
         Ok(Response::new(verdict))
     }
 

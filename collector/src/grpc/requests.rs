@@ -1,21 +1,16 @@
-//! Logs requests about leases and alerts. Successful changes also go to the audit log.
+//! Logs requests about leases and alerts. Successful changes are marked as audit lines.
 
-use std::sync::Arc;
-
-use facts::text::error_chain;
-use jiff::Timestamp;
 use proto::v1;
 use views::convert::HasText;
 
 use crate::authorization::role::AuthorizedCaller;
-use crate::identity::Identities;
 use crate::identity::audit::AuditActor;
 use crate::identity::node::KnownCluster;
 
 /// The result of a request, which ends its log line.
 #[derive(Debug)]
 pub(crate) struct LoggedResult {
-    /// Whether the request changed something. Only such requests go into the audit log.
+    /// Whether the request changed something. Only such requests are audit lines.
     is_done: bool,
     sentence: String,
 }
@@ -63,13 +58,12 @@ impl From<&v1::LeaseResponse> for LoggedResult {
 
 /// Logs a request. `what` is the verb (begin, end, mute and so on), and `things` are its
 /// objects.
-pub(crate) async fn log_request(
-    identities: &Arc<Identities>,
+pub(crate) fn log_request(
     caller: &AuthorizedCaller,
     what: &str,
     cluster: &KnownCluster,
     things: &[String],
-    outcome: LoggedResult,
+    outcome: &LoggedResult,
 ) {
     let actor = AuditActor::remote(caller.name(), caller.peer.address);
     let did = format!(
@@ -78,18 +72,9 @@ pub(crate) async fn log_request(
         cluster.name,
         outcome.sentence
     );
-    if !outcome.is_done {
-        return tracing::info!("{actor} {did}");
+    if outcome.is_done {
+        actor.log(&did);
+    } else {
+        tracing::info!("{actor} {did}");
     }
-
-    let identities = Arc::clone(identities);
-    let record = move || {
-        // The change stays in effect even if it cannot be recorded.
-        if let Err(error) = identities.record(&actor, &did, Timestamp::now()) {
-            let why = error_chain(&error);
-            tracing::error!("{actor} {did}; the audit log cannot be written: {why}");
-        }
-    };
-    // An error means that the collector is shutting down.
-    let _ = tokio::task::spawn_blocking(record).await;
 }

@@ -82,7 +82,7 @@ impl Identities {
         })?;
         let hash = fingerprint(rcgen::PublicKeyData::der_bytes(&key));
 
-        let issued = self.write_audited(actor, now, |changes| {
+        let issued = self.write_audited(actor, |changes| {
             let not_after = now.checked_add(PERSON_LIFETIME).unwrap_or(NEVER);
             let issued = self.signer()?.sign(identity, &key, not_after)?;
             store_certificate(changes, identity, &issued, hash, None, now)?;
@@ -115,7 +115,7 @@ impl Identities {
     /// Revokes all certificates of a person and returns how many were revoked.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
         self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             // Names can contain '_', a wildcard in LIKE, so compare the suffix literally.
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'operator revoke'
                        WHERE revoked_unix_s IS NULL AND identity NOT LIKE 'quorate://%/node/%'

@@ -104,7 +104,7 @@ impl Identities {
         let identity = Identity::node(cluster.id.clone(), node.clone());
         let actor = AuditActor::remote(identity.to_string(), from);
 
-        self.write_audited(&actor, now, |changes| {
+        self.write_audited(&actor, |changes| {
             let token = token::find(changes, &applicant.token)?.ok_or(NotEnrolled::UnknownToken)?;
             if let Some(issued) = already_issued(changes, &token, &identity, key, now)? {
                 return Ok((issued, None));

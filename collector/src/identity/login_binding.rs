@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 
 use facts::identity::{Identity, IdentityName};
 use facts::shell;
-use jiff::Timestamp;
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use super::audit::AuditActor;
@@ -54,12 +53,11 @@ impl Identities {
         account: &Identity,
         user: &ProviderUser,
         from: SocketAddr,
-        now: Timestamp,
     ) -> Result<(), BindingError> {
         let name = account.name();
         let ProviderUser { issuer, subject } = user;
         let actor = AuditActor::remote(account.to_string(), from);
-        self.write_audited(&actor, now, |changes| {
+        self.write_audited(&actor, |changes| {
             if is_bound(changes, name, user)? {
                 return Ok(((), None));
             }
@@ -74,12 +72,8 @@ impl Identities {
     }
 
     /// Removes an account's binding, and returns whether it had one.
-    pub(crate) fn unbind(
-        &self,
-        name: &IdentityName,
-        now: Timestamp,
-    ) -> Result<bool, IdentityError> {
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+    pub(crate) fn unbind(&self, name: &IdentityName) -> Result<bool, IdentityError> {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             let sql = "DELETE FROM login_binding WHERE name = ?1";
             let removed = changes.execute(sql, params![name.as_str()]);
             let was_bound = removed.doing("unbinding an account")? > 0;

@@ -4,7 +4,6 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use jiff::Timestamp;
 use proto::hex::to_hex;
 use rusqlite::params;
 
@@ -98,20 +97,16 @@ impl Identities {
     }
 
     /// Adds a member, or updates the addresses of an existing one.
-    pub(crate) fn add_member(
-        &self,
-        member: &CollectorMember,
-        now: Timestamp,
-    ) -> Result<(), IdentityError> {
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+    pub(crate) fn add_member(&self, member: &CollectorMember) -> Result<(), IdentityError> {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             upsert_member(&**changes, member)?;
             Ok(((), Some(format!("added the member {}", member.name))))
         })
     }
 
     /// Removes a member and returns whether it existed.
-    pub(crate) fn remove_member(&self, name: &str, now: Timestamp) -> Result<bool, IdentityError> {
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+    pub(crate) fn remove_member(&self, name: &str) -> Result<bool, IdentityError> {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             let sql = "DELETE FROM member WHERE name = ?1 RETURNING 1";
             let existed = changes.count(sql, params![name])? == 1;
             let did = format!("removed the member {name}");
@@ -132,13 +127,9 @@ impl Identities {
 
     /// Turns this standalone collector into the first member of a replicated one, using the
     /// PostgreSQL URL saved earlier. Takes effect on the next `open`.
-    pub(crate) fn become_first_member(
-        self,
-        member: &CollectorMember,
-        now: Timestamp,
-    ) -> Result<(), IdentityError> {
+    pub(crate) fn become_first_member(self, member: &CollectorMember) -> Result<(), IdentityError> {
         self.make_store_key()?;
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             upsert_member(&**changes, member)?;
             changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
             let did = format!("moved to PostgreSQL, as the member {}", member.name);

@@ -106,8 +106,8 @@ pub enum IdentityError {
     )]
     BrokenList { number: i64 },
     #[error(
-        "the store has lost changes that this member has. Repeat on another member what `quorate-collector \
-         audit` shows only here, then set this member up again with `quorate-collector member add`"
+        "the store has lost changes that this member has. Repeat them on another member: `journalctl \
+         QUORATE_AUDIT=true` lists the changes made on each. Then set this member up again with `quorate-collector member add`"
     )]
     LostChanges,
     #[error(
@@ -178,8 +178,8 @@ impl Identities {
                 .execute("INSERT INTO address (text) VALUES (?1)", params![address])
                 .doing("saving an address")?;
         }
-        audit::append(&changes, &AuditActor::terminal(), "made the collector", now)?;
         changes.commit().doing("saving the collector's id")?;
+        AuditActor::terminal().log("made the collector");
 
         Self::open(state_dir)
     }
@@ -236,7 +236,7 @@ impl Identities {
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
     /// Also ends all access tokens and passwords: some may have been revoked since the backup.
     pub(crate) fn raise_epoch_after_restore(&self, now: Timestamp) -> Result<(), IdentityError> {
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             changes
                 .execute(
                     "UPDATE collector SET epoch = MAX(epoch + 1, ?1)",
@@ -250,7 +250,7 @@ impl Identities {
 
     /// Records that a backup was made.
     pub fn record_backup(&self, now: Timestamp) -> Result<(), IdentityError> {
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             changes
                 .execute(
                     "UPDATE collector SET backup_unix_s = ?1",

@@ -130,14 +130,9 @@ impl Identities {
     }
 
     /// Renames the cluster with the id or name `text`.
-    pub fn rename_cluster(
-        &self,
-        text: &str,
-        name: &str,
-        now: Timestamp,
-    ) -> Result<KnownCluster, NodeError> {
+    pub fn rename_cluster(&self, text: &str, name: &str) -> Result<KnownCluster, NodeError> {
         let cluster = self.find_cluster(text)?;
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             let sql = "UPDATE cluster SET name = ?1 WHERE id = ?2";
             changes
                 .execute(sql, params![name, cluster.id.as_str()])

@@ -127,7 +127,7 @@ impl Identities {
             return Ok(Vec::new());
         }
 
-        self.write_audited(&AuditActor::collector(), now, |changes| {
+        self.write_audited(&AuditActor::collector(), |changes| {
             let gone = nodes_that_left_before(changes, before)?;
             for identity in &gone {
                 revoke(changes, identity, "not in the nodelist any more", now)?;

@@ -7,17 +7,15 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
 use facts::identity::Identity;
-use jiff::Timestamp;
 use rusqlite::{Connection, OptionalExtension as _, params};
 
 use super::ca::{self, CaError};
 use super::certificate::parse_identity;
-use super::{DatabaseContext as _, Identities, IdentityError, audit, random};
+use super::{DatabaseContext as _, Identities, IdentityError, random};
 use crate::authorization::peer::Peer;
 
 const SALT_BYTES: usize = 16;
 const SAVING: &str = "saving a password";
-const WAS_SET: &str = "set a password for the page";
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct StoredPassword {
@@ -60,14 +58,13 @@ impl Identities {
         person: &Peer,
         password: &str,
         replaces: Option<&StoredPassword>,
-        now: Timestamp,
     ) -> Result<bool, IdentityError> {
         let hash = self.hash_password(password)?;
         let (name, identity) = (person.identity.name().as_str(), person.identity.to_string());
         let actor = person.actor();
 
         self.free_disk_space_for_login();
-        self.write_audited(&actor, now, |changes| {
+        self.write_audited(&actor, |changes| {
             if replaces.is_some() && query_password(changes, name)?.as_ref() != replaces {
                 return Ok((false, None));
             }
@@ -82,11 +79,7 @@ impl Identities {
             let sql = "DELETE FROM access_token WHERE holder IN (SELECT serial FROM certificate WHERE identity = ?1)";
             changes.execute(sql, [identity]).doing(SAVING)?;
 
-            if !audit::is_within_hourly_limit(changes, &actor, WAS_SET, now)? {
-                tracing::info!("{actor} {WAS_SET}");
-                return Ok((true, None));
-            }
-            Ok((true, Some(WAS_SET.to_owned())))
+            Ok((true, Some("set a password for the page".to_owned())))
         })
     }
 
@@ -142,6 +135,8 @@ pub(super) fn delete_for_revoked_people(changes: &Connection) -> Result<(), Iden
 
 #[cfg(test)]
 mod tests {
+    use jiff::Timestamp;
+
     use super::*;
 
     const NOW: Timestamp = Timestamp::constant(1_800_000_000, 0);
@@ -159,7 +154,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let identities = Identities::init(dir.path(), &[], NOW).unwrap();
         let anna = add(&identities, "viewer");
-        assert!(identities.set_password(&anna, "first", None, NOW).unwrap());
+        assert!(identities.set_password(&anna, "first", None).unwrap());
         (dir, identities, anna)
     }
 
@@ -192,7 +187,7 @@ mod tests {
         identities.raise_epoch_after_restore(NOW).unwrap();
         assert!(!identities.has_password(&anna.identity));
 
-        assert!(identities.set_password(&anna, "second", None, NOW).unwrap());
+        assert!(identities.set_password(&anna, "second", None).unwrap());
         identities.replace_ca(NOW).unwrap();
         assert!(
             !Identities::open(dir.path())
@@ -205,14 +200,14 @@ mod tests {
     fn slow_change_loses_against_recovery_and_revocation() {
         let (_dir, identities, anna) = with_password();
         let stolen = identities.password("anna").unwrap();
-        assert!(identities.set_password(&anna, "second", None, NOW).unwrap());
+        assert!(identities.set_password(&anna, "second", None).unwrap());
         assert!(
             !identities
-                .set_password(&anna, "thief", stolen.as_ref(), NOW)
+                .set_password(&anna, "thief", stolen.as_ref())
                 .unwrap()
         );
 
         identities.revoke_person("anna", NOW).unwrap();
-        assert!(!identities.set_password(&anna, "thief", None, NOW).unwrap());
+        assert!(!identities.set_password(&anna, "thief", None).unwrap());
     }
 }

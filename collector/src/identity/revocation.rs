@@ -28,7 +28,7 @@ impl Identities {
         let identity = Identity::node(node.cluster.id.clone(), node.name.clone());
 
         self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             revoke(changes, &identity, NODE_REVOKE, now)?;
             token::revoke_replacement_tokens(changes, &node.cluster.id, &node.name, now)?;
             set_enrolment_state(changes, &identity, EnrolmentState::Revoked, now)?;
@@ -44,7 +44,7 @@ impl Identities {
     /// This does not need the old key, so it can be repeated after an interruption.
     pub fn replace_ca(self, now: Timestamp) -> Result<(), IdentityError> {
         self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'new CA'
                        WHERE revoked_unix_s IS NULL";
             changes

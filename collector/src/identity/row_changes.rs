@@ -6,10 +6,10 @@ use rusqlite::config::DbConfig;
 use crate::sql_backend::sql::{Sql as _, SqlResult};
 
 /// The query that lists the columns to replicate. It omits those that are local to each machine:
-/// its addresses, its replication position and its position in the audit log.
+/// its addresses and its replication position.
 const SHARED_COLUMNS: &str = "
     SELECT list.name, col.name, col.type FROM sqlite_schema AS list, pragma_table_info(list.name) AS col
-    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change', 'audit_position')
+    WHERE list.type = 'table' AND list.name NOT LIKE 'sqlite_%' AND list.name NOT IN ('address', 'replica', 'identity_change')
     ORDER BY list.name, col.cid";
 
 /// A row of [`SHARED_COLUMNS`].

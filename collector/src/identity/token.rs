@@ -131,7 +131,7 @@ impl Identities {
 
         let sql = "INSERT INTO token (id, secret_hash, cluster, replaces, made_unix_s, not_after_unix_s, uses_left)
                    VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             delete_long_expired(changes, now)?;
             let row = params![
                 new.id,
@@ -156,7 +156,7 @@ impl Identities {
 
     pub fn revoke_token(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
         self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), now, |changes| {
+        self.write_audited(&AuditActor::terminal(), |changes| {
             let sql =
                 "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2";
             let revoked = changes.execute(sql, params![now.as_second(), id]);

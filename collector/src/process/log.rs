@@ -41,6 +41,14 @@ pub(crate) fn init() {
     }
 }
 
+/// Sends the log of a command to the journal, if there is one, so that it shows who changed what.
+/// The terminal gets only the command's own output.
+pub(crate) fn init_for_command() {
+    if let Ok(journal) = JournalSocket::connect(Path::new(JOURNAL)) {
+        registry().with(journal).init();
+    }
+}
+
 /// Builds a subscriber that writes one line per event.
 fn line_subscriber<W>(writer: W) -> impl Subscriber + Send + Sync
 where
@@ -171,9 +179,21 @@ impl Visit for JournalEntry {
 
 #[cfg(test)]
 mod tests {
+    use facts::identity::Identity;
+    use facts::text::is_unprintable;
     use tracing::subscriber::with_default;
 
     use super::*;
+    use crate::identity::Identities;
+    use crate::identity::audit::AuditActor;
+    use crate::identity::login_binding::ProviderUser;
+
+    /// Returns the lines that `work` logs.
+    fn log_of(work: impl FnOnce()) -> String {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        with_default(line_subscriber(file.reopen().unwrap()), work);
+        std::fs::read_to_string(file.path()).unwrap()
+    }
 
     /// Parses an entry into fields, as journald does.
     fn fields(mut bytes: &[u8]) -> Vec<(String, String)> {
@@ -218,16 +238,44 @@ mod tests {
 
     #[test]
     fn untrusted_text_cannot_add_a_log_line() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        with_default(line_subscriber(file.reopen().unwrap()), || {
+        let log = log_of(|| {
             tracing::warn!(node = %"a\r\nb", "refused: {}", "x\nINFO root\u{202e}\u{2028}");
         });
-        let log = std::fs::read_to_string(file.path()).unwrap();
         let (_, line) = log.split_once("WARN ").unwrap();
         assert_eq!(
             line,
             "refused: x\\nINFO root\\u{202e}\\u{2028} node=a\\r\\nb\n"
         );
+    }
+
+    #[test]
+    fn text_cannot_forge_an_audit_line() {
+        let forged = "x\nroot at the terminal revoked FORGED\r\u{1b}[2K\u{202e}\u{85}";
+        let actor = AuditActor::remote(forged.to_owned(), ([192, 0, 2, 1], 1).into());
+        let log = log_of(|| actor.log(forged));
+        assert_eq!(log.lines().count(), 1, "{log}");
+        assert!(!log.trim_end().contains(is_unprintable), "{log}");
+    }
+
+    #[test]
+    fn only_a_real_change_is_audited() {
+        let dir = tempfile::tempdir().unwrap();
+        let identities = Identities::init(dir.path(), &[], jiff::Timestamp::now()).unwrap();
+        let anna = Identity::parse("quorate://all/viewer/anna").unwrap();
+        let user = ProviderUser {
+            issuer: "https://login.example".into(),
+            subject: "1".into(),
+        };
+        identities
+            .bind(&anna, &user, ([192, 0, 2, 1], 1).into())
+            .unwrap();
+
+        let log = log_of(|| assert!(identities.unbind(anna.name()).unwrap()));
+        let line = format!("{} unbound the account anna", AuditActor::terminal());
+        assert!(log.contains(&line), "{log}");
+
+        let log = log_of(|| assert!(!identities.unbind(anna.name()).unwrap()));
+        assert_eq!(log, "");
     }
 
     #[test]

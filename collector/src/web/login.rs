@@ -295,9 +295,7 @@ impl WebServer {
             self.identities
                 .make_access_token(AccessTokenKind::Session, &person.serial, now)
         })?;
-        let (identities, person) = (Arc::clone(&self.identities), person.clone());
-        // A login must work while the audit log cannot be written.
-        tokio::task::spawn_blocking(move || identities.record_login(&person, now));
+        person.actor().log("logged in to the page");
         Ok(session)
     }
 

@@ -220,7 +220,7 @@ impl WebServer {
     ) -> Result<bool, IdentityError> {
         let person = person.clone();
         self.run_hashing(move |identities| {
-            identities.set_password(&person, &new, replaces.as_ref(), Timestamp::now())
+            identities.set_password(&person, &new, replaces.as_ref())
         })
         .await
     }

@@ -1,16 +1,13 @@
-//! Tests of `quorate-collector audit` while the collector runs.
+//! Tests of the log lines that say who changed what.
 
 use expect_test::expect;
 use facts::identity::Role;
-use facts::text::is_unprintable;
 use jiff::Timestamp;
 use quorate_collector::identity::audit::AuditActor;
-use serde_json::Value;
 
 use crate::alerts::{alerts, mute, open_incident};
 use crate::fixture::{Fixture, VERSION};
 use crate::fleet::{Line, hello};
-use crate::program::{done, place_of};
 
 /// Replaces a word that is an id, a date or a time with `_`.
 fn masked(word: &str) -> &str {
@@ -36,70 +33,39 @@ async fn audit_log_records_actions() {
     let now = Timestamp::now();
     fixture.identities.revoke_node("pve-01", None, now).unwrap();
 
-    let dir = tempfile::tempdir().unwrap();
-    let config = place_of(fixture.state.path(), dir.path());
-    let text = done(&config, &["audit"]);
-    let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
-    let lines: Vec<&str> = text.lines().collect();
-    assert_eq!(lines.len(), log.len(), "{text}");
+    let log = fixture.log.text();
+    let terminal = AuditActor::terminal().to_string();
     let mut actions = Vec::new();
-    for (line, entry) in lines.iter().zip(&log) {
-        let did = entry["did"].as_str().unwrap();
-        assert!(line.contains(did), "{line}");
-        actions.push(did.split(' ').map(masked).collect::<Vec<_>>().join(" "));
+    // The fixture's log does not get the enrolment, which runs on another thread.
+    for line in log
+        .lines()
+        .filter_map(|line| line.strip_suffix(" audit=true"))
+    {
+        let (_, action) = line.split_once("audit: ").unwrap();
+        let action = action.replace(&terminal, "USER");
+        actions.push(action.split(' ').map(masked).collect::<Vec<_>>().join(" "));
     }
     expect![[r#"
-        made the collector
-        made the token _ for 1 nodes, until _
-        enrolled in the cluster "pve" _ with the token _ _
-        made a certificate for quorate://all/operator/anna: _ until _
-        asked to mute incident #N of the cluster "pve": DONE - #N is muted until _ _ UTC, unless it gets worse (new cables)
-        revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n").replace(&format!("#{number}"), "#N"));
-    for (line, who) in [(lines[2], "/node/pve-01"), (lines[4], "/operator/anna")] {
-        assert!(line.contains(who) && line.contains("127.0.0.1:"), "{line}");
-    }
-    let muted = &log[4];
-    assert_eq!(muted["who"], "quorate://all/operator/anna");
-    let line = fixture.log.line(muted["did"].as_str().unwrap()).await;
-    assert!(line.contains("audit=5"), "{line}");
+        USER made the collector
+        USER made the token _ for 1 nodes, until _
+        USER made a certificate for quorate://all/operator/anna: _ until _
+        quorate://all/operator/anna at _ asked to mute incident #N of the cluster "pve": DONE - #N is muted until _ _ UTC, unless it gets worse (new cables)
+        USER revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n").replace(&format!("#{number}"), "#N"));
+    assert!(log.contains("/operator/anna at 127.0.0.1:"), "{log}");
 }
 
 #[tokio::test]
-async fn text_cannot_forge_an_audit_line() {
-    let fixture = Fixture::open().await;
-    let forged =
-        "x\n2026-01-01T03:00:00Z root at the terminal revoked FORGED\r\u{1b}[2K\u{202e}\u{85}";
-    let actor = AuditActor::remote(forged.to_owned(), fixture.fleet);
-    fixture
-        .identities
-        .record(&actor, forged, Timestamp::now())
-        .unwrap();
-    fixture.log.line("audit=2").await;
-    assert_eq!(fixture.log.count("FORGED"), 1);
+async fn enrolment_is_audited() {
+    let (fixture, mut running, _) = Fixture::program("");
+    fixture.agent("pve-01").await;
 
-    let dir = tempfile::tempdir().unwrap();
-    let config = place_of(fixture.state.path(), dir.path());
-    let is_clean = |output: &str| !output.contains(|c| c != '\n' && is_unprintable(c));
-    assert!(is_clean(&done(&config, &["audit", "--json"])));
-    // Text that gets into the file in another way is escaped too.
-    let database = rusqlite::Connection::open(fixture.state.path().join("identity.db")).unwrap();
-    let sql = "UPDATE audit SET did = ?1 WHERE number = 1";
-    database.execute(sql, [forged]).unwrap();
-    let text = done(&config, &["audit"]);
-    assert!(is_clean(&text) && text.lines().count() == 2, "{text}");
-}
-
-#[test]
-fn keys_are_audited() {
-    let dir = tempfile::tempdir().unwrap();
-    let config = place_of(&dir.path().join("state"), dir.path());
-    done(&config, &["init", "--address", "127.0.0.1"]);
-    done(&config, &["key", "add", "job"]);
-    done(&config, &["key", "revoke", "job"]);
-    let log: Vec<Value> = serde_json::from_str(&done(&config, &["audit", "--json"])).unwrap();
-    assert_eq!(
-        log[2]["did"],
-        "made an API key for quorate://all/viewer/job"
-    );
-    assert_eq!(log[3]["did"], "revoked the keys of job");
+    let line = running.line("enrolled in the cluster");
+    for part in [
+        "/node/pve-01 at 127.0.0.1:",
+        "\"pve\" (0b9d3a52",
+        "with the token",
+        "audit=true",
+    ] {
+        assert!(line.contains(part), "{line}");
+    }
 }

@@ -9,7 +9,6 @@ const DOCS: &str = include_str!("../../../docs/reference/collector.md");
 #[rustfmt::skip]
 const LIMITS: &[(&str, &str, &[&str])] = &[
     ("24 hours, 32 nodes", "identity/token.rs", &["JOIN_LIFETIME: Duration = Duration::from_secs(86_400)", "JOIN_USES: u32 = 32"]),
-    ("the last 50,000 changes", "identity/audit.rs", &["MAX_ENTRIES: i64 = 50_000"]),
     ("A person's lasts a year", "identity/certificate.rs", &["PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400)"]),
     ("the rules see only 256", "../../crates/health/src/cluster/mod.rs", &["MAX_NODES: usize = 256"]),
     ("| memory | 80 %", "process/memory.rs", &["FULL_PERCENT: u64 = 80"]),

@@ -30,11 +30,6 @@ async fn node_enrols_with_token_and_connects() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     fixture.assert_serves(&cert).await;
-    let line = fixture.log.line("\"pve\" (0b9d3a52").await;
-    assert!(
-        line.contains("/node/pve-01") && line.contains("audit="),
-        "{line}"
-    );
 }
 
 #[tokio::test]
@@ -106,8 +101,8 @@ async fn lost_answer_can_be_fetched_with_a_used_up_token() {
     let key = rcgen::KeyPair::generate().unwrap();
     let ask = || fixture.ask_to_enrol(&token, request(&token, "pve-01", &key));
     let first = ask().await.unwrap();
-    // Now the collector has seen that the token is used up.
-    fixture.log.line("enrolled in the cluster").await;
+    // Give the collector several polls to see that the token is used up.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
 
     assert_eq!(ask().await.unwrap(), first);
     let other_key = fixture.enrol(&token, "pve-01").await.unwrap_err();

@@ -78,6 +78,10 @@ impl Log {
             .map(str::to_owned)
     }
 
+    pub(crate) fn text(&self) -> String {
+        self.text.lock().unwrap().clone()
+    }
+
     pub(crate) fn count(&self, what: &str) -> usize {
         let text = self.text.lock().unwrap();
         text.lines().filter(|line| line.contains(what)).count()

@@ -18,7 +18,6 @@ use ring::signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair as 
 use serde_json::{Value, json};
 
 use super::program::{Running, done, place_of};
-use super::wait::wait_until;
 
 pub(crate) struct PageServer {
     /// The web UI's base URL: `http://127.0.0.1:PORT/quorate`.
@@ -63,6 +62,13 @@ impl PageServer {
             running,
             dir,
         }
+    }
+
+    /// Waits for the next log line with this text, which must be an audit line.
+    pub(crate) fn audit_line(&mut self, what: &str) -> String {
+        let line = self.running.line(what);
+        assert!(line.ends_with("audit=true"), "{line}");
+        line
     }
 
     pub(crate) fn pid(&self) -> u32 {
@@ -431,7 +437,7 @@ async fn unverified_mail_address_is_refused() {
 #[tokio::test]
 async fn account_is_bound_to_its_first_subject() {
     let provider = FakeProvider::start();
-    let page = PageServer::start(&(provider.config() + "oidc.newcomers = 'viewer'\n"));
+    let mut page = PageServer::start(&(provider.config() + "oidc.newcomers = 'viewer'\n"));
     let log_in = async |subject, name| provider.log_in_with(&page, user(subject, name)).await;
     done(&page.config, &["operator", "add", "anna"]);
     done(&page.config, &["operator", "add", "ben"]);
@@ -448,16 +454,11 @@ async fn account_is_bound_to_its_first_subject() {
     follow_advice(&page, log_in("3", "anna").await).await;
     location(&log_in("3", "anna").await);
     refusal(log_in("1", "anna").await).await;
-    let audit = wait_until("three logins in the audit log", async || {
-        let audit = done(&page.config, &["audit"]);
-        (audit.matches("logged in to the page").count() == 3).then_some(audit)
-    })
-    .await;
-    for entry in [
-        "bound the account anna to the subject \"1\" of http",
-        "unbound the account anna",
-    ] {
-        assert!(audit.contains(entry), "{audit}");
+
+    page.audit_line("bound the account anna to the subject \"1\" of http");
+    for name in ["anna", "eve", "anna"] {
+        let line = page.audit_line("logged in to the page");
+        assert!(line.contains(&format!("/{name} at 127.0.0.1:")), "{line}");
     }
 }
 

@@ -14,7 +14,7 @@ const LOGIN: &str = "name=anna&password=correct+horse";
 
 #[tokio::test]
 async fn link_sets_a_password_and_survives_mistakes() {
-    let page = PageServer::start("");
+    let mut page = PageServer::start("");
     let link = page.link(&["anna"]);
     for bad in [
         "new=short&again=short",
@@ -25,12 +25,15 @@ async fn link_sets_a_password_and_survives_mistakes() {
     }
     assert_eq!(page.post(&link, SET, &[]).await.status(), 303);
     assert_eq!(page.post(&link, SET, &[]).await.status(), 401);
+    let line = page.audit_line("set a password");
+    assert!(
+        line.contains("/anna at ") && !line.contains("horse"),
+        "{line}"
+    );
 
     let page = page.restart();
     let session = cookies(&page.post("/login", LOGIN, &[]).await).remove(0);
     assert_eq!(page.reader(&session).await.unwrap(), "anna");
-    let audit = done(&page.config, &["audit"]);
-    assert!(audit.contains("set a password") && !audit.contains("horse"));
 }
 
 #[tokio::test]

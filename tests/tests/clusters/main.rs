@@ -14,6 +14,7 @@
 )]
 
 mod alerts;
+mod audit;
 mod automation;
 mod backup;
 mod ceph;

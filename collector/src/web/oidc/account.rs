@@ -104,8 +104,7 @@ impl WebServer {
         };
 
         if !is_bound {
-            self.identities
-                .bind(&person.identity, user, address, Timestamp::now())?;
+            self.identities.bind(&person.identity, user, address)?;
         }
         Ok(person)
     }

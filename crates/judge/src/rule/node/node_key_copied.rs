@@ -49,7 +49,8 @@ fn copied_key_finding(node: &NodeName) -> Finding {
                 shell!("quorate-collector node revoke {}", node)
             ),
             format!("Run `quorate install` again, which gives {node} a new key."),
-            "See what the key was used for: `quorate-collector audit`.".to_owned(),
+            "See what the key was used for: `journalctl QUORATE_AUDIT=true` on the collector."
+                .to_owned(),
         ])
 }
 
