@@ -21,6 +21,8 @@ mod monitoring;
 mod network_test;
 mod notify;
 mod process;
+#[cfg(feature = "testing")]
+pub mod send_sample;
 pub mod serve;
 #[cfg(test)]
 mod simulation;

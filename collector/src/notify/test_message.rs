@@ -27,20 +27,30 @@ pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Resu
     };
 
     let mask = SecretMask::new(&*receiver.chat);
-    let request = receiver
-        .chat
-        .request(&sending)
-        .ok_or("cannot build the message")?;
-    let answer = transport
-        .send(&request)
-        .await
-        .map_err(|why| mask.hide(&why))?;
-
-    match receiver.chat.read(&sending, &mask.answer(answer)) {
+    match deliver(receiver, transport, &sending).await? {
         DeliveryOutcome::Delivered { .. } => Ok(()),
         DeliveryOutcome::Later { why, .. }
         | DeliveryOutcome::Refused { why }
         | DeliveryOutcome::Unwanted { why } => Err(mask.hide(&why)),
         DeliveryOutcome::FirstIsGone => Err("it misses an earlier message".to_owned()),
     }
+}
+
+/// Sends a message once, and interprets the answer. The error contains no secrets.
+pub(crate) async fn deliver(
+    receiver: &OpenReceiver,
+    transport: &Transport,
+    sending: &OutgoingMessage<'_>,
+) -> Result<DeliveryOutcome, String> {
+    let mask = SecretMask::new(&*receiver.chat);
+    let request = receiver
+        .chat
+        .request(sending)
+        .ok_or("cannot build the message")?;
+    let answer = transport
+        .send(&request)
+        .await
+        .map_err(|why| mask.hide(&why))?;
+
+    Ok(receiver.chat.read(sending, &mask.answer(answer)))
 }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use anyhow::{Context as _, Result};
 
-use crate::binary::collector_binary;
+use crate::binary::own_binary;
 use rules::{Came, Says, judge};
 
 const MAX_BODY_BYTES: usize = 1 << 20;
@@ -101,15 +101,11 @@ fn read(reader: &mut BufReader<TcpStream>) -> Result<Came> {
     })
 }
 
-/// Runs `quorate-collector receiver trace` with this configuration. `roots` replaces the system's
+/// Runs `send-sample` with this configuration. `roots` replaces the system's
 /// trusted certificates.
 pub fn alert_test(config: &Path, roots: Option<&Path>, args: &[&str]) -> Result<Output> {
-    let mut command = Command::new(collector_binary()?);
-    command
-        .args(["receiver", "trace"])
-        .args(args)
-        .arg("--config")
-        .arg(config);
+    let mut command = Command::new(own_binary("send-sample")?);
+    command.args(args).arg("--config").arg(config);
     if let Some(roots) = roots {
         command
             .env("SSL_CERT_FILE", roots)

@@ -1,5 +1,4 @@
-//! Runs `quorate-collector receiver trace` against a server that accepts only what each service
-//! documents.
+//! Sends sample alerts to a server that accepts only what each service documents.
 //!
 //! Needs python3.
 use std::collections::BTreeSet;
@@ -92,13 +91,7 @@ fn services_accept_all_messages_without_leaking_secrets() {
             let seen = fakes.services.seen();
             let ending = printed.lines().last().unwrap();
             if !output.status.success() {
-                let service = name.trim_end_matches("-hook");
-                endings.insert(
-                    ending
-                        .replace(name, "NAME")
-                        .replace(service, "NAME")
-                        .replace(kind, "KIND"),
-                );
+                endings.insert(ending.to_owned());
                 assert!(
                     receipt.is_empty() && ["changed", "joined"].contains(&kind),
                     "{printed}"
@@ -125,7 +118,8 @@ fn services_accept_all_messages_without_leaking_secrets() {
     expect![[r#"
         delivered
         delivered; its receipt is RECEIPT
-        error: NAME gets no "KIND" message: NAME cannot edit a sent message without its receipt (--first)"#]].assert_eq(&Vec::from_iter(endings).join("\n"));
+        error: not delivered: cannot build the message"#]]
+    .assert_eq(&Vec::from_iter(endings).join("\n"));
 }
 
 #[test]
@@ -157,10 +151,6 @@ fn alert_test_errors_state_the_problem_and_list_valid_choices() {
     let unknown = fakes.test(&["slak"]);
     assert_eq!(unknown.status.code(), Some(3));
     expect![[r#"there is no receiver "slak"; there are: slack, slack-hook, mattermost, mattermost-hook, rocketchat, rocketchat-hook, discord, teams, telegram, matrix, ntfy, gotify, alertmanager, pagerduty, webhook, command"#]].assert_eq(error_of(&text(&unknown)));
-    assert_eq!(
-        fakes.test(&["slack", "--incident", "x"]).status.code(),
-        Some(64)
-    );
 
     let dead = fakes.dir.path().join("dead.toml");
     let row = "[[receiver.webhook]]\nname = 'dead'\nurl = 'http://127.0.0.1:9/5ecre75ecre7'\n";

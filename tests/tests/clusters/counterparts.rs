@@ -1,4 +1,4 @@
-//! Runs `quorate-collector receiver trace` against real services: Debian's Alertmanager, a mail server
+//! Sends sample alerts to real services: Debian's Alertmanager, a mail server
 //! with TLS and a login, and a Matrix homeserver.
 //!
 //! Needs prometheus-alertmanager, curl and python3-venv.

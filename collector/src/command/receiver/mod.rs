@@ -4,7 +4,6 @@
 
 mod add;
 mod prompt;
-mod trace;
 
 use anyhow::Context as _;
 use nix::sys::signal::{Signal, kill};
@@ -27,7 +26,6 @@ pub(crate) enum ReceiverCommand {
         /// The receiver's name
         name: String,
     },
-    Trace(trace::Args),
     /// Tests a receiver of the configuration on standard input, for `add`
     #[command(hide = true)]
     Probe {
@@ -39,7 +37,6 @@ pub(crate) fn run(command: &ReceiverCommand) -> anyhow::Result<()> {
     match command {
         ReceiverCommand::Add(args) => add::run(args),
         ReceiverCommand::Remove { config_file, name } => remove_receiver(config_file, name),
-        ReceiverCommand::Trace(args) => trace::run(args),
         ReceiverCommand::Probe { name } => add::run_test_child(name),
     }
 }

@@ -1,0 +1,7 @@
+//! Sends a sample alert to one receiver of a collector.toml.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    quorate_collector::send_sample::main()
+}
