@@ -34,7 +34,6 @@ pub mod spool;
 #[cfg(test)]
 mod testing;
 pub mod uplink;
-mod watch;
 
 use std::panic::catch_unwind;
 use std::process::ExitCode;
@@ -58,7 +57,6 @@ enum AgentCommand {
     Run(run::Args),
     Join(join::Args),
     Leave(leave::Args),
-    Watch(watch::Args),
     Snapshot(snapshot::Args),
     Capture(capture::Args),
     FrameTests(frame_tests::Args),
@@ -86,7 +84,6 @@ pub fn main() -> ExitCode {
         AgentCommand::Run(args) => run::run(&args),
         AgentCommand::Join(args) => join::run(&args),
         AgentCommand::Leave(args) => leave::run(&args),
-        AgentCommand::Watch(args) => watch::run(&args),
         AgentCommand::Snapshot(args) => snapshot::run(&args),
         AgentCommand::Capture(args) => capture::run(&args),
         AgentCommand::FrameTests(args) => frame_tests::run(&args),

@@ -156,6 +156,16 @@ impl Agent {
         &self.node
     }
 
+    /// Starts an agent that has joined no collector.
+    pub fn without_collector(rack: &Rack, node: &str) -> Result<Self> {
+        let mut agent = Self {
+            node: node.to_owned(),
+            running: None,
+        };
+        agent.start(rack)?;
+        Ok(agent)
+    }
+
     /// Starts the agent and waits until it has read every source once.
     pub fn start(&mut self, rack: &Rack) -> Result<()> {
         let program = rack.agent(&self.node, &["run"])?;

@@ -65,8 +65,6 @@ pub(crate) enum Start {
     Spool(SharedSpool),
     /// Start at this boot's newest entries, and keep events in memory only.
     Boot,
-    /// Start at the current end of the journal, and keep events in memory only.
-    Now,
 }
 
 /// A shared handle to the recent journal events and the status of the journal reader.
@@ -120,11 +118,11 @@ impl Follower {
         Ok((follower, View(memory), Stopper { _pipe: pipe }))
     }
 
-    /// Starts the thread. `on_event` receives each new event once, with the instant at which the
-    /// change was noticed. It runs on that thread and may block: new entries wait in the journal.
+    /// Starts the thread. `on_event` receives each new event once. It runs on that thread and may
+    /// block: new entries wait in the journal.
     pub(crate) fn spawn(
         mut self,
-        mut on_event: impl FnMut(&JournalEvent, Instant) + Send + 'static,
+        mut on_event: impl FnMut(&JournalEvent) + Send + 'static,
     ) -> io::Result<JoinHandle<()>> {
         let thread = Builder::new().name("journal".to_owned());
         thread.stack_size(STACK_BYTES).spawn(move || {
@@ -139,12 +137,11 @@ impl Follower {
         })
     }
 
-    fn run(&mut self, on_event: &mut dyn FnMut(&JournalEvent, Instant)) {
+    fn run(&mut self, on_event: &mut dyn FnMut(&JournalEvent)) {
         self.reader.read_history();
 
         let mut failures = 0;
-        let mut noticed = Instant::now();
-        let (mut pace, mut last) = (pace::Pace::default(), noticed);
+        let (mut pace, mut last) = (pace::Pace::default(), Instant::now());
         let memory = self.reader.memory();
         loop {
             locked(&memory).note_progress();
@@ -155,7 +152,7 @@ impl Follower {
             let written = write_times(&self.reader.dirs());
 
             let (began, cpu_before) = (Instant::now(), cost::cpu_time_spent());
-            let (spacing, again) = match self.reader.read_new(noticed, on_event) {
+            let (spacing, again) = match self.reader.read_new(on_event) {
                 Ok(again) => {
                     failures = 0;
                     let cpu = cost::cpu_time_spent().saturating_sub(cpu_before);
@@ -176,7 +173,6 @@ impl Follower {
             if !again && self.wait_until_read_is_due(&written) == WaitOutcome::Stopped {
                 return;
             }
-            noticed = Instant::now();
         }
     }
 

@@ -52,8 +52,6 @@ const MAX_AHEAD_US: u64 = 60_000_000;
 enum ReadFrom {
     /// Start at the newest entries of the current boot.
     Boot,
-    /// Read only the newest entry, to get its cursor.
-    Newest,
     Cursor(Cursor),
     /// The entry at this cursor was deleted. Read the current boot's newest entries instead, unless
     /// the cursor is from the current boot.
@@ -106,7 +104,6 @@ pub(super) struct JournalReader {
     boot_id: String,
     /// The cursor of the last entry that was reported.
     seen: Option<Cursor>,
-    from_now: bool,
     /// Number of consecutive failed writes to the on-disk queue. Until `retry_at`, entries are
     /// reported but not stored.
     failures: u32,
@@ -135,8 +132,7 @@ struct JournalRun<'a> {
     is_catching_up: bool,
     is_storing: bool,
     started_us: u64,
-    noticed: Instant,
-    on_event: &'a mut dyn FnMut(&JournalEvent, Instant),
+    on_event: &'a mut dyn FnMut(&JournalEvent),
 }
 
 impl JournalReader {
@@ -145,10 +141,9 @@ impl JournalReader {
         start: Start,
         memory: Arc<Mutex<JournalMemory>>,
     ) -> Self {
-        let from_now = matches!(start, Start::Now);
         let spool = match start {
             Start::Spool(spool) => Some(spool),
-            Start::Boot | Start::Now => None,
+            Start::Boot => None,
         };
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
         let storm = Storm::new(settings.boot_minutes);
@@ -158,7 +153,6 @@ impl JournalReader {
             memory,
             boot_id: boot_id.unwrap_or_default().trim().to_owned(),
             seen: None,
-            from_now,
             failures: 0,
             retry_at: None,
             batch: Vec::new(),
@@ -207,8 +201,7 @@ impl JournalReader {
     /// Reads all new entries. Returns whether to read again without waiting for a change.
     pub(super) fn read_new(
         &mut self,
-        noticed: Instant,
-        on_event: &mut dyn FnMut(&JournalEvent, Instant),
+        on_event: &mut dyn FnMut(&JournalEvent),
     ) -> Result<bool, String> {
         let is_retry = self.retry_at.is_some_and(|at| at <= Instant::now());
         let mut pass = JournalRun {
@@ -218,7 +211,6 @@ impl JournalReader {
             is_catching_up: is_retry,
             is_storing: self.spool.is_some() && (is_retry || self.retry_at.is_none()),
             started_us: 0,
-            noticed,
             on_event,
         };
 
@@ -258,7 +250,6 @@ impl JournalReader {
             self.retry_at = None;
             locked(&self.memory).set_storage_error(None);
         }
-        self.from_now = false;
         locked(&self.memory).set_known();
         Ok(again)
     }
@@ -276,7 +267,6 @@ impl JournalReader {
         match (cursor, skipped_to) {
             (Some(_), Some(time)) if !is_retry => ReadFrom::Since(time),
             (Some(cursor), _) => ReadFrom::Cursor(cursor),
-            (None, _) if self.from_now => ReadFrom::Newest,
             (None, _) => ReadFrom::Boot,
         }
     }
@@ -320,10 +310,6 @@ impl JournalReader {
             ),
             ReadFrom::Boot | ReadFrom::OtherBoot(_) => {
                 args.extend(["-n", FIRST_ENTRIES]);
-                "-b".to_owned()
-            }
-            ReadFrom::Newest => {
-                args.extend(["-n", "1"]);
                 "-b".to_owned()
             }
         };
@@ -450,10 +436,6 @@ impl JournalReader {
 
         let is_first = std::mem::take(&mut pass.is_first);
         match &pass.from {
-            ReadFrom::Newest => {
-                self.seen = Some(cursor);
-                return LineOutcome::Continue;
-            }
             ReadFrom::Since(_) if self.has_seen(&cursor) => return LineOutcome::Continue,
             ReadFrom::Skipping(last_read, _) if last_read.is_same_entry(&cursor) => {
                 return LineOutcome::Continue;
@@ -495,11 +477,6 @@ impl JournalReader {
 
     /// Returns whether the entry was written after journalctl started.
     fn is_for_next_run(&self, cursor: &Cursor, pass: &JournalRun<'_>) -> bool {
-        // This entry's cursor is needed now, or the next read would report this whole boot as new.
-        if matches!(pass.from, ReadFrom::Newest) {
-            return false;
-        }
-
         let ahead_us = cursor.monotonic_us().saturating_sub(pass.started_us);
         ahead_us > 0 && ahead_us < MAX_AHEAD_US && cursor.is_of_boot(&self.boot_id)
     }
@@ -528,7 +505,7 @@ impl JournalReader {
             // it there.
             locked(&self.memory).add_entry(entry.time, entry.event.clone());
             if let Some(event) = &entry.event {
-                (pass.on_event)(event, pass.noticed);
+                (pass.on_event)(event);
             }
         }
 

@@ -26,13 +26,8 @@ pub(super) struct Damper {
 }
 
 impl Damper {
-    /// Records that these interfaces changed. If a notice is due now, returns the time of the
-    /// oldest change that it covers.
-    pub(super) fn record_changes(
-        &mut self,
-        changed: &BTreeSet<u32>,
-        now: Instant,
-    ) -> Option<Instant> {
+    /// Records that these interfaces changed. Returns whether a notice is due now.
+    pub(super) fn record_changes(&mut self, changed: &BTreeSet<u32>, now: Instant) -> bool {
         self.rested_at.retain(|_, at| *at > now);
         let mut is_due = self.due().is_some_and(|due| due <= now);
         for index in changed {
@@ -44,7 +39,7 @@ impl Damper {
             self.pending_since.get_or_insert(now);
             self.last_change = Some(now);
         }
-        self.pending_since.take_if(|_| is_due)
+        self.pending_since.take_if(|_| is_due).is_some()
     }
 
     /// Returns when [`Self::record_changes`] must be called even if nothing else changes.
@@ -62,7 +57,7 @@ mod tests {
     fn flap(damper: &mut Damper) -> (usize, Instant) {
         let began = Instant::now();
         let at = |change: u64| began + Duration::from_millis(change * 10);
-        let notices = (0..1000).filter_map(|change| damper.record_changes(&[1].into(), at(change)));
+        let notices = (0..1000).filter(|&change| damper.record_changes(&[1].into(), at(change)));
         (notices.count(), at(999))
     }
 
@@ -77,17 +72,17 @@ mod tests {
         let (_, end) = flap(&mut damper);
         let due = damper.due().unwrap();
         assert!(due <= end + DELAY);
-        assert!(damper.record_changes(&[].into(), due).is_some());
+        assert!(damper.record_changes(&[].into(), due));
         assert_eq!(damper.due(), None);
         let later = due + DELAY;
-        assert_eq!(damper.record_changes(&[1].into(), later), Some(later));
+        assert!(damper.record_changes(&[1].into(), later));
     }
 
     #[test]
     fn other_interface_is_reported_at_once() {
         let mut damper = Damper::default();
         let (_, end) = flap(&mut damper);
-        assert_eq!(damper.record_changes(&[1].into(), end), None);
-        assert!(damper.record_changes(&[1, 2].into(), end).is_some());
+        assert!(!damper.record_changes(&[1].into(), end));
+        assert!(damper.record_changes(&[1, 2].into(), end));
     }
 }

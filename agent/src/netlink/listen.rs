@@ -52,8 +52,6 @@ const UNKNOWN: u32 = 0;
 /// A notice that the network configuration changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct KernelNotice {
-    /// When the first notification since the last notice was read, or its loss was detected.
-    pub(crate) at: Instant,
     /// Number of notifications read since listening started.
     pub(crate) messages: u64,
     /// Number of notifications that were ignored as irrelevant.
@@ -92,7 +90,6 @@ fn open_subscribed_socket() -> io::Result<Socket> {
 async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice)) -> io::Error {
     let mut buffer = Vec::with_capacity(BUFFER_BYTES);
     let mut notice = KernelNotice {
-        at: Instant::now(),
         messages: 0,
         passed_over: 0,
         overruns: 0,
@@ -133,8 +130,7 @@ async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice
             }
         }
 
-        if let Some(at) = damper.record_changes(&changed, began) {
-            notice.at = at;
+        if damper.record_changes(&changed, began) {
             on_change(notice);
         }
         if let Some(end) = window.exhausted_until() {

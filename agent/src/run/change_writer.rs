@@ -11,7 +11,6 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::hub::TimedChange;
 use super::limits::Limits;
 use crate::journal::SharedSpool;
 use crate::lock::locked;
@@ -55,14 +54,13 @@ impl ChangeWriter {
     }
 
     /// Queues a change for the spool. One that exceeds the rate limit is counted and dropped.
-    pub(super) fn store(&mut self, timed: &TimedChange) {
-        let TimedChange { change, at, .. } = timed;
+    pub(super) fn store(&mut self, change: &Change, at: Timestamp) {
         if !self.bucket.try_take(Instant::now()) {
             self.limits.hit(TOO_FAST, 1);
             return;
         }
 
-        let event = ChangeEvent { at: *at, change };
+        let event = ChangeEvent { at, change };
         // A change is plain text and JSON, so serialising cannot fail.
         let json = serde_json::to_string(&event).unwrap_or_default();
         let record = NewRecord {
@@ -160,11 +158,13 @@ mod tests {
         let limits = Limits::default();
         let mut transitions = ChangeWriter::begin(Arc::clone(&spool), limits.clone());
         for _ in 0..1000 {
-            transitions.store(&TimedChange {
-                change: Change::from_agent("eno1 lost its carrier"),
-                noticed: None,
-                at: Timestamp::UNIX_EPOCH,
-            });
+            let change = Change {
+                family: facts::report::Family::Links,
+                subject: "eno1".to_owned(),
+                sentence: "eno1 lost its carrier".to_owned(),
+                changes: Vec::new(),
+            };
+            transitions.store(&change, Timestamp::UNIX_EPOCH);
         }
         transitions.end().await;
         let items = spool.lock().unwrap().read_from(1, 1000).unwrap();

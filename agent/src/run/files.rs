@@ -6,7 +6,6 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::thread;
-use std::time::Instant;
 
 use inotify::{EventMask, Inotify, WatchDescriptor, WatchMask};
 use nix::errno::Errno;
@@ -87,23 +86,22 @@ fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::R
             Err(error) => return Err(error.into()),
         }
 
-        let noticed = Instant::now();
         for event in inotify.read_events(&mut buffer)? {
             for (watch, wake) in &watched {
                 // The other files beside the list of updates change every minute.
                 let is_relevant =
                     *wake != Wake::Updates || event.name.is_some_and(|name| name == "pkgupdates");
                 if *watch == event.wd && is_relevant {
-                    wakes.wake(*wake, noticed);
+                    wakes.wake(*wake);
                 }
             }
             // Other files in /etc change too often to read the boot files each time.
             if event.name.is_some_and(|name| name == "fstab") {
-                wakes.wake(Wake::Boot, noticed);
+                wakes.wake(Wake::Boot);
             }
             if event.mask.contains(EventMask::Q_OVERFLOW) {
                 limits.hit("changes of files lost, and all looked at instead", 1);
-                wakes.wake_all(noticed);
+                wakes.wake_all();
             }
             if event.mask.contains(EventMask::IGNORED) {
                 watched.retain(|(watch, _)| *watch != event.wd);

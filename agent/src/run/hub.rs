@@ -2,10 +2,8 @@
 //! report and returns what changed.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
 
 use facts::change::{self, Change};
-use facts::journal::JournalEvent;
 use facts::power::PowerState;
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
@@ -16,41 +14,12 @@ use crate::source::power::is_shutting_down;
 /// Capacity of the queue of incoming readings. Senders wait when it is full, so nothing is lost.
 pub(crate) const MAX_WAITING: usize = 64;
 
-/// New data for this node's report: a reading or a journal entry.
+/// A new reading of one kind of data, such as bonds or corosync.
 #[derive(Debug)]
-pub(crate) enum HubEvent {
-    /// A new reading of one kind of data, such as bonds or corosync.
-    Fact {
-        fact: Box<Fact>,
-        /// When the kernel's or corosync's notification arrived. `None` for a scheduled poll.
-        noticed: Option<Instant>,
-        /// `CLOCK_BOOTTIME` at the start of the reading. The data may be that old.
-        began_boottime_ms: u64,
-        at: Timestamp,
-    },
-    /// The journal has a new entry.
-    Event {
-        event: Box<JournalEvent>,
-        noticed: Instant,
-        at: Timestamp,
-    },
-}
-
-impl HubEvent {
-    /// Returns the kind of a reading, or `None` for a journal entry.
-    pub(crate) fn family(&self) -> Option<Family> {
-        match self {
-            Self::Fact { fact, .. } => Some(fact.family()),
-            Self::Event { .. } => None,
-        }
-    }
-}
-
-/// A change, and when it was noticed.
-#[derive(Debug)]
-pub(crate) struct TimedChange {
-    pub(crate) change: Change,
-    pub(crate) noticed: Option<Instant>,
+pub(crate) struct HubEvent {
+    pub(crate) fact: Box<Fact>,
+    /// `CLOCK_BOOTTIME` at the start of the reading. The data may be that old.
+    pub(crate) began_boottime_ms: u64,
     pub(crate) at: Timestamp,
 }
 
@@ -75,29 +44,8 @@ impl Hub {
         &self.report
     }
 
-    /// Applies an event and returns the resulting changes.
-    pub(crate) fn apply(&mut self, event: HubEvent) -> Vec<TimedChange> {
-        match event {
-            HubEvent::Fact {
-                fact, noticed, at, ..
-            } => {
-                let timed = |change| TimedChange {
-                    change,
-                    noticed,
-                    at,
-                };
-                self.replace_fact(*fact).into_iter().map(timed).collect()
-            }
-            HubEvent::Event { event, noticed, at } => vec![TimedChange {
-                change: change::from_journal(&event),
-                noticed: Some(noticed),
-                at,
-            }],
-        }
-    }
-
     /// Puts a fact into the report, and returns how it differs from the previous one.
-    fn replace_fact(&mut self, mut fact: Fact) -> Vec<Change> {
+    pub(crate) fn replace_fact(&mut self, mut fact: Fact) -> Vec<Change> {
         // A shutdown goes on when systemd becomes too busy to answer.
         if let Fact::Power(Reading::Known { value, .. }) = &mut fact
             && value.systemd.is_none()
@@ -154,14 +102,8 @@ mod tests {
     use super::*;
 
     fn sentences_for(hub: &mut Hub, fact: Fact) -> Vec<String> {
-        let news = HubEvent::Fact {
-            fact: Box::new(fact),
-            noticed: None,
-            began_boottime_ms: 0,
-            at: Timestamp::now(),
-        };
-        let changes = hub.apply(news).into_iter();
-        changes.map(|timed| timed.change.sentence).collect()
+        let changes = hub.replace_fact(fact).into_iter();
+        changes.map(|change| change.sentence).collect()
     }
 
     fn corosync(quorate: bool) -> Fact {

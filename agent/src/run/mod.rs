@@ -46,12 +46,11 @@ use crate::source::pve_version::CounterChecks;
 use crate::spool::{Spool, SpoolError};
 use crate::uplink::{self, Uplink};
 use change_writer::ChangeWriter;
-use hub::HubEvent;
-pub(crate) use hub::{Hub, TimedChange};
-pub(crate) use limits::Limits;
+use hub::{Hub, HubEvent};
+use limits::Limits;
 use proto::fact::ReadFact;
 use socket::{Socket, SocketQuestion, SocketRequest};
-pub(crate) use source_set::{SourceSet, SourceSetOptions};
+use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
 
 /// Maximum number of socket requests waiting for the main loop.
@@ -132,8 +131,8 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             },
             limits: state.limits.clone(),
             counter_checks: counter_checks.clone(),
-            tester: Some(tester),
-            logins: Some(logins),
+            tester,
+            logins,
         })?;
         let uplink = Uplink::begin(uplink::UplinkOptions {
             state_dir: config.state_dir.clone(),
@@ -179,11 +178,9 @@ async fn main_loop(
             event = sources.next() => {
                 let Some(mut event) = event else { break };
                 state.add_agent_data(&mut event);
-                let family = event.family();
+                let family = event.fact.family();
                 state.publish(event, &mut hub, writer.as_mut());
-                if let Some(family) = family {
-                    state.last_working.update(family, hub.report());
-                }
+                state.last_working.update(family, hub.report());
                 if !is_ready && hub.unread_families().next().is_none() {
                     is_ready = true;
                     let ms = began.elapsed().as_secs_f64() * 1000.0;
@@ -233,7 +230,7 @@ impl AgentState {
         if let Ok(power) = spawn_blocking(move || source::power::collect(&host)).await
             && is_shutting_down(&power)
         {
-            let event = source_set::fact_now(Fact::Power(power), None);
+            let event = source_set::fact_now(Fact::Power(power));
             self.publish(event, hub, writer.as_mut());
         }
 
@@ -247,23 +244,12 @@ impl AgentState {
     /// Applies `event` to the node's report, stores the resulting changes on disk, and queues the
     /// new reading for the collector.
     fn publish(&self, event: HubEvent, hub: &mut Hub, writer: Option<&mut ChangeWriter>) {
-        let read = match &event {
-            HubEvent::Fact {
-                fact,
-                began_boottime_ms,
-                ..
-            } => Some((fact.family(), *began_boottime_ms)),
-            // The journal thread stores its events on disk itself.
-            HubEvent::Event { .. } => None,
-        };
-        let changes = hub.apply(event);
-        let Some((family, read_at_boottime_ms)) = read else {
-            return;
-        };
+        let family = event.fact.family();
+        let changes = hub.replace_fact(*event.fact);
 
         if let Some(writer) = writer {
             for change in &changes {
-                writer.store(change);
+                writer.store(change, event.at);
             }
         }
 
@@ -273,17 +259,14 @@ impl AgentState {
         );
         self.latest_facts.post(ReadFact {
             fact: Arc::new(hub.report().fact(family)),
-            read_at_boottime_ms,
+            read_at_boottime_ms: event.began_boottime_ms,
         });
     }
 
     /// Adds data that only the running agent has to a reading: the limits hit, and the event
     /// queue's status. That status is omitted while the queue is locked.
     fn add_agent_data(&self, event: &mut HubEvent) {
-        let HubEvent::Fact { fact, .. } = event else {
-            return;
-        };
-        let Fact::Agent(Reading::Known { value, .. }) = &mut **fact else {
+        let Fact::Agent(Reading::Known { value, .. }) = &mut *event.fact else {
             return;
         };
 

@@ -4,7 +4,7 @@
 //! Every read has its own thread, so a source that hangs or panics affects only its own data. A
 //! hanging source fails at its deadline and is not read again until the call returns.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use facts::read_error::ReadError;
 use facts::recheck::Recheck;
@@ -80,19 +80,18 @@ fn rest_after(cost: Duration) -> Duration {
 
 impl SourceLoop {
     async fn run(mut self) {
-        let mut noticed = None;
         loop {
-            let Some(SampleTiming { pause, cost }) = self.sample(noticed).await else {
+            let Some(SampleTiming { pause, cost }) = self.sample().await else {
                 return;
             };
             let rest = rest_after(cost).min(pause);
-            noticed = self.wait(pause, rest).await;
+            self.wait(pause, rest).await;
         }
     }
 
     /// Reads the source once and sends the result to the main loop. Returns `None` if that loop has
     /// ended.
-    async fn sample(&mut self, noticed: Option<Instant>) -> Option<SampleTiming> {
+    async fn sample(&mut self) -> Option<SampleTiming> {
         let (source, timeouts) = (self.source, self.sampler.timeouts.clone());
         let began = boottime_ms();
         let mut read = task::spawn_blocking(move || {
@@ -111,7 +110,7 @@ impl SourceLoop {
             Err(_) => {
                 let failed = self.timed_out_fact();
                 let pause = self.pause_after(&failed, Duration::ZERO);
-                self.send_to_hub(failed, noticed, began).await?;
+                self.send_to_hub(failed, began).await?;
                 // Wait for the timed-out read to return, and discard its stale result.
                 let _ = read.await;
                 return Some(SampleTiming {
@@ -122,7 +121,7 @@ impl SourceLoop {
         };
 
         let pause = self.pause_after(&fact, cost);
-        self.send_to_hub(fact, noticed, began).await?;
+        self.send_to_hub(fact, began).await?;
         Some(SampleTiming { pause, cost })
     }
 
@@ -132,15 +131,9 @@ impl SourceLoop {
         self.source.family.failed(ReadError::timeout(why))
     }
 
-    async fn send_to_hub(
-        &self,
-        fact: Fact,
-        noticed: Option<Instant>,
-        began_boottime_ms: u64,
-    ) -> Option<()> {
-        let event = HubEvent::Fact {
+    async fn send_to_hub(&self, fact: Fact, began_boottime_ms: u64) -> Option<()> {
+        let event = HubEvent {
             fact: Box::new(fact),
-            noticed,
             began_boottime_ms,
             at: Timestamp::now(),
         };
@@ -164,18 +157,17 @@ impl SourceLoop {
 
     /// Waits until the next read is due: after `pause`, or earlier on a change notification. In
     /// that case it waits for further notifications to stop, and for at least `rest`.
-    async fn wait(&mut self, pause: Duration, rest: Duration) -> Option<Instant> {
+    async fn wait(&mut self, pause: Duration, rest: Duration) {
         let idle_since = time::Instant::now();
         tokio::select! {
-            () = time::sleep(pause) => None,
-            noticed = self.wakes.woken() => {
+            () = time::sleep(pause) => {}
+            () = self.wakes.woken() => {
                 self.wait_until_wakes_stop().await;
                 // Skip the sleep if it is not needed, because even an expired timer takes up to a
                 // millisecond.
                 if idle_since.elapsed() < rest {
                     time::sleep_until(idle_since + rest).await;
                 }
-                Some(noticed)
             }
         }
     }
@@ -226,7 +218,7 @@ mod tests {
     async fn next(news: &mut mpsc::Receiver<HubEvent>, family: Family) -> Fact {
         loop {
             match news.recv().await {
-                Some(HubEvent::Fact { fact, .. }) if fact.family() == family => return *fact,
+                Some(HubEvent { fact, .. }) if fact.family() == family => return *fact,
                 Some(_) => {}
                 None => panic!("nobody tells anything any more"),
             }
@@ -308,9 +300,9 @@ mod tests {
         expect!["the source panicked: a panic in a source; this is a bug in quorate-agent"]
             .assert_eq(&why);
         let well = Fact::Ovs(Reading::Absent);
-        wakes.wake(Wake::Network, Instant::now());
+        wakes.wake(Wake::Network);
         assert_eq!(next(&mut news, Family::Ovs).await, well);
-        wakes.wake(Wake::Network, Instant::now());
+        wakes.wake(Wake::Network);
         assert_eq!(next(&mut news, Family::Ovs).await, well);
     }
 }

@@ -31,8 +31,14 @@ use crate::source::{self, SOURCES, Wake};
 
 /// Delay before reopening a listener whose socket failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
-/// The kinds of data that dedicated threads deliver, so that they need no polling.
-const PUSHED_FAMILIES: [Family; 3] = [Family::Corosync, Family::Cmap, Family::Journal];
+/// The kinds of data that dedicated threads or tasks deliver, so that they need no polling.
+const PUSHED_FAMILIES: [Family; 5] = [
+    Family::Corosync,
+    Family::Cmap,
+    Family::Journal,
+    Family::Tests,
+    Family::Logins,
+];
 
 pub(super) const LOST_ANNOUNCEMENTS: &str =
     "announcements of the kernel lost, and asked for instead";
@@ -48,23 +54,19 @@ pub(crate) struct SourceSetOptions {
     pub(crate) start: Start,
     pub(crate) limits: Limits,
     pub(crate) counter_checks: CounterChecks,
-    /// `None` sends no test packets.
-    pub(crate) tester: Option<Tester>,
-    /// `None` logs in nowhere.
-    pub(crate) logins: Option<LoginTester>,
+    pub(crate) tester: Tester,
+    pub(crate) logins: LoginTester,
 }
 
 /// All sources of the running agent. Their events arrive in the order observed.
 #[derive(Debug)]
 pub(crate) struct SourceSet {
     events: mpsc::Receiver<HubEvent>,
-    pub(crate) opened: Instant,
 }
 
 impl SourceSet {
     /// Starts all data sources. Must be called within a tokio runtime.
     pub(crate) fn open(options: SourceSetOptions) -> io::Result<Self> {
-        let opened = Instant::now();
         let SourceSetOptions {
             timeouts,
             disabled,
@@ -84,13 +86,11 @@ impl SourceSet {
         files::listen(wakes.clone(), limits)?;
         if is_wanted(&Family::Routes) {
             let wakes = wakes.clone();
-            source::routes::listen(move |noticed| wakes.wake(Wake::Routes, noticed))?;
+            source::routes::listen(move || wakes.wake(Wake::Routes))?;
         }
         if is_wanted(&Family::Ovs) {
             let wakes = wakes.clone();
-            tokio::spawn(source::ovs::listen(move |kind| {
-                wakes.wake(kind, Instant::now())
-            }));
+            tokio::spawn(source::ovs::listen(move |kind| wakes.wake(kind)));
         }
         tokio::spawn(pmxcfs::poll_counters(
             timeouts.clone(),
@@ -106,26 +106,23 @@ impl SourceSet {
             journal::follow(journal, start, wakes.clone(), sender.clone())?;
         }
 
-        let mut pushed = PUSHED_FAMILIES.to_vec();
-        if let Some(tester) = tester.filter(|_| is_wanted(&Family::Tests)) {
-            pushed.push(Family::Tests);
+        if is_wanted(&Family::Tests) {
             let sender = sender.clone();
             // Sending fails only while the agent stops.
-            tester.start(move |fact| drop(sender.blocking_send(fact_now(fact, None))))?;
+            tester.start(move |fact| drop(sender.blocking_send(fact_now(fact))))?;
         }
-        if let Some(logins) = logins.filter(|_| is_wanted(&Family::Logins)) {
-            pushed.push(Family::Logins);
+        if is_wanted(&Family::Logins) {
             tokio::spawn(report_logins(logins, sender.clone()));
         }
 
         let sampler = Sampler::new(timeouts, wakes, sender.clone());
         for source in SOURCES {
-            if is_wanted(&source.family) && !pushed.contains(&source.family) {
+            if is_wanted(&source.family) && !PUSHED_FAMILIES.contains(&source.family) {
                 sampler.begin(source);
             }
         }
         tokio::spawn(report_disabled(disabled, sender));
-        Ok(Self { events, opened })
+        Ok(Self { events })
     }
 
     /// Waits for the next event from any source. The sources keep running until the runtime stops.
@@ -140,7 +137,7 @@ async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) 
     for family in disabled {
         let error =
             ReadError::other("it is switched off in the agent's configuration (sources.disabled)");
-        let event = fact_now(family.failed(error), None);
+        let event = fact_now(family.failed(error));
         if events.send(event).await.is_err() {
             return;
         }
@@ -148,11 +145,7 @@ async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) 
 }
 
 async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) {
-    while events
-        .send(fact_now(logins.next().await, None))
-        .await
-        .is_ok()
-    {}
+    while events.send(fact_now(logins.next().await)).await.is_ok() {}
 }
 
 /// Wakes the network sources on each netlink notification, and reopens the socket if it fails.
@@ -163,7 +156,7 @@ async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
             let newly_lost = notice.overruns.saturating_sub(overruns);
             limits.hit(LOST_ANNOUNCEMENTS, newly_lost);
             overruns = notice.overruns;
-            wakes.wake(Wake::Network, notice.at);
+            wakes.wake(Wake::Network);
         })
         .await;
         limits.hit(
@@ -172,19 +165,18 @@ async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
         );
         // After the pause, wake the sources to pick up any missed changes.
         sleep(RETRY_DELAY).await;
-        wakes.wake(Wake::Network, Instant::now());
+        wakes.wake(Wake::Network);
     }
 }
 
-/// Wraps `fact` in an event. Its read counts as started at `noticed`, or now if that is `None`.
-pub(super) fn fact_now(fact: Fact, noticed: Option<Instant>) -> HubEvent {
-    fact_event(fact, noticed, noticed.unwrap_or_else(Instant::now))
+/// Wraps `fact` in an event whose read counts as started now.
+pub(super) fn fact_now(fact: Fact) -> HubEvent {
+    fact_event(fact, Instant::now())
 }
 
-fn fact_event(fact: Fact, noticed: Option<Instant>, began: Instant) -> HubEvent {
-    HubEvent::Fact {
+fn fact_event(fact: Fact, began: Instant) -> HubEvent {
+    HubEvent {
         fact: Box::new(fact),
-        noticed,
         began_boottime_ms: boottime_ms_at(began),
         at: Timestamp::now(),
     }

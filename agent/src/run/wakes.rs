@@ -2,8 +2,8 @@
 //! a change. Wakes coalesce: ten thousand of them while a source is busy cause one more read, and
 //! no queue grows.
 
+use std::pin::pin;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
 
 use tokio::sync::Notify;
 
@@ -17,68 +17,49 @@ pub(crate) struct Wakes {
 }
 
 /// A subscription, with the kinds of change that it listens for.
-type Listener = (&'static [Wake], Arc<Subscription>);
-
-/// The state of one subscriber: the time of its oldest unhandled notification.
-#[derive(Debug, Default)]
-struct Subscription {
-    first: Mutex<Option<Instant>>,
-    notify: Notify,
-}
+type Listener = (&'static [Wake], Arc<Notify>);
 
 impl Wakes {
-    /// Wakes the subscribers of `kind`, for a change noticed at `noticed`.
-    pub(crate) fn wake(&self, kind: Wake, noticed: Instant) {
-        self.notify(noticed, |kinds| kinds.contains(&kind));
+    /// Wakes the subscribers of `kind`.
+    pub(crate) fn wake(&self, kind: Wake) {
+        self.notify(|kinds| kinds.contains(&kind));
     }
 
     /// Wakes all subscribers, because anything may have changed.
-    pub(crate) fn wake_all(&self, noticed: Instant) {
-        self.notify(noticed, |_| true);
+    pub(crate) fn wake_all(&self) {
+        self.notify(|_| true);
     }
 
-    fn notify(&self, noticed: Instant, concerns: impl Fn(&[Wake]) -> bool) {
+    fn notify(&self, concerns: impl Fn(&[Wake]) -> bool) {
         let subscriptions = locked(&self.subscriptions);
         for (_, subscription) in subscriptions.iter().filter(|(kinds, _)| concerns(kinds)) {
-            subscription.first().get_or_insert(noticed);
-            subscription.notify.notify_one();
+            subscription.notify_one();
         }
     }
 
     pub(crate) fn listen(&self, to: &'static [Wake]) -> Subscriber {
-        let subscription = Arc::<Subscription>::default();
+        let subscription = Arc::<Notify>::default();
         let mut subscriptions = locked(&self.subscriptions);
         subscriptions.push((to, Arc::clone(&subscription)));
         Subscriber(subscription)
     }
 }
 
-impl Subscription {
-    fn first(&self) -> std::sync::MutexGuard<'_, Option<Instant>> {
-        locked(&self.first)
-    }
-}
-
 /// The receiving end of a subscription.
 #[derive(Debug)]
-pub(crate) struct Subscriber(Arc<Subscription>);
+pub(crate) struct Subscriber(Arc<Notify>);
 
 impl Subscriber {
-    /// Waits for a notification of any subscribed kind. Returns the time of the first one since the
-    /// last call.
-    pub(crate) async fn woken(&mut self) -> Instant {
-        loop {
-            if let Some(noticed) = self.0.first().take() {
-                return noticed;
-            }
-            self.0.notify.notified().await;
-        }
+    /// Waits for a notification of any subscribed kind. One since the last call counts too.
+    pub(crate) async fn woken(&mut self) {
+        self.0.notified().await;
+        // Take the permit of any further wake that came before this task ran.
+        pin!(self.0.notified()).enable();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
 
     use super::*;
 
@@ -87,10 +68,9 @@ mod tests {
         let wakes = Wakes::default();
         let mut network = wakes.listen(&[Wake::Power, Wake::Network]);
         let mut nobody = wakes.listen(&[]);
-        let noticed = Instant::now();
-        wakes.wake(Wake::Network, noticed);
-        wakes.wake(Wake::Power, noticed + Duration::from_secs(1));
-        assert_eq!(network.woken().await, noticed, "the first one counts");
+        wakes.wake(Wake::Network);
+        wakes.wake(Wake::Power);
+        network.woken().await;
         tokio::select! {
             biased;
             _ = network.woken() => panic!("woken twice"),

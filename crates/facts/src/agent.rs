@@ -19,7 +19,7 @@ pub struct Agent {
     pub limits_hit: BTreeMap<String, u64>,
     pub cost: AgentCost,
     /// The state of the on-disk event queue. `None` if the agent stores nothing on disk, as in the
-    /// `watch` and `snapshot` commands.
+    /// `snapshot` command.
     pub spool: Option<SpoolState>,
     /// The cards as they were when they last worked, also before this boot.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

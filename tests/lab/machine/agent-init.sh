@@ -27,17 +27,8 @@ timeout_s=600
 agent=/usr/local/bin/quorate-agent
 install -m 755 "$here/quorate-agent" "$agent"
 now=$results/now.json
-lines=/run/lab-watch.lines
+state=/run/lab-agent
 watcher=
-
-# An agent without the `watch` command exits with a usage error.
-has_watch=yes
-status=0
-"$agent" watch --help >/dev/null 2>&1 || status=$?
-if [ "$status" = 64 ]; then
-  has_watch=no
-  log "this agent has no watch: what it tells is not checked, only what it sees"
-fi
 
 # The command prefix that enters the agent's namespace. Empty for the machine itself.
 from=()
@@ -60,25 +51,30 @@ expect_fact() { # WHAT FILTER: jq finds it in a snapshot
   log "seen: $1"
 }
 
+# Prints the changes and journal entries in the agent's spool: the JSON objects between the binary
+# headers of its records. An incomplete last one does not match.
+spooled() {
+  LC_ALL=C grep -ahoP '(?=\{"(?:at|time)":)(\{(?:[^{}"]++|"(?:[^"\\]++|\\.)*+"|(?1))*+\})' "$state"/spool/*.segment || true
+}
+
+# Runs an agent without a collector, and waits until it has read every source.
 start_watch() {
-  [ "$has_watch" = yes ] || return 0
-  : > "$lines"
-  "${from[@]}" "$agent" watch --json > "$lines" 2>/run/lab-watch.errors &
+  rm -rf "$state"
+  printf 'state_dir = "%s"\nsocket = "%s/agent.sock"\ntests.echo = false\n' "$state" "$state" > "$state.toml"
+  : > "$state.log"
+  "${from[@]}" "$agent" run --config "$state.toml" 2> "$state.log" &
   watcher=$!
-  # The watch is ready once it reports the probe interface.
   local end=$((SECONDS + timeout_s))
-  until [ -s "$lines" ]; do
+  until grep -q 'ready in' "$state.log"; do
     if [ "$SECONDS" -ge "$end" ]; then
-      log "NOT REPORTED: the probe interface"
-      cat /run/lab-watch.errors
+      log "NOT READY: the agent"
+      cat "$state.log"
       failed=1
-      return 0
+      break
     fi
-    "${from[@]}" ip link add probe type dummy
-    sleep 0.5
-    "${from[@]}" ip link del probe
     sleep 0.5
   done
+  old_events=$(spooled | wc -l)
 }
 
 stop_watch() {
@@ -88,16 +84,14 @@ stop_watch() {
   watcher=
 }
 
-# Skips an incomplete last line. The next poll reads it.
-has_line() { sed '$!b; /}$/!d' "$lines" | jq -se "any(.[]; $1)"; }
+has_line() { spooled | jq -se "any(.[$old_events:][]; $1)"; }
 
-expect_event() { # WHAT FILTER: jq finds it in a line of the watch
-  [ "$has_watch" = yes ] || return 0
+expect_event() { # WHAT FILTER: jq finds it in an event since start_watch
   local end=$((SECONDS + timeout_s))
   until has_line "$2" >/dev/null 2>&1; do
     if [ "$SECONDS" -ge "$end" ]; then
       log "NOT REPORTED: $1; the last lines were:"
-      tail -n 5 "$lines"
+      spooled | tail -n 5
       failed=1
       return 0
     fi

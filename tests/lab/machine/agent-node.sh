@@ -33,7 +33,7 @@ check_node() {
   expect_fact 'node: one port of the bond is down, and the kernel logged it' \
     "($(port eno1) | .mii_status == \"down\") and $(entry port_lost eno1)"
   expect_event 'node: the line of the kernel' \
-    '.family == "journal" and .subject == "kernel" and (.sentence | contains("slave eno1"))'
+    '.identifier == "kernel" and (.message | contains("slave eno1"))'
   expect_fact 'node: corosync keeps its links over the other port' "$connected == [0, 0, 1, 1]"
 
   # Take down the last port. All corosync links use this bond.

@@ -18,6 +18,7 @@ mod audit;
 mod automation;
 mod backup;
 mod ceph;
+mod changes;
 mod chats;
 mod check;
 mod collectors;
@@ -50,7 +51,6 @@ mod run;
 mod shutdown;
 mod stopped_collector;
 mod units;
-mod watch;
 mod why;
 mod wire;
 

@@ -9,7 +9,7 @@ use std::net::{TcpListener, TcpStream};
 use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
-use quorate_tests::{Journal, Rack, Speaker, TIMEOUT, in_network_of, wait_until};
+use quorate_tests::{Agent, Journal, Rack, Speaker, TIMEOUT, in_network_of, wait_until};
 
 #[track_caller]
 fn wait_for_links(rack: &Rack, node: &str, links: usize) {
@@ -311,11 +311,12 @@ fn machine_outside_the_cluster_is_cabled_to_every_switch() {
 fn agent_follows_the_node_journal() {
     let rack = Rack::new(1, 1).unwrap();
     let _journal = Journal::start(&rack, "pve-01").unwrap();
+    let agent = Agent::without_collector(&rack, "pve-01").unwrap();
     let speaker = Speaker::start(&rack, "pve-01", "pmxcfs").unwrap();
-    let agent = rack.agent("pve-01", &["watch", "--json"]).unwrap();
-    let line = agent.expect_line("a line of the speaker", |line| {
-        line.to_string().contains("pmxcfs ")
-    });
-    line.unwrap();
+    wait_until("a line of the speaker", TIMEOUT, || {
+        let journal = agent.report(&rack)?["journal"].to_string();
+        Ok(journal.contains("pmxcfs ").then_some(()))
+    })
+    .unwrap();
     assert!(speaker.stop().unwrap() > 0);
 }

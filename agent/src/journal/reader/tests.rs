@@ -15,7 +15,7 @@ fn entry(reader: &JournalReader, number: u64, monotonic_us: u64) -> String {
     )
 }
 
-fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent, Instant)) -> JournalRun<'a> {
+fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent)) -> JournalRun<'a> {
     JournalRun {
         from,
         is_gone: false,
@@ -23,23 +23,16 @@ fn pass<'a>(from: ReadFrom, on_event: &'a mut dyn FnMut(&JournalEvent, Instant))
         is_catching_up: false,
         is_storing: true,
         started_us: 1_000_000,
-        noticed: Instant::now(),
         on_event,
     }
 }
 
 #[test]
-fn entry_read_only_for_its_cursor_is_not_left_for_a_later_run() {
-    let mut reader = reader(Start::Now);
+fn entry_newer_than_the_run_is_left_for_the_next() {
+    let mut reader = reader(Start::Boot);
     let line = entry(&reader, 7, 1_000_500);
     let mut reported = 0;
-    let mut on_event = |_: &JournalEvent, _| reported += 1;
-    let mut newest = pass(ReadFrom::Newest, &mut on_event);
-    assert!(matches!(
-        reader.handle_line(&line, &mut newest),
-        LineOutcome::Continue
-    ));
-    assert!(reader.seen.is_some());
+    let mut on_event = |_: &JournalEvent| reported += 1;
     let mut all = pass(ReadFrom::Boot, &mut on_event);
     assert!(matches!(
         reader.handle_line(&line, &mut all),
@@ -56,7 +49,7 @@ fn unreadable_lines_are_recorded_as_a_gap_before_the_next_entry() {
         "{".to_owned(),
         entry(&reader, 2, 600),
     ];
-    let mut on_event = |_: &JournalEvent, _| {};
+    let mut on_event = |_: &JournalEvent| {};
     let mut pass = pass(ReadFrom::Boot, &mut on_event);
     for line in &lines {
         assert!(matches!(

@@ -7,7 +7,7 @@ use facts::report::{Fact, Family};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, sleep_until};
 
-use super::{RETRY_DELAY, fact_now};
+use super::{RETRY_DELAY, fact_event, fact_now};
 use crate::corosync;
 use crate::host::Timeouts;
 use crate::run::hub::HubEvent;
@@ -31,14 +31,14 @@ pub(super) fn start(
         if let Some(now) = membership(&fact)
             && last_membership.as_ref() != Some(&now)
         {
-            thread_wakes.wake(Wake::Membership, noticed);
+            thread_wakes.wake(Wake::Membership);
             last_membership = Some(now);
         }
         if disabled.contains(&fact.family()) {
             return;
         }
         // This blocks while the main loop is behind, and fails only when the agent stops.
-        let _ = sender.blocking_send(fact_now(fact, Some(noticed)));
+        let _ = sender.blocking_send(fact_event(fact, noticed));
     })?;
 
     tokio::spawn(async move {
@@ -58,7 +58,7 @@ pub(super) fn start(
                 .into_iter()
                 .flatten();
             for fact in overdue.filter(|fact| !switched_off.contains(&fact.family())) {
-                if events.send(fact_now(fact, None)).await.is_err() {
+                if events.send(fact_now(fact)).await.is_err() {
                     return;
                 }
             }

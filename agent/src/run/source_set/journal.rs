@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 
 use facts::journal::JournalEvent;
 use facts::report::Fact;
-use jiff::Timestamp;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{sleep, timeout};
 
@@ -34,25 +33,17 @@ pub(super) fn follow(
     events: mpsc::Sender<HubEvent>,
 ) -> io::Result<()> {
     let (follower, view, stopper) = Follower::new(settings, start)?;
-    let thread_events = events.clone();
     let thread_wakes = wakes.clone();
     let alarm = Arc::new(Notify::new());
     let thread_alarm = Arc::clone(&alarm);
 
-    follower.spawn(move |event, noticed| {
+    follower.spawn(move |event| {
         for kind in woken_by(event) {
-            thread_wakes.wake(kind, noticed);
+            thread_wakes.wake(kind);
         }
         if event.is_alarm() {
             thread_alarm.notify_one();
         }
-        let event = HubEvent::Event {
-            event: Box::new(event.clone()),
-            noticed,
-            at: Timestamp::now(),
-        };
-        // This blocks while the main loop is behind. New entries wait in the journal meanwhile.
-        let _ = thread_events.blocking_send(event);
     })?;
 
     tokio::spawn(async move {
@@ -82,11 +73,7 @@ async fn publish_event_list(
 
         let fact = Fact::Journal(reading);
         let last_read_at = view.last_read_at().unwrap_or_else(Instant::now);
-        if events
-            .send(fact_event(fact, None, last_read_at))
-            .await
-            .is_err()
-        {
+        if events.send(fact_event(fact, last_read_at)).await.is_err() {
             return;
         }
 

@@ -1,7 +1,7 @@
 //! Polls the version counters of pmxcfs, the cluster file system at `/etc/pve`. This is the only
 //! way to notice that another node wrote a file there.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use facts::read_error::ReadError;
 use tokio::task::spawn_blocking;
@@ -21,7 +21,7 @@ pub(super) async fn poll_counters(timeouts: Timeouts, wakes: Wakes, counter_chec
     let mut seen = CounterValues::default();
     loop {
         let (timeouts, mut before) = (timeouts.clone(), std::mem::take(&mut seen));
-        let (noticed, began_ms) = (Instant::now(), boottime_ms());
+        let began_ms = boottime_ms();
         let checked = spawn_blocking(move || {
             let woken = poll_changes(&Host::live(&timeouts), &mut before);
             (woken.map_err(|error| ReadError::from(&error)), before)
@@ -35,7 +35,7 @@ pub(super) async fn poll_counters(timeouts: Timeouts, wakes: Wakes, counter_chec
                 woken.insert(Wake::Guests);
             }
             for kind in woken.iter().flatten() {
-                wakes.wake(*kind, noticed);
+                wakes.wake(*kind);
             }
             counter_checks.publish(began_ms, &woken);
             seen = now;

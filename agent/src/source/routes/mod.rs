@@ -56,7 +56,7 @@ struct RouteSource {
     resolver: Arc<Resolver>,
     /// The collector's configured host, and the address of the last connection.
     collector: Mutex<(Option<String>, Option<IpAddr>)>,
-    wake: OnceLock<Box<dyn Fn(Instant) + Send + Sync>>,
+    wake: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
 pub(crate) fn collect(host: &Host) -> Reading<Routes> {
@@ -65,7 +65,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Routes> {
 
 /// Starts a thread that calls `wake` when the routes need to be read again. It runs for the life of
 /// the process.
-pub(crate) fn listen(wake: impl Fn(Instant) + Send + Sync + 'static) -> io::Result<()> {
+pub(crate) fn listen(wake: impl Fn() + Send + Sync + 'static) -> io::Result<()> {
     let wake = STATE.wake.get_or_init(|| Box::new(wake));
     let thread = thread::Builder::new().name("routes".to_owned());
     thread.spawn(move || {
@@ -89,7 +89,7 @@ pub(crate) fn note_collector(address: &str) {
 pub(crate) fn note_connection(address: IpAddr) {
     let before = locked(&STATE.collector).1.replace(address);
     if let Some(wake) = STATE.wake.get().filter(|_| before != Some(address)) {
-        wake(Instant::now());
+        wake();
     }
 }
 

@@ -50,27 +50,32 @@ impl Watched {
     }
 }
 
-/// Listens until the socket fails. `wake` gets the time of the first change since its last call.
-pub(super) fn listen(watched: &Mutex<Watched>, wake: &impl Fn(Instant)) -> io::Result<()> {
+/// Listens until the socket fails, and calls `wake` after changes.
+pub(super) fn listen(watched: &Mutex<Watched>, wake: &impl Fn()) -> io::Result<()> {
     let mut listener = RoutingListener::open()?;
     let mut state = locked(watched);
     (state.is_listening, state.has_table_changed) = (true, true);
     drop(state);
 
     let (mut wake_at, mut retry_at) = (Instant::now(), Instant::now());
-    let mut noticed = None;
+    let mut has_changed = false;
     loop {
-        let deadline = noticed.map_or(retry_at, |_| wake_at.min(retry_at));
+        let deadline = if has_changed {
+            wake_at.min(retry_at)
+        } else {
+            retry_at
+        };
         listener.receive(deadline, |notice| {
             let now = Instant::now();
             if locked(watched).apply(&notice, now) {
-                noticed.get_or_insert(now);
+                has_changed = true;
             }
         })?;
 
         let now = Instant::now();
-        if let Some(noticed) = noticed.take_if(|_| wake_at <= now) {
-            wake(noticed);
+        if has_changed && wake_at <= now {
+            wake();
+            has_changed = false;
             wake_at = now + WAKE_INTERVAL;
         }
         if retry_at <= now {

@@ -1,6 +1,6 @@
 //! Computes the changes between two readings of the same kind of fact (a `Family`, such as bonds).
-//! Each change has a sentence for people and the differing values for programs. The `watch`
-//! command, the web page and alerts share these sentences.
+//! Each change has a sentence for people and the differing values for programs. The history,
+//! the web page and alerts share these sentences.
 //!
 //! Values that grow or fluctuate all the time (counters, loads, latencies) are ignored.
 
@@ -17,10 +17,9 @@ mod value;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::journal::JournalEvent;
 use crate::measure;
 use crate::read_error::ReadError;
-use crate::reading::{Problem, Reading};
+use crate::reading::Reading;
 use crate::report::{Fact, Family};
 
 pub use value::Difference;
@@ -37,7 +36,7 @@ pub struct Change {
     pub subject: String,
     /// The change in words, such as `eno1 lost its carrier`.
     pub sentence: String,
-    /// Every value that differs. Empty for a journal entry.
+    /// Every value that differs.
     pub changes: Vec<Difference>,
 }
 
@@ -49,19 +48,6 @@ impl Change {
             sentence: sentence.into(),
             changes: Vec::new(),
         }
-    }
-
-    /// Creates a message from the agent about itself.
-    pub fn from_agent(sentence: impl Into<String>) -> Self {
-        Self::new(Family::Agent, Family::Agent.key(), sentence)
-    }
-
-    /// Creates the change which reports that a part of a fact could not be read.
-    pub fn problem(family: Family, problem: &Problem) -> Self {
-        let Problem { source, why, .. } = problem;
-        let line = problem.line_number.map(|number| format!(", line {number}"));
-        let sentence = format!("{source}{}: {why}", line.unwrap_or_default());
-        Self::new(family, family.key(), sentence)
     }
 
     /// Creates the change which reports that a whole fact could not be read.
@@ -115,13 +101,6 @@ pub fn changes(before: &Fact, after: &Fact) -> Vec<Change> {
         changes.push(Change::new(family, family.key(), sentence));
     }
     changes
-}
-
-/// Reports a new journal entry.
-pub fn from_journal(event: &JournalEvent) -> Change {
-    let program = event.identifier.as_deref().unwrap_or("journal");
-    let sentence = format!("{program}: {}", event.message);
-    Change::new(Family::Journal, program, sentence)
 }
 
 /// Compares the states of two readings. If both are known, `known` compares their values.

@@ -37,11 +37,7 @@ const BIN: &str = "/run/documented";
 const SSH: &str = "#!/bin/sh\nexit 0\n";
 /// Commands that run until interrupted. They get Ctrl-C after a while and must have printed
 /// something by then.
-const FOLLOWS: [&str; 3] = [
-    "quorate why --events -f",
-    "quorate-agent watch",
-    "quorate-agent run",
-];
+const FOLLOWS: [&str; 2] = ["quorate why --events -f", "quorate-agent run"];
 const FOLLOWED_S: u32 = 8;
 const HAPPENS: &str =
     "sleep 4; ip address add 192.0.2.1/32 dev lo; sleep 2; ip address del 192.0.2.1/32 dev lo";

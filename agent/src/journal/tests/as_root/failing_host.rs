@@ -3,6 +3,7 @@
 use facts::journal::{Mishap, SymptomKind};
 
 use super::*;
+use crate::spool::{NewRecord, RecordKind};
 use crate::testing::wait_until;
 
 const STORM_LINES: u64 = 30_000;
@@ -101,7 +102,20 @@ fn past_fills_the_record_without_events() {
         ["node lost quorum", "node has quorum"].map(|text| format!("[status] notice: {text}"));
     journald.log_lines("pmxcfs", &drop_out);
 
-    let following = follow(journald.settings(), Start::Now);
+    // Resume after these lines, from a spool that has none of their events.
+    let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let [first, resumed] = dirs.each_ref().map(|dir| spool(dir.path()));
+    let following = follow(journald.settings(), Start::Spool(Arc::clone(&first)));
+    following.until(is_known);
+    following.stop();
+    let position = NewRecord {
+        kind: RecordKind::Change,
+        cursor: locked(&first).cursor().map(str::to_owned),
+        json: "{}".to_owned(),
+    };
+    locked(&resumed).append(&[position]).unwrap();
+
+    let following = follow(journald.settings(), Start::Spool(resumed));
     let reading = following.until(is_known);
     assert!(following.events.try_recv().is_err());
     following.stop();

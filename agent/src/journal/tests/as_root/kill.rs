@@ -29,7 +29,7 @@ fn child_follows_journal() {
         ..JournalSettings::default()
     };
     let (follower, _view, stopper) = Follower::new(settings, Start::Spool(store)).unwrap();
-    let thread = follower.spawn(|_, _| {}).unwrap();
+    let thread = follower.spawn(|_| {}).unwrap();
     wait_for_end_of_input();
     drop(stopper);
     thread.join().unwrap();

@@ -58,7 +58,7 @@ struct Following {
 fn follow(settings: JournalSettings, start: Start) -> Following {
     let (follower, view, stopper) = Follower::new(settings, start).unwrap();
     let (sender, events) = channel();
-    let thread = follower.spawn(move |event, _| {
+    let thread = follower.spawn(move |event| {
         let _ = sender.send(event.clone());
     });
     Following {
@@ -171,18 +171,6 @@ fn ignores_other_programs_and_classifies_known_lines() {
     assert_eq!(reading.known().unwrap().entries_read, 1);
     following.stop();
     assert_eq!(kept(&store), as_kept(&[down]));
-}
-
-#[test]
-#[ignore = "needs root"]
-fn starting_at_the_end_skips_existing_entries() {
-    let journald = Journald::start();
-    journald.log_lines("corosync", &lines(1, 5));
-    let following = follow(journald.settings(), Start::Now);
-    following.until(is_known);
-    journald.log_lines("corosync", &lines(6, 7));
-    assert_eq!(following.messages(2), lines(6, 7));
-    following.stop();
 }
 
 #[test]

@@ -1,6 +1,8 @@
-//! `quorate-agent watch --json` prints each change on a node with the right fact.
+//! The agent stores each change on a node in its spool, with the right fact.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
+use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use facts::change::{self, Change};
@@ -8,69 +10,72 @@ use facts::corosync::Corosync;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
-use quorate_tests::{Program, Rack, TIMEOUT, wait_until};
+use quorate_tests::{Agent, Rack, TIMEOUT, wait_until};
 use serde_json::Value;
 
 use crate::{ANY, has_sentence};
 
 const NODE: &str = "pve-02";
-/// An unused address. The agent is ready once it reports this address.
-const PROBE: &str = "10.99.0.1/24";
+const SPOOL: &str = "/var/lib/quorate/agent/spool";
 /// How long corosync stays frozen. It is longer than any of the agent's read timeouts.
 const FROZEN: Duration = Duration::from_secs(6);
 
-/// A running `quorate-agent watch` and its output so far.
+/// A running agent and the changes in its spool. No collector takes them away.
 struct Watch {
-    agent: Program,
+    _agent: Agent,
+    spool: PathBuf,
     lines: Vec<Value>,
     /// Lines before this index are ignored.
     since: usize,
 }
 
 impl Watch {
-    /// Starts `quorate-agent watch` and returns once it has reported a first change. It misses none
-    /// after that.
+    /// Starts the agent and returns once it has read every source. It misses no change after that.
     fn start(rack: &Rack) -> Self {
         let mut watch = Self {
-            agent: rack.agent(NODE, &["watch", "--json"]).unwrap(),
+            _agent: Agent::without_collector(rack, NODE).unwrap(),
+            spool: rack.path(NODE, SPOOL).unwrap(),
             lines: Vec::new(),
             since: 0,
         };
-        wait_until("the agent to watch", TIMEOUT, || {
-            rack.add_address(NODE, 0, PROBE)?;
-            std::thread::sleep(Duration::from_millis(200));
-            rack.remove_address(NODE, 0, PROBE)?;
-            watch.listen(Duration::from_millis(200));
-            Ok((!watch.lines.is_empty()).then_some(()))
-        })
-        .unwrap();
         watch.forget();
         watch
     }
 
-    /// Ignores the output so far.
+    /// Ignores the changes so far.
     fn forget(&mut self) {
-        self.listen(Duration::ZERO);
+        self.read_spool();
         self.since = self.lines.len();
     }
 
-    /// Waits up to `limit` for an output line, then stores all lines that have arrived. Returns
-    /// whether there were any.
-    fn listen(&mut self, limit: Duration) -> bool {
-        let line = self.agent.stdout.expect("anything", limit, |_| true);
-        let Ok(line) = line else { return false };
-        let json = line.json();
-        assert!(json.is_some(), "no JSON: {}", line.text);
-        self.lines.extend(json);
-        while self.listen(Duration::ZERO) {}
-        true
+    /// Picks the JSON of the changes out of the files, because the agent holds the spool's lock.
+    fn read_spool(&mut self) {
+        let entries = fs::read_dir(&self.spool).unwrap();
+        let mut segments = Vec::from_iter(entries.map(|entry| entry.unwrap().path()));
+        segments.retain(|path| path.extension().is_some_and(|end| end == "segment"));
+        segments.sort();
+
+        self.lines.clear();
+        for segment in segments {
+            let bytes = fs::read(segment).unwrap();
+            let text = String::from_utf8_lossy(&bytes);
+            for (start, _) in text.match_indices(r#"{"at":"#) {
+                let json = serde_json::Deserializer::from_str(&text[start..]);
+                // The last record can be incomplete, and a value in a change can begin in the same way.
+                if let Some(Ok(change)) = json.into_iter::<Value>().next()
+                    && change.get("family").is_some()
+                {
+                    self.lines.push(change);
+                }
+            }
+        }
     }
 
-    /// Waits for an output line that matches `predicate`, regardless of the order of lines.
+    /// Waits for a change that matches `predicate`, regardless of the order of lines.
     #[track_caller]
     fn expect(&mut self, what: &str, predicate: impl Fn(&Value) -> bool) {
         let seen = wait_until(what, TIMEOUT, || {
-            self.listen(Duration::from_millis(100));
+            self.read_spool();
             Ok(self
                 .lines
                 .iter()
@@ -86,7 +91,7 @@ impl Watch {
             .collect();
         assert!(
             seen.is_ok(),
-            "no line reports {what}; the output was:\n{}",
+            "no line reports {what}; the spool has:\n{}",
             lines.join("\n")
         );
         for line in &self.lines {
@@ -132,7 +137,7 @@ impl Watch {
     }
 }
 
-/// Checks that an output line has all required JSON fields.
+/// Checks that a change has all required JSON fields.
 #[track_caller]
 fn check_form(line: &Value) {
     assert!(
@@ -145,10 +150,6 @@ fn check_form(line: &Value) {
     );
     assert!(
         line["sentence"].is_string() && line["changes"].is_array(),
-        "{line}"
-    );
-    assert!(
-        line["after_ms"].as_f64().is_none_or(|ms| ms >= 0.0),
         "{line}"
     );
 }
