@@ -90,8 +90,6 @@ kinds! {
     TargetSilent = "target-silent" => Return,
     VotesUnknown = "votes-unknown" => Quorum,
     VotesUnconfirmed = "votes-unconfirmed" => Quorum,
-    /// Two sources on one node disagree about the votes.
-    VotesDiffer = "votes-differ" => Quorum,
     VotesShort = "votes-short" => Quorum,
     QuorumLostForSome = "quorum-lost-for-some" => Quorum,
     Votes = "votes" => Quorum as Line,

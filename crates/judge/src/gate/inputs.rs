@@ -13,6 +13,7 @@ use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state::votes::tool_disagreement;
 
 /// Proof that no reading is missing without which the request cannot be judged.
 #[derive(Debug)]
@@ -31,6 +32,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     }
     for node in case.others() {
         found.extend(missing_peer_facts_reason(case, node));
+    }
+    for node in &case.fresh_nodes {
+        found.extend(unknown_votes_reason(node));
     }
     for &family in Family::ALL {
         found.extend(not_checked_note(case, family));
@@ -155,6 +159,22 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
     Some(unread_fact_reason(
         node,
         answer,
+        ReasonKind::ReadingMissing,
+        text,
+    ))
+}
+
+/// Returns a reason if a node's two readings of the votes disagree, so that neither is evidence. It
+/// only warns: the other nodes count the same votes, and a reboot can be the cure.
+fn unknown_votes_reason(node: &FreshNode<'_>) -> Option<Reason> {
+    let (libraries, tool) = tool_disagreement(node)?;
+    let text = Text::new(
+        format!("the votes that {} counts are unknown", node.name()),
+        format!("{tool} for `pvecm status`, {libraries} for the agent"),
+    );
+    Some(unread_fact_reason(
+        node,
+        Answer::Warn,
         ReasonKind::ReadingMissing,
         text,
     ))

@@ -235,7 +235,6 @@ registry! {
     Cluster(corosync::corosync_one_way_link),
     Cluster(corosync::corosync_qdevice_not_voting),
     Cluster(corosync::corosync_expected_lowered),
-    Node(corosync::corosync_tool_disagrees),
     Cluster(corosync::corosync_retransmits),
     Cluster(node::node_failing),
     Cluster(node::node_kernel_errors),

@@ -223,3 +223,31 @@ fn target_without_processor_facts_is_unknown() {
     assert_eq!(verdict.answer, Answer::Unknown);
     assert!(names(&verdict, &name("pve-02"), Family::Host));
 }
+
+#[test]
+fn disagreeing_vote_counts_are_never_go() {
+    for node in ["pve-02", "pve-03"] {
+        let mut fixture = ordinary(5);
+        fixture.edit(node, |report| {
+            report.quorumtool = known(value(&mut report.corosync).clone());
+        });
+        assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+
+        fixture.edit(node, |report| {
+            let tool = value(&mut report.quorumtool);
+            tool.total_votes = Some(4);
+            tool.members.as_mut().unwrap().pop();
+        });
+        expect(
+            &reboot(&fixture, "pve-03"),
+            Answer::Warn,
+            ReasonKind::ReadingMissing,
+        );
+
+        // A number that the tool does not print contradicts nothing.
+        fixture.edit(node, |report| {
+            value(&mut report.quorumtool).total_votes = None
+        });
+        assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    }
+}

@@ -27,7 +27,6 @@ pub mod corosync_route_diverted;
 pub mod corosync_shared_path;
 pub mod corosync_single_link;
 pub mod corosync_slow_reforming;
-pub mod corosync_tool_disagrees;
 pub mod corosync_two_quorate_parts;
 pub mod corosync_would_not_rejoin;
 pub mod pmxcfs_failed;
