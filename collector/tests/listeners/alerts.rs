@@ -72,8 +72,8 @@ fn check_not_allowed<T: std::fmt::Debug>(asked: Result<T, Status>) {
 
 fn bond_with_one_port() -> v1::Fact {
     let json = r#"[{"name":"bond0","slaves":[
-        {"name":"eno1","mii_status":"up","speed_unknown":false},
-        {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
+        {"name":"eno1","mii_status":"up"},
+        {"name":"eno2","mii_status":"down"}]}]"#;
     v1::Fact {
         family: v1::Family::Bonds.into(),
         read_at_boottime_ms: 999,

@@ -47,8 +47,6 @@ pub struct BondPort {
     /// The link speed. A port that is down can still show its last speed, so check `mii_status`
     /// first.
     pub speed_mbps: Option<u32>,
-    /// The kernel printed `Speed: Unknown`, which is not the same as printing nothing.
-    pub speed_unknown: bool,
     pub duplex: Option<Duplex>,
     /// How often the link was lost since the port joined the bond.
     pub failures: Option<u64>,

@@ -89,11 +89,7 @@ fn describe_lacp(lacp: &Lacp) -> String {
 }
 
 fn describe_port(port: &BondPort) -> String {
-    let speed = if port.speed_unknown {
-        "unknown".to_owned()
-    } else {
-        or_none(&port.speed_mbps)
-    };
+    let speed = or_none(&port.speed_mbps);
     let mut out = format!(
         "{} {} {speed}/{} failures={}",
         port.name.as_str(),
@@ -482,8 +478,8 @@ fn parses_unusual_port_names_speeds_and_queues() {
         "802.3ad-speed-unknown",
         &expect![[r#"
             802.3ad up partner=00:00:00:00:00:00 lacp=slow min_links=0 aggregator=1
-            eno1 up unknown/unknown failures=0 aggregator=1 churn=monitoring/monitoring states=69/0 partner=00:00:00:00:00:00
-            eno2 up unknown/unknown failures=0 aggregator=2 churn=monitoring/monitoring states=69/0 partner=00:00:00:00:00:00
+            eno1 up -/unknown failures=0 aggregator=1 churn=monitoring/monitoring states=69/0 partner=00:00:00:00:00:00
+            eno2 up -/unknown failures=0 aggregator=2 churn=monitoring/monitoring states=69/0 partner=00:00:00:00:00:00
         "#]],
     );
     check(
@@ -515,8 +511,8 @@ fn parses_unusual_port_names_speeds_and_queues() {
         "active-backup-speed-unknown",
         &expect![[r#"
             active-backup up active=eno1
-            eno1 up unknown/unknown failures=0
-            eno2 up unknown/unknown failures=0
+            eno1 up -/unknown failures=0
+            eno2 up -/unknown failures=0
         "#]],
     );
     check(

@@ -39,8 +39,8 @@ fn policy() -> Arc<Policy> {
 
 fn degraded_bond(harness: &KeeperHarness) -> v1::Fact {
     let json = r#"[{"name":"bond0","slaves":[
-        {"name":"eno1","mii_status":"up","speed_unknown":false},
-        {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
+        {"name":"eno1","mii_status":"up"},
+        {"name":"eno2","mii_status":"down"}]}]"#;
     known(v1::Family::Bonds, json, UP_MS + harness.now.mono_ms)
 }
 

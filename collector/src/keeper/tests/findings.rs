@@ -7,8 +7,8 @@ use expect_test::expect;
 use super::*;
 
 const BOND: &str = r#"[{"name":"bond0","slaves":[
-    {"name":"eno1","mii_status":"up","speed_unknown":false},
-    {"name":"eno2","mii_status":"down","speed_unknown":false}]}]"#;
+    {"name":"eno1","mii_status":"up"},
+    {"name":"eno2","mii_status":"down"}]}]"#;
 use judge::rule::bond::bond_degraded::RULE;
 /// A wait long enough for a finding to open an incident and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;

@@ -127,8 +127,7 @@ fn tell(simulation: &mut Simulation, lie: Lie) {
             // Each bond without link monitoring is a weak point.
             let mut bonds = Vec::new();
             for number in 0..FLOOD_BONDS {
-                let ports = ["a", "b"]
-                    .map(|side| json!({"name": format!("{side}{number}"), "speed_unknown": false}));
+                let ports = ["a", "b"].map(|side| json!({"name": format!("{side}{number}")}));
                 bonds.push(
                     json!({"name": format!("bond{number}"), "mii_polling_ms": 0, "slaves": ports}),
                 );

@@ -266,10 +266,7 @@ impl<'a> BondParser<'a> {
             "MII Status" => {
                 port.mii_status = Some(MiiStatus::from_word(&non_empty_value(line, value)?))
             }
-            "Speed" => {
-                port.speed_mbps = parse_speed_mbps(line, value)?;
-                port.speed_unknown = port.speed_mbps.is_none();
-            }
+            "Speed" => port.speed_mbps = parse_speed_mbps(line, value)?,
             "Duplex" => port.duplex = Some(Duplex::from_word(&non_empty_value(line, value)?)),
             "Link Failure Count" => port.failures = Some(line.number(value, "the count")?),
             "Aggregator ID" if value == "N/A" => port.aggregator_id = None,
@@ -391,7 +388,6 @@ fn empty_port(name: IfaceName) -> BondPort {
         name,
         mii_status: None,
         speed_mbps: None,
-        speed_unknown: false,
         duplex: None,
         failures: None,
         aggregator_id: None,
@@ -448,24 +444,24 @@ mod tests {
     }
 
     #[track_caller]
-    fn check_speed(value: &str, mbps: Option<u32>, unknown: bool, bad_lines: usize) {
+    fn check_speed(value: &str, mbps: Option<u32>, bad_lines: usize) {
         let text = format!("Slave Interface: ens5\nSpeed: {value}\n");
         let parsed = parse(name(), &text).unwrap();
         let port = &parsed.value.slaves[0];
-        assert_eq!((port.speed_mbps, port.speed_unknown), (mbps, unknown));
+        assert_eq!(port.speed_mbps, mbps);
         assert_eq!(parsed.bad_lines.len(), bad_lines);
     }
 
     #[test]
     fn signed_or_unsigned_minus_one_means_unknown_speed() {
-        check_speed("Unknown", None, true, 0);
-        check_speed("-1 Mbps", None, true, 0);
-        check_speed("65535 Mbps", None, true, 0);
-        check_speed("4294967295 Mbps", None, true, 0);
-        check_speed("400000 Mbps", Some(400_000), false, 0);
-        check_speed("18446744073709551615 Mbps", None, false, 1);
-        check_speed("-7 Mbps", None, false, 1);
-        check_speed("100", None, false, 1);
+        check_speed("Unknown", None, 0);
+        check_speed("-1 Mbps", None, 0);
+        check_speed("65535 Mbps", None, 0);
+        check_speed("4294967295 Mbps", None, 0);
+        check_speed("400000 Mbps", Some(400_000), 0);
+        check_speed("18446744073709551615 Mbps", None, 1);
+        check_speed("-7 Mbps", None, 1);
+        check_speed("100", None, 1);
     }
 
     #[test]

@@ -199,7 +199,6 @@ fn new_port(link: &Link) -> BondPort {
         name: link.name.clone(),
         mii_status: None,
         speed_mbps: link.speed_mbps,
-        speed_unknown: false,
         duplex: link.duplex.clone(),
         failures: None,
         aggregator_id: None,

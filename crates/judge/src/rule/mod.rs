@@ -188,7 +188,6 @@ registry! {
     Node(bond::bond_aggregators_differ),
     Node(bond::bond_port_churned),
     Node(bond::bond_speeds_differ),
-    Node(bond::bond_speed_unknown),
     Node(bond::bond_degraded),
     Node(bond::bond_no_monitoring),
     Cluster(network::bridge_loop),

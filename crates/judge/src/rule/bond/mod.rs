@@ -9,5 +9,4 @@ pub mod bond_no_monitoring;
 pub mod bond_partners_differ;
 pub mod bond_port_churned;
 pub mod bond_ports_missing;
-pub mod bond_speed_unknown;
 pub mod bond_speeds_differ;

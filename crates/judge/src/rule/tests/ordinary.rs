@@ -88,7 +88,7 @@ fn unusual_bonds_raise_no_alarm() {
         value(&mut report.bonds)[0].mode = Some(BondMode::ActiveBackup);
         for place in 0..2 {
             let (port, link) = port(report, place);
-            (port.speed_mbps, port.speed_unknown, port.duplex) = (None, true, None);
+            (port.speed_mbps, port.duplex) = (None, None);
             (port.partner_mac, port.aggregator_id) = (None, None);
             link.speed_mbps = None;
             link.driver = Some("virtio_net".to_owned());

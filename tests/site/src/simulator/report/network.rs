@@ -51,7 +51,6 @@ impl Sources<'_> {
             bond.arp_polling_ms.get_or_insert(0);
             for port in &mut bond.slaves {
                 let card = self.machine.card_named(port.name.as_str());
-                port.speed_unknown = port.speed_mbps.is_none();
                 port.failures = card.map(|card| card.carrier_changes.div_ceil(2));
             }
             if bond.lacp.is_some() {
