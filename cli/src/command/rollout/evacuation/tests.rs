@@ -15,6 +15,7 @@ use super::*;
 use crate::ssh::Shell;
 
 const FAKE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/fake-proxmox.sh");
+const NODES: [&str; 3] = ["b", "a", "c"];
 const GUESTS: [&str; 3] = ["101", "201", "202"];
 
 /// The connection of one run to the fake cluster.
@@ -30,7 +31,10 @@ impl FakeLogin {
     fn write_status(&self, round: u32) {
         let at = |id: &str| node_of(&self.root, id);
         let ids = GUESTS.map(|id| (id.to_owned(), json!({ "node": at(id) })));
-        let list = json!({ "ids": serde_json::Map::from_iter(ids) });
+        let mut list = json!({ "ids": serde_json::Map::from_iter(ids) });
+        if self.root.join("at/902").exists() {
+            list["ids"]["902"] = json!({ "node": at("902") });
+        }
         fs::write(self.root.join("etc/pve/.vmlist"), list.to_string()).unwrap();
 
         let in_maintenance = self.root.join("maintenance").exists();
@@ -47,11 +51,16 @@ impl FakeLogin {
             true => json!({ "node": "a", "state": "migrate", "uid": round.to_string() }),
             false => json!({ "node": at("101"), "state": "started", "running": 1 }),
         };
-        let status = json!({
+        let mut status = json!({
             "timestamp": round,
             "node_status": { "a": node_state },
             "service_status": { "vm:101": service },
         });
+        if self.root.join("ha-has-903").exists() {
+            let node = if in_maintenance { "c" } else { "a" };
+            status["service_status"]["ct:903"] =
+                json!({ "node": node, "state": "started", "running": 1 });
+        }
         let path = self.root.join("etc/pve/ha/manager_status");
         fs::write(path, status.to_string()).unwrap();
     }
@@ -158,7 +167,7 @@ impl Cluster {
 
 fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
     let node = name("a");
-    run.load_record(&[name("b")])?;
+    run.load_record(&NODES.map(name))?;
     run.wait_for_earlier_moves(&node)?;
     run.begin(&node, 1)?;
 
@@ -171,7 +180,7 @@ fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
 }
 
 fn restore(run: &Evacuation) -> Result<(), EvacuationError> {
-    run.load_record(&[name("b")])?;
+    run.load_record(&NODES.map(name))?;
     run.restore()
 }
 
@@ -196,6 +205,43 @@ fn another_run_undoes_every_step() {
         b: pct migrate 202 a --restart
     "#]]
     .assert_eq(&cluster.log());
+}
+
+#[test]
+fn unconfirmed_container_is_not_restarted() {
+    let cluster = Cluster::new();
+    let run = cluster.run();
+    run.load_record(&NODES.map(name)).unwrap();
+    cluster.write("at/902", "a");
+
+    let (guest, to) = (GuestId::Container(902), name("b"));
+    let result = run.perform(&name("a"), &Step::Migrate { guest, to });
+    assert_eq!(cluster.log(), "");
+    assert!(result.unwrap_err().to_string().contains("ct:902"));
+}
+
+#[test]
+fn unconfirmed_ha_container_is_not_restarted() {
+    let cluster = Cluster::new();
+    let run = cluster.run();
+    cluster.write("ha-has-903", "");
+
+    let result = evacuate(&run);
+    assert_eq!(cluster.log(), "");
+    assert!(result.unwrap_err().to_string().contains("ct:903"));
+}
+
+#[test]
+fn unconfirmed_host_gets_no_guest_and_no_login() {
+    let cluster = Cluster::new();
+    let run = cluster.run();
+    run.load_record(&NODES.map(name)).unwrap();
+
+    let (guest, to) = (GuestId::Vm(201), name("outside"));
+    let result = run.perform(&name("a"), &Step::Migrate { guest, to });
+    assert_eq!(cluster.log(), "");
+    assert!(result.is_err());
+    assert!(run.guests(&name("outside")).is_err());
 }
 
 #[test]
