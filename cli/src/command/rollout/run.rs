@@ -195,7 +195,7 @@ impl<'a> Runner<'a> {
             let leases = self.client.list_leases(&self.args.cluster.name)?.leases;
             if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
                 left.retain(|name| !lease.nodes.contains(name));
-                self.resume_lease(number, lease)?;
+                self.resume_lease(&plan, number, lease)?;
                 continue;
             }
             if self.restore_if_finished(&rollout)? {
@@ -248,6 +248,7 @@ impl<'a> Runner<'a> {
                 }
             }
         }
+        self.allow_shown_restarts(&automatic)?;
 
         let nodes = automatic.iter().chain(&manual);
         Ok(nodes.map(|node| node.name.clone()).collect())
@@ -401,10 +402,15 @@ impl<'a> Runner<'a> {
     }
 
     /// Finishes a maintenance that an earlier run has left, and stops at any other.
-    fn resume_lease(&self, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
+    fn resume_lease(&self, plan: &v1::Rollout, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
         let Some(name) = lease.nodes.first() else {
             return Err(self.stop_for_open_lease(lease));
         };
+        // The name goes into `--verify`.
+        if !plan.nodes.iter().any(|node| node.name == *name) {
+            return Err(self.stop_for_open_lease(lease));
+        }
+
         let node = parse_node_name(name)?;
         let evacuation = self.evacuation.as_ref();
         let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));

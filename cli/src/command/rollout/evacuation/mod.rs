@@ -39,6 +39,8 @@ pub(crate) enum EvacuationError {
     Unreadable { node: NodeName, what: &'static str },
     #[error("{node} is still evacuated, and must be restored first")]
     OtherNode { node: NodeName },
+    #[error("{guest} would restart, which the plan did not show")]
+    UnconfirmedRestart { guest: GuestId },
     #[error("{guest} was not moved: it needs {wanted_mib} MiB, and {to} has {free_mib} MiB free")]
     NoMemory {
         guest: GuestId,
@@ -81,6 +83,8 @@ pub(crate) enum Step {
 
 pub(crate) struct Evacuation {
     proxmox: Proxmox,
+    /// The guests that may restart to leave a node, and again to return to it.
+    allowed_restarts: RefCell<Vec<(NodeName, GuestId)>>,
     /// A copy of the record in the cluster.
     record: RefCell<Option<Record>>,
     leftovers: Leftovers,
@@ -92,7 +96,8 @@ pub(crate) struct Evacuation {
 impl Evacuation {
     pub(crate) fn new(leftovers: Leftovers, timeout: Duration) -> Self {
         Self {
-            proxmox: Proxmox(Box::new(Ssh::default())),
+            proxmox: Proxmox::new(Ssh::default()),
+            allowed_restarts: RefCell::default(),
             record: RefCell::new(None),
             leftovers,
             timeout,
@@ -100,8 +105,11 @@ impl Evacuation {
         }
     }
 
-    /// Reads the record of an earlier run from the first node that answers.
+    /// Reads the record of an earlier run from the first node that answers. From now on, only
+    /// these nodes get a login.
     pub(crate) fn load_record(&self, nodes: &[NodeName]) -> Result<(), EvacuationError> {
+        self.proxmox.nodes.replace(nodes.to_vec());
+
         let mut first_error = None;
         for node in nodes {
             match self.proxmox.read_json(node, record::PATH) {
@@ -113,6 +121,24 @@ impl Evacuation {
             }
         }
         first_error.map_or(Ok(()), Err)
+    }
+
+    /// Returns the nodes that can get a login or a guest.
+    pub(crate) fn nodes(&self) -> Vec<NodeName> {
+        self.proxmox.nodes.borrow().clone()
+    }
+
+    pub(crate) fn allow_restart(&self, node: &NodeName, guest: GuestId) {
+        self.allowed_restarts
+            .borrow_mut()
+            .push((node.clone(), guest));
+    }
+
+    /// Whether the guest may leave the node. A container restarts for that, so it needs a
+    /// confirmation.
+    pub(crate) fn may_move(&self, node: &NodeName, guest: GuestId) -> bool {
+        let allowed = self.allowed_restarts.borrow();
+        matches!(guest, GuestId::Vm(_)) || allowed.contains(&(node.clone(), guest))
     }
 
     /// Returns the node that has to be restored.
@@ -173,6 +199,10 @@ impl Evacuation {
 
         let guests = status.active_guests(node);
         if !status.wants_maintenance(node) {
+            if let Some(&guest) = guests.iter().find(|guest| !self.may_move(node, **guest)) {
+                return Err(EvacuationError::UnconfirmedRestart { guest });
+            }
+
             self.update_record(node, |record| {
                 record.has_set_maintenance = true;
                 for guest in &guests {
@@ -206,6 +236,9 @@ impl Evacuation {
         self.fail_if_guest_stopped(node, guest)?;
         if self.proxmox.guests(node)?.node_of(guest) != Some(node) {
             return Ok(());
+        }
+        if !self.may_move(node, guest) {
+            return Err(EvacuationError::UnconfirmedRestart { guest });
         }
 
         // HA chooses its own destinations, so it can have used the memory that the plan counted on.

@@ -132,9 +132,28 @@ struct OsdMap {
     flags: String,
 }
 
-pub(super) struct Proxmox(pub(super) Box<dyn Login>);
+pub(super) struct Proxmox {
+    login: Box<dyn Login>,
+    /// The nodes of the plan. No other host gets a login.
+    pub(super) nodes: RefCell<Vec<NodeName>>,
+}
 
 impl Proxmox {
+    pub(super) fn new(login: impl Login + 'static) -> Self {
+        Self {
+            login: Box::new(login),
+            nodes: RefCell::default(),
+        }
+    }
+
+    fn log_in(&self, node: &NodeName, script: &str, timeout: Duration) -> Result<String, SshError> {
+        if !self.nodes.borrow().contains(node) {
+            let why = "it is not a node of the confirmed plan; run this again";
+            return Err(SshError::Failed(why.to_owned()));
+        }
+        self.login.run(node, script, timeout)
+    }
+
     /// Runs a script as root on a node, and returns its output. `action` completes "cannot ..." in
     /// the error.
     pub(super) fn run(
@@ -143,7 +162,7 @@ impl Proxmox {
         action: &'static str,
         script: &str,
     ) -> Result<String, EvacuationError> {
-        let output = self.0.run(node, script, TIMEOUT);
+        let output = self.log_in(node, script, TIMEOUT);
         output.map_err(|source| EvacuationError::Command {
             node: node.clone(),
             action,
@@ -220,7 +239,7 @@ impl Proxmox {
              grep -m 1 ERROR $log >&2 || tail -n 1 $log >&2
              exit 1"
         );
-        self.0.run(from, &script, timeout).map(drop)
+        self.log_in(from, &script, timeout).map(drop)
     }
 
     /// Waits until no migration that [`Self::migrate`] has started on the node is running.
@@ -229,7 +248,7 @@ impl Proxmox {
         node: &NodeName,
         timeout: Duration,
     ) -> Result<(), EvacuationError> {
-        let output = self.0.run(node, &format!("{LOCK} true"), timeout);
+        let output = self.log_in(node, &format!("{LOCK} true"), timeout);
         output.map(drop).map_err(|source| EvacuationError::Command {
             node: node.clone(),
             action: "wait for a migration",

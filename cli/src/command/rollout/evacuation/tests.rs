@@ -154,7 +154,7 @@ impl Cluster {
             lost_after,
         };
         Evacuation {
-            proxmox: Proxmox(Box::new(login)),
+            proxmox: Proxmox::new(login),
             poll_interval: Duration::ZERO,
             ..Evacuation::new(Leftovers::default(), Duration::from_secs(600))
         }
@@ -170,6 +170,7 @@ fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
     run.load_record(&NODES.map(name))?;
     run.wait_for_earlier_moves(&node)?;
     run.begin(&node, 1)?;
+    run.allow_restart(&node, GuestId::Container(202));
 
     run.perform(&node, &Step::HaMaintenance)?;
     for guest in [GuestId::Vm(201), GuestId::Container(202)] {
@@ -229,6 +230,11 @@ fn unconfirmed_ha_container_is_not_restarted() {
     let result = evacuate(&run);
     assert_eq!(cluster.log(), "");
     assert!(result.unwrap_err().to_string().contains("ct:903"));
+
+    run.allow_restart(&name("b"), GuestId::Container(903));
+    assert!(evacuate(&run).is_err());
+    run.allow_restart(&name("a"), GuestId::Container(903));
+    evacuate(&run).unwrap();
 }
 
 #[test]

@@ -4,6 +4,7 @@
 //! the reboot get new verdicts on the empty node.
 
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
@@ -14,7 +15,7 @@ use super::{
 use crate::command::action::ActionArg;
 use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN, print_status};
 use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Step};
-use crate::terminal;
+use crate::{ssh, terminal};
 
 const EVACUATION_FAILED: u8 = 73;
 
@@ -38,6 +39,9 @@ impl Runner<'_> {
         let mut names = Vec::new();
         for node in &plan.nodes {
             names.push(parse_node_name(&node.name)?);
+        }
+        if !self.options.yes {
+            confirm_logins(&names)?;
         }
         evacuation.load_record(&names)?;
 
@@ -71,6 +75,21 @@ impl Runner<'_> {
             return Err(Stop::new(DECLINED, why));
         }
         Ok(Some(format!("{node} is restored; {}", plan.summary)))
+    }
+
+    /// Allows the restarts that the plan has shown for these nodes.
+    pub(super) fn allow_shown_restarts(&self, nodes: &[&v1::RolloutNode]) -> Result<(), Stop> {
+        let Some(evacuation) = &self.evacuation else {
+            return Ok(());
+        };
+
+        for node in nodes {
+            let name = parse_node_name(&node.name)?;
+            for guest in moving_guests(node) {
+                evacuation.allow_restart(&name, guest);
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn is_evacuated(&self, name: &str) -> bool {
@@ -124,14 +143,25 @@ impl Runner<'_> {
         node: &NodeName,
     ) -> Result<(), Stop> {
         let planned = self.fetch_rollout_node(node)?;
-        let steps = evacuation_steps(&planned)?;
+        let steps = evacuation_steps(&planned, &evacuation.nodes())?;
         self.confirm_guest_stops(node, planned.guests.iter().filter(|guest| !guest.can_move))?;
+        for guest in moving_guests(&planned) {
+            confirm_restart(evacuation, node, guest)?;
+        }
 
         evacuation.begin(node, number)?;
         for step in &steps {
-            self.ensure_pending(number, node)?;
-            self.ensure_reserved(number, node)?;
-            evacuation.perform(node, step)?;
+            loop {
+                self.ensure_pending(number, node)?;
+                self.ensure_reserved(number, node)?;
+                match evacuation.perform(node, step) {
+                    // HA can have a container that the collector did not list.
+                    Err(EvacuationError::UnconfirmedRestart { guest }) => {
+                        confirm_restart(evacuation, node, guest)?;
+                    }
+                    result => break result?,
+                }
+            }
         }
         Ok(())
     }
@@ -247,14 +277,48 @@ impl Runner<'_> {
     }
 }
 
+/// Asks before the first login to hosts that only the collector has named. That login comes before
+/// the plan is shown.
+fn confirm_logins(names: &[NodeName]) -> Result<(), Stop> {
+    let members = ssh::cluster_nodes().unwrap_or_default();
+    let is_own_cluster = names
+        .iter()
+        .all(|name| members.iter().any(|member| member.name == *name));
+
+    if is_own_cluster || terminal::confirm(&format!("Log in as root to {}?", listed(names))) {
+        return Ok(());
+    }
+    Err(Stop::new(DECLINED, "it was not confirmed"))
+}
+
+/// Asks before a restart that the plan did not show, also with `--yes`.
+fn confirm_restart(evacuation: &Evacuation, node: &NodeName, guest: GuestId) -> Result<(), Stop> {
+    if evacuation.may_move(node, guest) {
+        return Ok(());
+    }
+
+    let problem = EvacuationError::UnconfirmedRestart { guest };
+    if !terminal::confirm(&format!("{problem}. Move it off {node}, and back later?")) {
+        let why = format!("{problem}; run this again for a new plan");
+        return Err(Stop::new(DECLINED, why));
+    }
+    evacuation.allow_restart(node, guest);
+    Ok(())
+}
+
+fn moving_guests(node: &v1::RolloutNode) -> impl Iterator<Item = GuestId> {
+    let guests = node.guests.iter().filter(|guest| guest.can_move);
+    guests.filter_map(|guest| GuestId::parse(&guest.id))
+}
+
 fn node_has_state(rollout: &v1::Rollout, name: &str, state: State) -> bool {
     let mut nodes = rollout.nodes.iter();
     nodes.any(|node| node.name == name && node.state() == state)
 }
 
-/// Returns the steps that empty a node. Only validated names and guest ids from the collector go
-/// into them.
-fn evacuation_steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
+/// Returns the steps that empty a node. Only validated guest ids and the `confirmed` nodes go into
+/// them.
+fn evacuation_steps(node: &v1::RolloutNode, confirmed: &[NodeName]) -> Result<Vec<Step>, Stop> {
     let mut steps = vec![Step::HaMaintenance];
     for guest in &node.guests {
         // HA's maintenance mode would move it anyway, or try forever.
@@ -269,11 +333,18 @@ fn evacuation_steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
             continue;
         }
 
-        let (Some(id), Some(to)) = (GuestId::parse(&guest.id), guest.fits_on.first()) else {
+        let Some(id) = GuestId::parse(&guest.id) else {
             let why = format!("this version of quorate cannot move {}", guest.id);
             return Err(Stop::new(NOT_KNOWN, why));
         };
-        let to = parse_node_name(to)?;
+        let mut destinations = guest
+            .fits_on
+            .iter()
+            .filter_map(|to| NodeName::new(to.as_str()).ok());
+        let Some(to) = destinations.find(|to| confirmed.contains(to)) else {
+            let why = format!("{id} fits on no node of the confirmed plan; run this again");
+            return Err(Stop::new(DECLINED, why));
+        };
         steps.push(Step::Migrate { guest: id, to });
     }
 
@@ -287,7 +358,8 @@ fn evacuation_steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
 pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     let mut lines = vec![
         "First it empties each node, as root over ssh and with HA's maintenance mode if HA is in use. \
-         It undoes that when the node is healthy again. It chooses the destinations again at each node."
+         It undoes that when the node is healthy again. It chooses the destinations again at each node, \
+         among the nodes above."
             .to_owned(),
     ];
     for node in nodes {
@@ -357,6 +429,22 @@ mod tests {
         }
     }
 
+    fn steps(node: &v1::RolloutNode) -> Result<Vec<Step>, Stop> {
+        let confirmed = ["a", "b", "c"].map(|name| NodeName::new(name).unwrap());
+        evacuation_steps(node, &confirmed)
+    }
+
+    #[test]
+    fn destination_is_a_confirmed_node() {
+        let mut node = node(vec![guest("vm:201", false, true)]);
+        let expected = steps(&node).ok();
+
+        node.guests[0].fits_on.insert(0, "outside".to_owned());
+        assert_eq!(steps(&node).ok(), expected);
+        node.guests[0].fits_on.truncate(1);
+        assert!(steps(&node).is_err());
+    }
+
     #[test]
     fn plan_names_every_guest_that_stops() {
         let node = node(vec![
@@ -392,12 +480,12 @@ mod tests {
             to: NodeName::new("b").unwrap(),
         };
         let expected = vec![Step::HaMaintenance, migration, Step::Noout];
-        assert_eq!(evacuation_steps(&node).ok(), Some(expected));
+        assert_eq!(steps(&node).ok(), Some(expected));
     }
 
     #[test]
     fn unmovable_ha_guest_prevents_all_steps() {
-        assert!(evacuation_steps(&node(vec![guest("vm:101", true, false)])).is_err());
+        assert!(steps(&node(vec![guest("vm:101", true, false)])).is_err());
     }
 
     #[test]
@@ -406,7 +494,7 @@ mod tests {
         bad_node.fits_on = vec!["b; reboot".to_owned()];
 
         for guest in [guest("vm:201 --force", false, true), bad_node] {
-            assert!(evacuation_steps(&node(vec![guest])).is_err());
+            assert!(steps(&node(vec![guest])).is_err());
         }
     }
 }
