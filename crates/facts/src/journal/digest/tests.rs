@@ -83,6 +83,14 @@ fn lines_about_guests_and_peripherals_are_no_symptom() {
 }
 
 #[test]
+fn unknown_errors_are_only_shown() {
+    for text in [UNKNOWN, "tmpfs: Unknown parameter 'call this number'"] {
+        let shown = (SymptomKind::OtherErrors, Certainty::Isolated);
+        assert_eq!(worst(repeated(DAY, 60, text)), Some(shown), "{text}");
+    }
+}
+
+#[test]
 fn name_of_a_mapped_device_tells_whose_it_is() {
     let counts = |text: &str, name: Option<&str>| {
         let mut line = kernel(DAY, 2, text);

@@ -5,6 +5,8 @@
 mod catalogue;
 #[rustfmt::skip]
 mod forged;
+#[rustfmt::skip]
+mod phrases;
 
 use expect_test::expect;
 
