@@ -14,7 +14,7 @@ const MAX_SYMPTOMS: usize = 12;
 const MAX_DEVICES: usize = 64;
 /// Firmware and drivers complain while they probe. What keeps coming counts afterwards.
 const BOOT_NOISE_MS: u64 = 120_000;
-/// An unknown error is new if the journal was without it for this long. It keeps coming if it appears
+/// A card's error is new if the journal was without it for this long. It keeps coming if it appears
 /// in [`RECENT_MINUTES`] minutes of such a span.
 const BASELINE: SignedDuration = SignedDuration::from_mins(30);
 /// A disk whose errors begin this close to the removal of a USB device was that device.
@@ -326,8 +326,8 @@ impl Symptoms {
         lines
     }
 
-    /// Rates a kernel message without a known meaning: it is certain only if it is a new error and
-    /// keeps recurring. Returns `None` for boot noise and rare warnings.
+    /// Rates a kernel message without a known meaning: it is certain only if it is a new error of a
+    /// card, and keeps recurring. Returns `None` for boot noise and rare warnings.
     fn certainty_of_unknown(&self, repeat: &Repeat) -> Option<Certainty> {
         let (first, last) = (repeat.first?, repeat.line.time?);
         if Some(first) <= self.boot_noise_until {
@@ -335,6 +335,10 @@ impl Symptoms {
         }
         if !repeat.line.is_error() {
             return (repeat.count >= CARD_WARNINGS).then_some(Certainty::Isolated);
+        }
+        // A container can cause other errors, with a text of its choice.
+        if !repeat.line.means(&Meaning::CardError) {
+            return Some(Certainty::Isolated);
         }
 
         let is_new = first.duration_since(self.first_line?) >= BASELINE;

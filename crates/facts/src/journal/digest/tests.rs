@@ -11,6 +11,8 @@ const DAY: i64 = 24 * HOUR;
 const IO_ERROR: &str = "I/O error, dev sdb, sector 26642000 op 0x0:(READ) flags 0x700 phys_seg 1";
 const UNPLUGGED: &str = "usb 2-1: USB disconnect, device number 3";
 const UNKNOWN: &str = "DMAR: DRHD: handling fault status reg 2";
+const CARD_ERROR: &str =
+    "r8169 0000:02:00.0 enp2s0: rtl_txcfg_empty_cond == 0 (loop: 42, delay: 100).";
 const SEGFAULT: &str = "pvestatd[1310]: segfault at 6a61a4fd ip 000063ecb120da9b sp 00007ffd42abc220 error 4 in perl[18ea9b,63ecb10c3000+1ae000]";
 const CRASH: &str = "pvestatd.service: Main process exited, code=killed, status=11/SEGV";
 const LOST: &str = "[status] notice: node lost quorum";
@@ -51,8 +53,7 @@ fn enough_lines_of_a_fault_are_certain() {
         (MachineCheck, 1, "EDAC MC0: 1 UE memory read error on CPU_SrcID#0_Ha#0_Chan#1_DIMM#0"),
         (OutOfMemory, 1, "Out of memory: Killed process 464320 (kvm) total-vm:111437580kB"),
         (HungTasks, 2, "INFO: task txg_sync:512 blocked for more than 122 seconds."),
-        (OtherErrors, 5, UNKNOWN),
-        (CardErrors, 5, "r8169 0000:02:00.0 enp2s0: rtl_txcfg_empty_cond == 0 (loop: 42, delay: 100)."),
+        (CardErrors, 5, CARD_ERROR),
     ] {
         assert_eq!(worst(repeated(DAY, needed, text)), Some((kind, Certainty::Certain)), "{text}");
         let fewer = (needed > 1).then_some((kind, Certainty::Isolated));
@@ -138,13 +139,13 @@ fn errors_that_were_always_there_are_no_symptom() {
         None
     );
 
-    let soon_after_the_boot = worst(repeated(600, 600, UNKNOWN));
+    let soon_after_the_boot = worst(repeated(600, 600, CARD_ERROR));
     assert_eq!(soon_after_the_boot.unwrap().1, Certainty::Isolated);
 }
 
 #[test]
 fn rare_errors_do_not_add_up() {
-    for text in [IO_ERROR, UNKNOWN] {
+    for text in [IO_ERROR, CARD_ERROR, UNKNOWN] {
         let daily = (1..20).map(|day| kernel(day * DAY, 3, text));
         assert_eq!(worst(daily.collect()).unwrap().1, Certainty::Isolated);
     }

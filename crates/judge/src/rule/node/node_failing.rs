@@ -37,7 +37,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
-/// Returns a finding that names the most telling symptom, and quotes all of them.
+/// Returns a finding that names the most telling symptom, and quotes the others.
 pub(super) fn symptom_finding(
     node: &FreshNode<'_>,
     first: &Symptom,
@@ -50,7 +50,14 @@ pub(super) fn symptom_finding(
         .remedy(format!("On {name}, {}", symptom_remedy(first)));
 
     for symptom in host::symptoms(node) {
-        finding = finding.with_evidence(name, Family::Journal, &symptom.quote);
+        // A container can choose the text of these lines, so they stay out of messages.
+        let is_foreign = matches!(
+            symptom.kind,
+            SymptomKind::OtherErrors | SymptomKind::ProcessCrashes
+        );
+        if !is_foreign || symptom.kind == first.kind || severity == Severity::Info {
+            finding = finding.with_evidence(name, Family::Journal, &symptom.quote);
+        }
     }
     finding
 }
@@ -95,6 +102,16 @@ pub(crate) mod tests {
     fn state(fixture: &ClusterFixture) -> State {
         let node = Element::Node(name("pve-02"));
         fixture.scene().health().state(&node)
+    }
+
+    #[test]
+    fn alert_quotes_no_unknown_error() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.log("pve-02", "kernel", "tmpfs: Unknown parameter 'call me'");
+        disk_errors(&mut fixture, "pve-02", 3);
+
+        let found = format!("{:?}", crate::rule::findings_of(RULE, &fixture.scene()));
+        assert!(found.contains("I/O error") && !found.contains("call me"));
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         };
 
         match symptom.certainty {
-            // `node-failing` quotes all lines.
+            // `node-failing` reports the node.
             Certainty::Certain => {}
             Certainty::Unconfirmed => {
                 found.push(symptom_finding(&node, symptom, Severity::Warning));

@@ -43,6 +43,19 @@ fn failing_node_warns_if_it_receives_a_guest() {
 }
 
 #[test]
+fn unknown_kernel_errors_change_no_verdict() {
+    let mut fixture = ordinary(3);
+    fixture.log("pve-02", "kernel", "Linux version 6.14.8-2-pve");
+    fixture.advance_s(3_600);
+    for _ in 0..10 {
+        fixture.advance_s(60);
+        fixture.log("pve-02", "kernel", "tmpfs: Unknown parameter 'call me'");
+    }
+
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
+}
+
+#[test]
 fn segfaults_warn_without_an_alert() {
     let mut fixture = ordinary(3);
     for _ in 0..3 {
