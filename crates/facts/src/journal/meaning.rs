@@ -91,8 +91,8 @@ words! {
         UsbRemoved = "usb_removed",
         /// A disk is a card reader, a stick or a virtual drive, and can be empty.
         RemovableDisk = "removable_disk",
-        /// A warning about a guest, a user's process, a peripheral, the firmware's tables or a file
-        /// server. It is no reason to distrust the node.
+        /// A warning about a guest's volume or memory limit, or about an optical drive. It is no reason
+        /// to distrust the node.
         NotOfHost = "not_of_host",
     }
 }

@@ -36,7 +36,7 @@ pub const MAX_EVENTS: usize = 5_000;
 /// How many characters of a message are kept as evidence.
 pub const MAX_MESSAGE_CHARS: usize = 500;
 /// syslog's levels `err` and `warning`.
-const ERROR: u8 = 3;
+pub(crate) const ERROR: u8 = 3;
 pub(crate) const WARNING: u8 = 4;
 
 /// The relevant part of one node's systemd journal. A missing event proves something only between

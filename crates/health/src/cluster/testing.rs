@@ -206,7 +206,7 @@ impl ClusterFixture {
             "_TRANSPORT": if program == "kernel" { "kernel" } else { "syslog" },
             "_UID": "0",
             "_PID": "1",
-            "_KERNEL_DEVICE": "+pci:0000:00:1f.6",
+            "_KERNEL_DEVICE": message.contains(" 0000:").then_some("+pci:0000:00:1f.6"),
             "SYSLOG_FACILITY": "0",
             "PRIORITY": (program == "kernel").then_some("3"),
         });

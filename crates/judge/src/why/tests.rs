@@ -28,6 +28,10 @@ fn second(second: i64) -> Timestamp {
 fn event(boot: &str, at: Ms, text: &str) -> Option<JournalEvent> {
     let (sender, message) = text.split_once(' ')?;
     let (sender, priority) = sender.split_once('/').unwrap_or((sender, "5"));
+    let device = match message.starts_with("usb ") {
+        true => Some("c189:130"),
+        false => message.contains(" 0000:").then_some("+pci:0000:00:1f.6"),
+    };
     let entry = serde_json::json!({
         "__REALTIME_TIMESTAMP": (at * 1_000).to_string(),
         "__MONOTONIC_TIMESTAMP": (at * 1_000).to_string(),
@@ -35,7 +39,7 @@ fn event(boot: &str, at: Ms, text: &str) -> Option<JournalEvent> {
         "_TRANSPORT": if sender == "kernel" { "kernel" } else { "syslog" },
         "_UID": "0",
         "_PID": "1",
-        "_KERNEL_DEVICE": message.contains(" 0000:").then_some("+pci:0000:00:1f.6"),
+        "_KERNEL_DEVICE": device,
         "SYSLOG_FACILITY": "0",
         "SYSLOG_IDENTIFIER": sender,
         "PRIORITY": priority,
@@ -398,7 +402,7 @@ fn single_host_gets_unusual_lines_changes_and_its_record() {
     let phrases = [
         "> pve kernel: thermal thermal_zone0: something that nobody has listed",
         "> pve apcupsd: Battery power exhausted.",
-        "!ACPI",
+        "!kernel: ACPI",
         "!usb",
         "zfsutils-linux 2.2 -> 2.3",
         "booted kernel 6.14.8-2-pve instead of 6.8.12-9-pve",
@@ -518,7 +522,7 @@ fn errors_are_quoted_without_an_outage() {
         "The journals show no outage",
         "eno1 of pve-01 has driver errors: igc",
         "the kernel of pve-02 logs errors: frob",
-        "!ACPI",
+        "the kernel of pve-02 logs errors: ACPI",
     ];
     check(past(story), &[], &phrases);
 }

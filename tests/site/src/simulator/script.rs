@@ -461,6 +461,7 @@ impl Simulator {
     fn log_kernel(&mut self, node: Node, message: &str) -> Result<()> {
         let entry = json!({
             "_TRANSPORT": "kernel",
+            "_KERNEL_DEVICE": message.contains(" 0000:").then_some("+pci:0000:00:1f.6"),
             "PRIORITY": "3",
             "SYSLOG_FACILITY": "0",
             "SYSLOG_IDENTIFIER": "kernel",

@@ -22,7 +22,7 @@ fn storm_is_sampled_and_hides_no_daemon() {
     following.stop();
 
     for number in 0..STORM_LINES {
-        kernel.log_error(&format!("{OOPS}{number}"));
+        kernel.log(1, &format!("{OOPS}{number}"));
         if number == STORM_LINES / 2 {
             journald.log_lines("corosync", &lines(2, 3));
         }
@@ -96,7 +96,7 @@ fn storm_of_information_is_skipped_and_hides_no_error() {
 #[ignore = "needs root"]
 fn past_fills_the_record_without_events() {
     let (journald, mut kernel) = Journald::start_with_kernel();
-    kernel.log_error(OOPS);
+    kernel.log(1, OOPS);
     wait_until(|| journald.holds("kernel", OOPS));
     let drop_out =
         ["node lost quorum", "node has quorum"].map(|text| format!("[status] notice: {text}"));

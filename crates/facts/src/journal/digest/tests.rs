@@ -30,10 +30,10 @@ fn worst(events: Vec<JournalEvent>) -> Option<(SymptomKind, Certainty)> {
     symptoms.first().map(|first| (first.kind, first.certainty))
 }
 
-/// Returns an error of the kernel once a minute.
+/// Returns a line of the kernel once a minute, at a level that suffices for every phrase.
 fn repeated(from: i64, times: i64, text: &str) -> Vec<JournalEvent> {
     let seconds = (0..times).map(|minute| from + 60 * minute);
-    seconds.map(|second| kernel(second, 3, text)).collect()
+    seconds.map(|second| kernel(second, 2, text)).collect()
 }
 
 #[test]
@@ -50,7 +50,7 @@ fn enough_lines_of_a_fault_are_certain() {
         (StorageFailure, 1, "megaraid_sas 0000:18:00.0: FW in FAULT state Fault code:0x10000 subcode:0x0"),
         (StorageFailure, 1, "XFS (dm-11): Corruption of in-memory data detected.  Shutting down filesystem"),
         (KernelFault, 1, "watchdog: BUG: soft lockup - CPU#1 stuck for 2471s! [CPU 0/KVM:31664]"),
-        (MachineCheck, 1, "EDAC MC0: 1 UE memory read error on CPU_SrcID#0_Ha#0_Chan#1_DIMM#0"),
+        (MachineCheck, 1, "EDAC MC0: 1 UE memory read error on CPU_SrcID#0_Ha#0_Chan#1_DIMM#0 (channel:1 slot:0 page:0x3a5e0c offset:0x0 grain:32)"),
         (OutOfMemory, 1, "Out of memory: Killed process 464320 (kvm) total-vm:111437580kB"),
         (HungTasks, 2, "INFO: task txg_sync:512 blocked for more than 122 seconds."),
         (CardErrors, 5, CARD_ERROR),
@@ -63,10 +63,9 @@ fn enough_lines_of_a_fault_are_certain() {
 
 #[test]
 #[rustfmt::skip]
-fn lines_about_guests_and_peripherals_are_no_symptom() {
+fn lines_about_guests_and_optical_drives_are_no_symptom() {
     for text in [
         "Memory cgroup out of memory: Killed process 3777481 (pulse) total-vm:15395264kB",
-        "kvm [12633]: vcpu0 unhandled rdmsr: 0x1c9",
         "I/O error, dev sr0, sector 0 op 0x0:(READ) flags 0x80700 phys_seg 1 prio class 2",
         "Buffer I/O error on dev zd16p1, logical block 0, async page read",
         "I/O error, dev rbd0, sector 0 op 0x1:(WRITE) flags 0x800",
@@ -74,10 +73,6 @@ fn lines_about_guests_and_peripherals_are_no_symptom() {
         "EXT4-fs (dm-14): Remounting filesystem read-only",
         "EXT4-fs (dm-14): write access unavailable, skipping orphan cleanup",
         "JBD2: Error -5 detected when updating journal superblock for nbd0p1-8.",
-        "ACPI Error: No handler for Region [POWR] (000000008241729d) [IPMI] (20181213/evregion-132)",
-        "usb 1-3: can't read configurations, error -71",
-        "CIFS: VFS: \\\\nas has not responded in 180 seconds. Reconnecting...",
-        "ata[77] bad frame in rt_sigreturn frame:0 ip:1 sp:2 in : failed command: WRITE[1000+1000]",
     ] {
         assert_eq!(worst(repeated(DAY, 60, text)), None, "{text}");
     }
@@ -85,7 +80,15 @@ fn lines_about_guests_and_peripherals_are_no_symptom() {
 
 #[test]
 fn unknown_errors_are_only_shown() {
-    for text in [UNKNOWN, "tmpfs: Unknown parameter 'call this number'"] {
+    for text in [
+        UNKNOWN,
+        "tmpfs: Unknown parameter 'call this number'",
+        "kvm [12633]: vcpu0 unhandled rdmsr: 0x1c9",
+        "ACPI Error: No handler for Region [POWR] (000000008241729d) [IPMI] (20181213/evregion-132)",
+        "usb 1-3: can't read configurations, error -71",
+        "CIFS: VFS: \\\\nas has not responded in 180 seconds. Reconnecting...",
+        "ata[77] bad frame in rt_sigreturn frame:0 ip:1 sp:2 in : failed command: WRITE[1000+1000]",
+    ] {
         let shown = (SymptomKind::OtherErrors, Certainty::Isolated);
         assert_eq!(worst(repeated(DAY, 60, text)), Some(shown), "{text}");
     }

@@ -3,7 +3,7 @@
 //! specific to the driver: tg3, igb, igc, ixgbe, i40e, ice, e1000, e1000e, bnx2, bnx2x, bnxt_en,
 //! r8169 and all of phylib, mlx4_en, mlx5_core, be2net, qede, cxgb4, atlantic.
 
-use super::kernel::PROCESS_NAME_BYTES;
+use super::phrase::{ERR, INFO, KernelLine, WARN};
 use super::storage::MAX_NAME_BYTES;
 use crate::journal::{Meaning, ReturnedFrame};
 use crate::name::IfaceName;
@@ -53,44 +53,39 @@ pub(super) struct CardLine {
 }
 
 /// Recognises a kernel message about a network card, and extracts its meaning, interface and bus
-/// address. `has_device` says that the kernel attributes the line to hardware, which a process
-/// cannot forge.
-pub(super) fn classify(message: &str, has_device: bool, is_error: bool) -> Option<CardLine> {
-    if let Some(frame) = ReturnedFrame::parse(message) {
+/// address.
+pub(super) fn classify(line: KernelLine<'_>) -> Option<CardLine> {
+    let message = line.text;
+    if let Some(frame) = ReturnedFrame::parse(message).filter(|_| line.is(WARN)) {
         return Some(CardLine::from_meaning_and_port((
             Meaning::OwnFrameReturned,
             frame.port,
         )));
     }
+    if !line.has_device {
+        return classify_without_device(line).map(CardLine::from_meaning_and_port);
+    }
 
     let (head, _) = message.split_once(": ").unwrap_or_default();
     let words: Vec<&str> = head.split(' ').take(3).collect();
     let is_driver = words.first().is_some_and(|word| DRIVERS.contains(word));
-    let is_genuine = has_device || (is_driver && head.len() > PROCESS_NAME_BYTES);
 
-    let known = match Card::parse_with_bus_id(message).filter(|_| is_genuine) {
-        Some(card) => card.meaning_and_port(),
-        // A process can be called `tg3: a link up`.
-        None if classify_without_bus_id(message.get(..PROCESS_NAME_BYTES)?).is_some() => None,
-        None => classify_without_bus_id(message),
-    };
-    let mut line = match known {
+    let known = Card::parse_with_bus_id(message).and_then(|card| card.meaning_and_port());
+    let mut card = match known {
         Some(known) => CardLine::from_meaning_and_port(known),
-        None if is_driver && is_genuine => CardLine {
-            meaning: is_error.then_some(Meaning::CardError),
+        None if is_driver => CardLine {
+            meaning: line.is(ERR).then_some(Meaning::CardError),
             port: words.get(2).and_then(|name| IfaceName::new(*name).ok()),
             bus_address: None,
         },
         None => return None,
     };
 
-    line.bus_address = match words.get(1) {
-        Some(word) if is_genuine && word.contains(':') => {
-            Some(word.chars().take(MAX_NAME_BYTES).collect())
-        }
+    card.bus_address = match words.get(1) {
+        Some(word) if word.contains(':') => Some(word.chars().take(MAX_NAME_BYTES).collect()),
         _ => None,
     };
-    Some(line)
+    Some(card)
 }
 
 impl CardLine {
@@ -103,12 +98,12 @@ impl CardLine {
     }
 }
 
-/// Returns the meaning and the interface of a card's message in one of the formats that have no bus
-/// id.
-fn classify_without_bus_id(message: &str) -> Option<(Meaning, IfaceName)> {
-    Card::parse_with_driver_prefix(message)
-        .or_else(|| Card::parse_qede(message))
-        .or_else(|| Card::parse_netdev_watchdog(message))?
+/// Returns the meaning and the interface of a card's message in one of the formats that have no
+/// device.
+fn classify_without_device(line: KernelLine<'_>) -> Option<(Meaning, IfaceName)> {
+    Card::parse_with_driver_prefix(line)
+        .or_else(|| Card::parse_qede(line.text))
+        .or_else(|| Card::parse_netdev_watchdog(line))?
         .meaning_and_port()
 }
 
@@ -157,8 +152,13 @@ impl<'a> Card<'a> {
 
     /// Parses a message that starts with only the driver's name, such as
     /// `e1000e: eno1 NIC Link is Up …` or `mlx4_en: ens1: Link Up`.
-    fn parse_with_driver_prefix(message: &'a str) -> Option<Self> {
-        let (driver, rest) = message.split_once(": ")?;
+    fn parse_with_driver_prefix(line: KernelLine<'a>) -> Option<Self> {
+        let forms = ["*: * NIC Link is ", "mlx4_en: *: ", "r81*: *: link "];
+        if !forms.iter().any(|form| line.matches(INFO, form)) {
+            return None;
+        }
+
+        let (driver, rest) = line.text.split_once(": ")?;
         let (iface, what) = rest.split_once(' ')?;
         let iface = iface.trim_end_matches(':');
         DRIVERS.contains(&driver).then_some(Self { iface, what })
@@ -175,11 +175,11 @@ impl<'a> Card<'a> {
 
     /// Parses the transmit timeout message of kernels before 6.5:
     /// `NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out`.
-    fn parse_netdev_watchdog(message: &'a str) -> Option<Self> {
-        let rest = message.strip_prefix("NETDEV WATCHDOG: ")?;
-        let (iface, _) = rest.split_once(" (")?;
-        let what = message;
-        Some(Self { iface, what })
+    fn parse_netdev_watchdog(line: KernelLine<'a>) -> Option<Self> {
+        let what = line.text;
+        let (iface, _) = what.strip_prefix("NETDEV WATCHDOG: ")?.split_once(" (")?;
+        line.matches(WARN, "NETDEV WATCHDOG: * (")
+            .then_some(Self { iface, what })
     }
 
     fn classify_hang_or_reset(&self) -> Option<Meaning> {

@@ -1,134 +1,89 @@
 //! Selects and classifies the kernel's lines. All warnings and errors are kept, and phrases only add
 //! a meaning.
-//!
-//! Users and containers choose the names of processes, files and interfaces, and the kernel prints
-//! them. So a phrase counts only at its own place in a line. A line can also begin with the name of a
-//! process, so a phrase must reach beyond such a name.
 
+use super::phrase::{CRIT, DEV_ERR, DEV_INFO, ERR, INFO, KernelLine, NOTICE, Printk, WARN};
 use super::{card, storage};
-use crate::journal::{Daemon, JournalEvent, Meaning, WARNING};
+use crate::journal::{Daemon, JournalEvent, Meaning};
 use crate::name::IfaceName;
 
-/// The maximum length of a process name.
-pub(super) const PROCESS_NAME_BYTES: usize = 15;
-
-/// The beginning of a line, a phrase anywhere after it, and the meaning. The first match counts.
-const PHRASES: &[(&str, &str, Meaning)] = &[
-    ("softdog: Initiating ", "", Meaning::WatchdogRanOut),
-    ("Kernel panic - not syncing", "", Meaning::KernelFault),
-    ("BUG: unable to handle ", "", Meaning::KernelFault),
-    ("BUG: kernel NULL pointer", "", Meaning::KernelFault),
-    ("BUG: scheduling while atomic", "", Meaning::KernelFault),
-    ("BUG: Bad page state", "", Meaning::KernelFault),
-    ("BUG: Bad page map", "", Meaning::KernelFault),
-    ("BUG: Bad rss-counter", "", Meaning::KernelFault),
-    ("kernel BUG at ", "!", Meaning::KernelFault),
-    ("watchdog: BUG: soft lockup", "", Meaning::KernelFault),
-    ("watchdog: ", "hard LOCKUP", Meaning::KernelFault),
-    ("NMI watchdog: ", "hard LOCKUP", Meaning::KernelFault),
-    ("rcu: INFO: ", "detected stall", Meaning::KernelFault),
-    ("rcu: INFO: ", "self-detected", Meaning::KernelFault),
-    ("general protection fault", "", Meaning::KernelFault),
-    ("invalid opcode: 0000", "", Meaning::KernelFault),
-    ("Oops: general protection fault", "", Meaning::KernelFault),
-    ("Oops: invalid opcode", "", Meaning::KernelFault),
-    ("VERIFY", ") failed", Meaning::KernelFault),
-    ("PANIC at ", ".c:", Meaning::KernelFault),
-    ("BERT: Error records from previous", "", Meaning::CrashDump),
-    ("INFO: task ", " blocked for more than ", Meaning::HungTask),
-    ("Out of memory: Killed process ", "", Meaning::OutOfMemory),
-    ("mce: ", "Machine Check Exception", Meaning::MachineCheck),
-    ("mce: Uncorrected hardware", "", Meaning::MachineCheck),
-    ("Memory failure: 0x", "", Meaning::MachineCheck),
-    ("[Hardware Error]: Uncorrected", "", Meaning::MachineCheck),
-    ("[Hardware Error]: System Fatal", "", Meaning::MachineCheck),
-    ("{", "event severity: fatal", Meaning::MachineCheck),
-    ("{", "event severity: recoverable", Meaning::MachineCheck),
-    ("thermal ", "critical temperature", Meaning::MachineCheck),
-    (
-        "pcieport ",
-        "severity=Uncorrectable (Fatal)",
-        Meaning::MachineCheck,
-    ),
-    (
-        "pcieport ",
-        "severity=Uncorrected (Fatal)",
-        Meaning::MachineCheck,
-    ),
-    ("mce: [Hardware Error]: ", "", Meaning::CorrectedError),
-    ("[Hardware Error]: ", "", Meaning::CorrectedError),
-];
-
-/// The beginnings of warnings that guests, users, file servers, firmware tables and peripherals
-/// cause.
-const NOT_OF_HOST: &[&str] = &[
-    "Memory cgroup out of memory",
-    "audit",
-    "kauditd",
-    "kvm",
-    "KVM",
-    "SVM: ",
-    "x86/split lock",
-    "vfio",
-    "overlayfs: ",
-    "fuse: ",
-    "cgroup",
-    "proc: ",
-    "SQUASHFS",
-    "CIFS: ",
-    "nfs",
-    "NFS",
-    "libceph: ",
-    "ceph: ",
-    "rbd: ",
-    "ACPI",
-    "ipmi",
-    "usb ",
-    "hub ",
-    "hid",
-    "Bluetooth",
-    "iwlwifi",
-    "snd_",
-    "[drm",
-    "i915",
-    "amdgpu",
-    "nouveau",
-    "NVRM",
-    "blk_update_request: operation not supported",
-    "operation not supported error",
-    "critical target error",
+/// The phrases about the machine as a whole. The first match counts.
+#[rustfmt::skip]
+const PHRASES: &[(Printk, &str, Meaning)] = &[
+    (NOTICE, "Linux version *.", Meaning::Started),
+    (CRIT, "softdog: Initiating ", Meaning::WatchdogRanOut),
+    (CRIT, "Kernel panic - not syncing", Meaning::KernelFault),
+    (CRIT, "BUG: unable to handle ", Meaning::KernelFault),
+    (CRIT, "BUG: kernel NULL pointer", Meaning::KernelFault),
+    (ERR, "BUG: scheduling while atomic", Meaning::KernelFault),
+    (CRIT, "BUG: Bad page state", Meaning::KernelFault),
+    (CRIT, "BUG: Bad page map", Meaning::KernelFault),
+    (CRIT, "BUG: Bad rss-counter", Meaning::KernelFault),
+    (CRIT, "kernel BUG at …!", Meaning::KernelFault),
+    (CRIT, "watchdog: BUG: soft lockup", Meaning::KernelFault),
+    (CRIT, "watchdog: …hard LOCKUP", Meaning::KernelFault),
+    (CRIT, "NMI watchdog: …hard LOCKUP", Meaning::KernelFault),
+    (ERR, "rcu: INFO: * detected stall", Meaning::KernelFault),
+    (ERR, "rcu: INFO: * self-detected", Meaning::KernelFault),
+    (WARN, "general protection fault", Meaning::KernelFault),
+    (WARN, "invalid opcode: 0000", Meaning::KernelFault),
+    (WARN, "Oops: general protection fault", Meaning::KernelFault),
+    (WARN, "Oops: invalid opcode", Meaning::KernelFault),
+    (CRIT, "VERIFY…) failed", Meaning::KernelFault),
+    (CRIT, "PANIC at ….c:", Meaning::KernelFault),
+    (INFO, "BERT: Error records from previous", Meaning::CrashDump),
+    (ERR, "INFO: task … blocked for more than ", Meaning::HungTask),
+    (ERR, "Out of memory: Killed process ", Meaning::OutOfMemory),
+    (ERR, "Memory cgroup out of memory", Meaning::NotOfHost),
+    (CRIT, "mce: …Machine Check Exception", Meaning::MachineCheck),
+    (ERR, "mce: Uncorrected hardware", Meaning::MachineCheck),
+    (ERR, "Memory failure: 0x", Meaning::MachineCheck),
+    (ERR, "[Hardware Error]: Uncorrected", Meaning::MachineCheck),
+    (ERR, "[Hardware Error]: System Fatal", Meaning::MachineCheck),
+    (WARN, "{*}[Hardware Error]: event severity: fatal", Meaning::MachineCheck),
+    (WARN, "{*}[Hardware Error]: event severity: recoverable", Meaning::MachineCheck),
+    (DEV_ERR, "thermal …critical temperature", Meaning::MachineCheck),
+    (DEV_ERR, "pcieport …severity=Uncorrectable (Fatal)", Meaning::MachineCheck),
+    (DEV_ERR, "pcieport …severity=Uncorrected (Fatal)", Meaning::MachineCheck),
+    (WARN, "EDAC MC*: * UE *… page:0x", Meaning::MachineCheck),
+    (WARN, "EDAC MC*: * CE *… page:0x", Meaning::CorrectedError),
+    (INFO, "mce: [Hardware Error]: ", Meaning::CorrectedError),
+    (INFO, "[Hardware Error]: ", Meaning::CorrectedError),
+    (DEV_INFO, "usb *: USB disconnect, device", Meaning::UsbRemoved),
 ];
 
 /// Sets the event's meaning, card, device and daemon from a kernel message, and returns whether to
 /// keep it. `hardware` is the device that the kernel attributes the line to, which a process cannot
 /// forge.
 pub(super) fn classify(event: &mut JournalEvent, text: &str, hardware: Option<&str>) -> bool {
-    let is_warning = event.priority.is_some_and(|level| level <= WARNING);
+    let line = KernelLine {
+        text,
+        level: event.priority,
+        // `n7` is a network interface, which a container can create.
+        has_device: hardware.is_some_and(|device| !device.starts_with('n')),
+    };
+    let is_warning = line.is(WARN);
 
     if text.trim().is_empty() {
         return false;
     }
-    if is_about_process(text) {
-        event.daemon = crashed_process(text).and_then(daemon_of_process);
-        event.meaning = Some(
-            event
-                .daemon
-                .map_or(Meaning::NotOfHost, |_| Meaning::ProcessCrashed),
-        );
-        return is_warning || event.daemon.is_some();
+    // A firewall rule chooses the beginning and the level of its line.
+    if text.contains("IN=") && text.contains(" OUT=") {
+        return is_warning;
     }
 
     event.device = hardware.and_then(bus_address);
-    if let Some(line) = card::classify(text, hardware.is_some(), event.is_error()) {
-        (event.meaning, event.card) = (line.meaning, line.port);
-        event.device = line.bus_address.or(event.device.take());
+    if let Some(daemon) = crashed_process(text).and_then(daemon_of_process) {
+        (event.meaning, event.daemon) = (Some(Meaning::ProcessCrashed), Some(daemon));
+    } else if let Some(card) = card::classify(line) {
+        (event.meaning, event.card) = (card.meaning, card.port);
+        event.device = card.bus_address.or(event.device.take());
     } else if let Some((port, text)) = split_bond_message(text) {
         event.meaning = bond_meaning(text);
         // A bond reports its ports' changes as information.
         return is_warning || event.meaning.is_some() || port.is_some();
-    } else if let Some(meaning) = classify_host_message(text) {
+    } else if let Some(meaning) = classify_host_message(line) {
         event.meaning = Some(meaning);
-    } else if let Some((meaning, disk)) = storage::classify(text) {
+    } else if let Some((meaning, disk)) = storage::classify(line) {
         event.meaning = Some(meaning);
         event.device = disk.or(event.device.take());
     }
@@ -137,65 +92,11 @@ pub(super) fn classify(event: &mut JournalEvent, text: &str, hardware: Option<&s
 
 /// Classifies a kernel message about the machine as a whole, such as a boot, a panic or a memory
 /// error.
-fn classify_host_message(text: &str) -> Option<Meaning> {
-    if is_boot_banner(text) {
-        return Some(Meaning::Started);
-    }
-    if matches_phrase(text, "usb ", ": USB disconnect, device") {
-        return Some(Meaning::UsbRemoved);
-    }
-    if NOT_OF_HOST.iter().any(|source| text.starts_with(source)) {
-        return Some(Meaning::NotOfHost);
-    }
-
-    // `EDAC MC0: 1 CE memory read error on DIMM_A1`
-    if matches_phrase(text, "EDAC ", " on ") {
-        match text.split(' ').nth(3) {
-            Some("UE") => return Some(Meaning::MachineCheck),
-            Some("CE") => return Some(Meaning::CorrectedError),
-            _ => {}
-        }
-    }
-
+fn classify_host_message(line: KernelLine<'_>) -> Option<Meaning> {
     let row = PHRASES
         .iter()
-        .find(|(beginning, phrase, _)| matches_phrase(text, beginning, phrase));
+        .find(|(printk, pattern, _)| line.matches(*printk, pattern));
     row.map(|(_, _, meaning)| meaning.clone())
-}
-
-/// Whether the text starts with `beginning` and then contains `phrase`. The match must be longer
-/// than a process name, so that no process can forge it.
-pub(super) fn matches_phrase(text: &str, beginning: &str, phrase: &str) -> bool {
-    let Some(rest) = text.strip_prefix(beginning) else {
-        return false;
-    };
-    if phrase.is_empty() {
-        return beginning.len() > PROCESS_NAME_BYTES;
-    }
-    rest.rfind(phrase)
-        .is_some_and(|start| beginning.len() + start + phrase.len() > PROCESS_NAME_BYTES)
-}
-
-/// Whether the line begins with a process, as in `perl[1234]`. Such lines quote the name of a file,
-/// which can hold any phrase.
-fn is_about_process(text: &str) -> bool {
-    let phrases = [" invoked oom-killer: ", ": page allocation failure: "];
-    if text.starts_with("traps: ") || phrases.iter().any(|phrase| text.contains(phrase)) {
-        return true;
-    }
-
-    for (start, _) in text.match_indices('[') {
-        if start > PROCESS_NAME_BYTES {
-            break;
-        }
-        if let Some(rest) = text.get(start + 1..)
-            && let Some((pid, _)) = rest.split_once(']')
-            && pid.parse::<u32>().is_ok()
-        {
-            return true;
-        }
-    }
-    false
 }
 
 /// Returns the process of `pvestatd[1234]: segfault at …` or `traps: pvestatd[1234] trap …`.
@@ -217,16 +118,6 @@ fn daemon_of_process(process: &str) -> Option<Daemon> {
 fn bus_address(hardware: &str) -> Option<String> {
     let (_, address) = hardware.strip_prefix('+')?.split_once(':')?;
     Some(address.chars().take(storage::MAX_NAME_BYTES).collect())
-}
-
-/// Matches `Linux version 6.`, which is one byte more than a process name can hold.
-fn is_boot_banner(message: &str) -> bool {
-    let Some(release) = message.strip_prefix("Linux version ") else {
-        return false;
-    };
-    release
-        .split_once('.')
-        .is_some_and(|(major, _)| major.parse::<u8>().is_ok())
 }
 
 /// Splits `bond0: (slave eno1): interface is now down` into the port, if there is one, and the text.
@@ -251,26 +142,5 @@ fn bond_meaning(text: &str) -> Option<Meaning> {
         "interface is now down" | "backup interface is now down" => Some(Meaning::PortLost),
         _ if text.starts_with("link status definitely down") => Some(Meaning::PortLost),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn no_phrase_fits_into_a_process_name() {
-        for (beginning, phrase, _) in PHRASES {
-            let is_long = beginning.len() > PROCESS_NAME_BYTES;
-            assert!(is_long || !phrase.is_empty(), "{beginning}");
-
-            let name: String = beginning
-                .chars()
-                .chain(phrase.chars())
-                .take(PROCESS_NAME_BYTES)
-                .collect();
-            let text = format!("{name}: page allocation failure: order:4, mode:0x40cc0");
-            assert!(!matches_phrase(&text, beginning, phrase), "{text}");
-        }
     }
 }

@@ -6,6 +6,7 @@ mod entry;
 mod json;
 mod kernel;
 mod meaning;
+mod phrase;
 mod storage;
 mod systemd;
 

@@ -1,65 +1,66 @@
 //! Recognises errors of disks, their controllers and file systems, and finds the disk.
 
-use super::kernel::matches_phrase;
+use super::phrase::{CRIT, DEV_ERR, DEV_INFO, DEV_WARN, ERR, KernelLine, Printk, WARN};
 use crate::journal::{JournalEvent, Meaning};
 
 /// The maximum length of a device's name.
 pub(super) const MAX_NAME_BYTES: usize = 40;
 
-/// The beginning of a line, a phrase anywhere after it, and the text before the disk's name.
-type Row = (&'static str, &'static str, &'static str);
+/// The level, the pattern, and the text before the disk's name.
+type Row = (Printk, &'static str, &'static str);
 
 /// One such line means that data is lost, or that the storage has stopped.
 const FAILURES: &[Row] = &[
-    ("critical medium error, dev ", "", ", dev "),
-    ("blk_update_request: critical medium", "", ", dev "),
-    ("print_req_error: critical medium", "", ", dev "),
-    ("EXT4-fs error (device ", "", "(device "),
-    ("EXT4-fs (", "): Remounting filesystem read-only", "("),
-    ("Aborting journal on device ", "", " device "),
-    ("XFS (", "): Corruption", "("),
-    ("XFS (", "): Metadata corruption", "("),
-    ("XFS (", "): Metadata CRC error", "("),
-    ("XFS (", "shut down due to", "("),
-    ("BTRFS critical (device ", "", "(device "),
-    ("BTRFS: error (device ", "", "(device "),
-    ("WARNING: Pool '", "has been suspended", "'"),
-    ("md/raid", ": Disk failure on ", " on "),
-    ("nvme nvme", ": controller is down", " "),
-    ("nvme nvme", " after reset failure", " "),
-    ("nvme nvme", " after probe failure", " "),
-    ("sd ", "Unrecovered read error", "["),
-    ("megaraid_sas ", "FAULT state", "["),
-    ("mpt", "fault_state(0x", ""),
-    ("hpsa ", "Controller lockup detected", "["),
+    (ERR, "critical medium error, dev ", ", dev "),
+    (ERR, "blk_update_request: critical medium", ", dev "),
+    (ERR, "print_req_error: critical medium", ", dev "),
+    (CRIT, "EXT4-fs error (device ", "(device "),
+    (CRIT, "EXT4-fs (*): Remounting filesystem read-only", "("),
+    (ERR, "Aborting journal on device ", " device "),
+    (WARN, "XFS (*): Corruption", "("),
+    (CRIT, "XFS (*): Metadata corruption", "("),
+    (CRIT, "XFS (*): Metadata CRC error", "("),
+    (CRIT, "XFS (*): …shut down due to", "("),
+    (CRIT, "BTRFS critical (device ", "(device "),
+    (CRIT, "BTRFS: error (device ", "(device "),
+    (WARN, "WARNING: Pool '*…has been suspended", "'"),
+    (CRIT, "md/raid…: Disk failure on ", " on "),
+    (DEV_WARN, "nvme nvme…: controller is down", " "),
+    (DEV_WARN, "nvme nvme… after reset failure", " "),
+    (DEV_WARN, "nvme nvme… after probe failure", " "),
+    (DEV_INFO, "sd …Unrecovered read error", "["),
+    (DEV_INFO, "megaraid_sas …FAULT state", "["),
+    (ERR, "mpt*: fault_state(0x*)", ""),
+    (DEV_WARN, "hpsa …Controller lockup detected", "["),
 ];
 
+#[rustfmt::skip]
 const ERRORS: &[Row] = &[
-    ("I/O error, dev ", ", sector ", ", dev "),
-    ("device offline error, dev ", "", ", dev "),
-    ("timeout error, dev ", "", ", dev "),
-    ("blk_update_request: I/O error", "", ", dev "),
-    ("print_req_error: I/O error", "", ", dev "),
-    ("Buffer I/O error on dev ", "", " dev "),
-    ("Buffer I/O error on device ", "", " device "),
-    ("EXT4-fs warning (device ", "I/O error", "(device "),
-    ("EXT4-fs (", "): I/O error while writing", "("),
-    ("XFS (", " I/O error", "("),
-    ("BTRFS error (device ", " errs: wr ", "(device "),
-    ("BTRFS error (device ", "transid verify failed", "(device "),
-    ("BTRFS warning (device ", "csum failed", "(device "),
-    ("zio pool=", " error=5 type=", "pool="),
+    (ERR, "I/O error, dev *, sector ", ", dev "),
+    (ERR, "device offline error, dev ", ", dev "),
+    (ERR, "timeout error, dev ", ", dev "),
+    (ERR, "blk_update_request: I/O error", ", dev "),
+    (ERR, "print_req_error: I/O error", ", dev "),
+    (ERR, "Buffer I/O error on dev ", " dev "),
+    (ERR, "Buffer I/O error on device ", " device "),
+    (WARN, "EXT4-fs warning (device *): * I/O error", "(device "),
+    (ERR, "EXT4-fs (*): I/O error while writing", "("),
+    (CRIT, "XFS (*):… I/O error", "("),
+    (ERR, "BTRFS error (device … errs: wr ", "(device "),
+    (ERR, "BTRFS error (device …transid verify failed", "(device "),
+    (WARN, "BTRFS warning (device …): csum failed", "(device "),
+    (WARN, "zio pool=* vdev=… error=5 type=", "pool="),
     // Other commands also fail on optical drives, and on disks that lack a feature.
-    ("ata", ": failed command: READ FPDMA", ""),
-    ("ata", ": failed command: READ DMA", ""),
-    ("ata", ": failed command: WRITE", ""),
-    ("ata", ": failed command: FLUSH", ""),
-    ("nvme nvme", " timeout, ", " "),
-    ("nvme nvme", ": Device not ready", " "),
-    ("sd ", " timing out command", "["),
-    ("sd ", " rejecting I/O to offline device", "["),
-    ("sd ", " Device offlined", "["),
-    ("aacraid: Host adapter ", "", "["),
+    (ERR, "ata*: failed command: READ FPDMA", ""),
+    (ERR, "ata*: failed command: READ DMA", ""),
+    (ERR, "ata*: failed command: WRITE", ""),
+    (ERR, "ata*: failed command: FLUSH", ""),
+    (DEV_WARN, "nvme nvme… timeout, ", " "),
+    (DEV_ERR, "nvme nvme…: Device not ready", " "),
+    (DEV_ERR, "sd … timing out command", "["),
+    (DEV_ERR, "sd … rejecting I/O to offline device", "["),
+    (DEV_INFO, "sd … Device offlined", "["),
+    (ERR, "aacraid: Host adapter ", "["),
 ];
 
 /// Guests' volumes, images and optical drives.
@@ -72,14 +73,15 @@ const NEVER_OF_GUESTS: [&str; 2] = ["XFS ", "BTRFS"];
 const EXT4: [&str; 2] = ["EXT4-fs ", "Aborting journal "];
 
 /// Returns the meaning of a line about storage, and the disk that it names.
-pub(super) fn classify(text: &str) -> Option<(Meaning, Option<String>)> {
-    if matches_phrase(text, "sd ", "] Attached SCSI removable disk")
-        || matches_phrase(text, "sd ", "Medium not present")
+pub(super) fn classify(line: KernelLine<'_>) -> Option<(Meaning, Option<String>)> {
+    let text = line.text;
+    if line.matches(DEV_INFO, "sd …] Attached SCSI removable disk")
+        || line.matches(DEV_INFO, "sd …Medium not present")
     {
         return Some((Meaning::RemovableDisk, disk_after(text, "[")));
     }
 
-    if let Some((meaning, disk)) = find_storage_fault(text) {
+    if let Some((meaning, disk)) = find_storage_fault(line) {
         let is_foreign = disk
             .as_deref()
             .is_some_and(|name| !is_host_disk(name, text));
@@ -113,7 +115,12 @@ pub fn attribute_volume(event: &mut JournalEvent, name_of: impl FnOnce(&str) -> 
         return;
     }
 
-    if let Some((meaning, _)) = find_storage_fault(&event.message)
+    let line = KernelLine {
+        text: &event.message,
+        level: event.priority,
+        has_device: false,
+    };
+    if let Some((meaning, _)) = find_storage_fault(line)
         && name_of(device).is_some_and(|name| !is_volume_of_guest(&name))
     {
         event.meaning = Some(meaning);
@@ -133,14 +140,14 @@ fn is_volume_of_guest(name: &str) -> bool {
 }
 
 /// Returns the fault that a line reports, and the disk that it names.
-fn find_storage_fault(text: &str) -> Option<(Meaning, Option<String>)> {
+fn find_storage_fault(line: KernelLine<'_>) -> Option<(Meaning, Option<String>)> {
     for (rows, meaning) in [
         (FAILURES, Meaning::StorageFailure),
         (ERRORS, Meaning::StorageError),
     ] {
-        for (beginning, phrase, before_name) in rows {
-            if matches_phrase(text, beginning, phrase) {
-                return Some((meaning, disk_after(text, before_name)));
+        for (printk, pattern, before_name) in rows {
+            if line.matches(*printk, pattern) {
+                return Some((meaning, disk_after(line.text, before_name)));
             }
         }
     }

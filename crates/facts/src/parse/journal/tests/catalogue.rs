@@ -7,14 +7,17 @@ use crate::journal::{JournalEvent, Meaning};
 const NOTHING: &str = "";
 const NOT_KEPT: &str = "-";
 
-/// Builds a journal entry. `sender` is `corosync[1234]`, or a program name without a process id.
+/// Builds a journal entry. `sender` is `corosync[1234]`, or a program name without a process id. A kernel
+/// line is information, unless it begins with another level such as `<3>`.
 pub(super) fn entry(sender: &str, message: &str) -> String {
     let (identifier, pid) = sender.split_once('[').unwrap_or((sender, ""));
     let pid = Some(pid.trim_end_matches(']')).filter(|pid| !pid.is_empty());
     if sender == "kernel" {
+        let (level, message) = message.strip_prefix('<').and_then(|rest| rest.split_once('>')).unwrap_or(("6", message));
         let device = message.contains(" 0000:").then_some("+pci:0000:02:00.0");
+        let device = device.or(message.contains(" 2-1:1.0 ").then_some("+usb:2-1:1.0"));
         return serde_json::json!({
-            "SYSLOG_IDENTIFIER": sender, "_TRANSPORT": "kernel", "SYSLOG_FACILITY": "0", "_KERNEL_DEVICE": device, "MESSAGE": message,
+            "SYSLOG_IDENTIFIER": sender, "_TRANSPORT": "kernel", "SYSLOG_FACILITY": "0", "_KERNEL_DEVICE": device, "PRIORITY": level, "MESSAGE": message,
         }).to_string();
     }
     serde_json::json!({"SYSLOG_IDENTIFIER": identifier, "_UID": "0", "_PID": pid, "MESSAGE": message}).to_string()
@@ -48,11 +51,11 @@ fn classifies_bond_and_system_messages() {
         ("bonding: bond0: link status definitely down for interface eth2, disabling it", "port_lost"),
         ("bond0: now running without any active interface!", "no_active_port"),
         ("bond0: (slave eno1): link status definitely up, 1000 Mbps full duplex", NOTHING),
-        ("Linux version 6.12.117+deb13-cloud-amd64 (debian-kernel@lists.debian.org)", "started"),
-        ("softdog: Initiating system reboot", "watchdog_ran_out"),
-        ("INFO: task kworker/u8:2:1234 blocked for more than 120 seconds.", "hung_task"),
-        ("watchdog: BUG: soft lockup - CPU#3 stuck for 22s! [corosync:1234]", "kernel_fault"),
-        ("Out of memory: Killed process 1234 (corosync) total-vm:1kB", "out_of_memory"),
+        ("<5>Linux version 6.12.117+deb13-cloud-amd64 (debian-kernel@lists.debian.org)", "started"),
+        ("<2>softdog: Initiating system reboot", "watchdog_ran_out"),
+        ("<3>INFO: task kworker/u8:2:1234 blocked for more than 120 seconds.", "hung_task"),
+        ("<0>watchdog: BUG: soft lockup - CPU#3 stuck for 22s! [corosync:1234]", "kernel_fault"),
+        ("<3>Out of memory: Killed process 1234 (corosync) total-vm:1kB", "out_of_memory"),
         ("traps: pveproxy worker[1325] general protection fault ip:586c0552ddd8 sp:7ffefad846e0 error:0 in perl[a6dd8,586c054cb000+1ae000]", "process_crashed"),
         ("php[77]: segfault at 0 ip 1 sp 2 error 4 in pvestatd[1000+1000]", NOT_KEPT),
     ]);
@@ -67,7 +70,7 @@ fn keeps_every_warning_and_finds_its_card() {
         (3, "igc 0000:0c:00.0 enp12s0: PCIe link lost, device now detached", Some(Meaning::CardError), Some("enp12s0")),
         (3, "igc 0000:0c:00.0: probe with driver igc failed with error -13", Some(Meaning::CardError), None),
     ] {
-        let with = |priority: u8| read(&entry("kernel", message).replacen('{', &format!(r#"{{"PRIORITY":"{priority}","#), 1)).value.events;
+        let with = |priority: u8| read(&entry("kernel", &format!("<{priority}>{message}"))).value.events;
         let [event] = with(priority).try_into().unwrap();
         assert_eq!((event.meaning, event.card.as_ref().map(|name| name.as_str())), (meaning, card), "{message}");
         assert_eq!(with(6), [], "{message}");
@@ -76,7 +79,7 @@ fn keeps_every_warning_and_finds_its_card() {
 
 #[test]
 fn returned_frame_names_the_bridge_port() {
-    let line = "vmbr0: received packet on bond0 with own address as source address (addr:00:1c:73:aa:01:10, vlan:30)";
+    let line = "<4>vmbr0: received packet on bond0 with own address as source address (addr:00:1c:73:aa:01:10, vlan:30)";
     assert_eq!(meaning("kernel", line), ("own_frame_returned".to_owned(), Some("bond0".to_owned())));
 }
 
@@ -114,7 +117,7 @@ fn classifies_messages_of_every_driver() {
         ]),
         ("card_hung", &[
             "e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:",
-            "NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out",
+            "<4>NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out",
             "e1000e 0000:00:1f.6 eno1: NETDEV WATCHDOG: CPU: 3: transmit queue 1 timed out 5376 ms",
         ]),
     ] {

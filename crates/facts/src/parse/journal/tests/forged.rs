@@ -9,7 +9,7 @@ fn assert_no_meaning(sender: &str, message: &str) {
     let event = parse_line(&entry(sender, message)).unwrap().event;
     let meaning = event.and_then(|event| event.meaning);
     let is_harmless = meaning.is_none() || meaning == Some(Meaning::NotOfHost);
-    assert!(is_harmless || (meaning == Some(Meaning::HungTask) && message.starts_with("INFO: task ")), "{message}");
+    assert!(is_harmless || (meaning == Some(Meaning::HungTask) && message.starts_with("<3>INFO: task ")), "{message}");
 }
 
 /// Whether a line counts, the name that it claims, and its other fields.
@@ -93,7 +93,7 @@ fn trusted_fields_must_confirm_the_sender() {
         } else {
             "Rebooting."
         };
-        let line = format!(r#"{{"SYSLOG_IDENTIFIER":"{name}","MESSAGE":"{message}",{fields}}}"#);
+        let line = format!(r#"{{"SYSLOG_IDENTIFIER":"{name}","PRIORITY":"2","MESSAGE":"{message}",{fields}}}"#);
         assert_eq!(parse_line(&line).unwrap().event.is_some(), counts, "{line}");
     }
 }
@@ -124,11 +124,11 @@ fn names_in_kernel_lines_have_no_meaning() {
         let process = &process[..process.len().min(15)];
         assert_no_meaning(
             "kernel",
-            &format!("{process} invoked oom-killer: gfp_mask=0xcc0"),
+            &format!("<4>{process} invoked oom-killer: gfp_mask=0xcc0"),
         );
         assert_no_meaning(
             "kernel",
-            &format!("INFO: task {process}:77 blocked for more than 120 seconds."),
+            &format!("<3>INFO: task {process}:77 blocked for more than 120 seconds."),
         );
         for file in texts {
             assert_no_meaning(
