@@ -118,7 +118,7 @@ pub struct Interface {
     pub tunnel_source: Option<IpAddr>,
     /// Whether Open vSwitch creates the interface.
     pub is_ovs: bool,
-    /// The remaining options. `None` in the reports of older agents, and without a stanza.
+    /// The remaining options. `None` without a stanza.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<Box<Details>>,
 }

@@ -37,16 +37,8 @@ fn max_prefix_len(address: IpAddr) -> u8 {
 
 /// Sets each link's addresses to those that it has after the change.
 pub(super) fn assign(change: &Change<'_>, links: &mut Links<'_>) {
-    // Older agents report no prefixes. An address that moves or changes probably keeps its own.
-    let all = change
-        .running
-        .links
-        .values()
-        .flat_map(|link| global_addresses(link));
-    let networks: BTreeSet<IpNet> = all.filter_map(connected_network).collect();
-
     for (name, link) in &mut links.by_name {
-        let addresses = planned_addresses(change, name, link, &networks);
+        let addresses = planned_addresses(change, name, link);
         if link.addresses.is_some() || !addresses.is_empty() {
             link.addresses = Some(addresses);
         }
@@ -54,12 +46,7 @@ pub(super) fn assign(change: &Change<'_>, links: &mut Links<'_>) {
 }
 
 /// Returns the addresses that the link has after the change.
-fn planned_addresses(
-    change: &Change<'_>,
-    name: &str,
-    link: &Link,
-    networks: &BTreeSet<IpNet>,
-) -> Vec<Address> {
+fn planned_addresses(change: &Change<'_>, name: &str, link: &Link) -> Vec<Address> {
     let declared = change.next.addresses_of(name);
     let declares_any = !declared.is_empty();
 
@@ -87,13 +74,9 @@ fn planned_addresses(
         return addresses;
     }
 
-    let is_from_old_agent = change
-        .next
-        .stanza(name)
-        .is_some_and(|stanza| stanza.details.is_none());
     for conf in declared {
         if let Some(new) = pending.remove(&conf.address) {
-            addresses.push(new_address(new, is_from_old_agent.then_some(networks)));
+            addresses.push(new_address(new));
         }
     }
     addresses
@@ -143,19 +126,18 @@ fn updated_address(running: &Address, declared: &ConfAddress) -> Address {
         (Some(_), _) if declared.peer == running.peer => running.clone(),
         _ => Address {
             scope: running.scope.clone(),
-            ..new_address(declared, None)
+            ..new_address(declared)
         },
     }
 }
 
-/// Returns a new address. Without a prefix, it takes that of the network in `known` that it is in.
-fn new_address(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Address {
+/// Returns a new address. Without a prefix, it is a host address.
+fn new_address(declared: &ConfAddress) -> Address {
     let address = declared.address;
     let host = max_prefix_len(address);
     let prefix_len = declared
         .prefix_len
-        .or_else(|| guess_prefix(address, known?));
-    let prefix_len = prefix_len.filter(|length| *length <= host && declared.peer.is_none());
+        .filter(|length| *length <= host && declared.peer.is_none());
 
     let is_link_local = matches!(address, IpAddr::V6(v6) if v6.is_unicast_link_local());
     let scope = match (address.is_loopback(), is_link_local) {
@@ -169,13 +151,6 @@ fn new_address(declared: &ConfAddress, known: Option<&BTreeSet<IpNet>>) -> Addre
         peer: declared.peer,
         scope: Some(scope.to_owned()),
     }
-}
-
-/// Returns the prefix length of the smallest network in `known` that contains the address.
-fn guess_prefix(address: IpAddr, known: &BTreeSet<IpNet>) -> Option<u8> {
-    (0..=max_prefix_len(address)).rev().find(|length| {
-        IpNet::new(address, *length).is_ok_and(|network| known.contains(&network.trunc()))
-    })
 }
 
 /// Whether a running address that the files do not have comes from the kernel, DHCP, a routing
@@ -218,7 +193,8 @@ fn may_be_added_by_script(
     declares_any: bool,
 ) -> bool {
     let is_host = address.prefix_len == Some(max_prefix_len(address.address));
-    (change.next.up.contains_key(name) && change.next.is_opaque(name)) || (declares_any && is_host)
+    (change.next.up.contains_key(name) && change.next.runs_script(name))
+        || (declares_any && is_host)
 }
 
 /// Whether an IPv6 address looks like one from SLAAC, which the kernel runs without any stanza. Its

@@ -163,7 +163,7 @@ fn planned_ports(
 fn has_scripted_vlan_table(change: &Change<'_>, bridge: &str, port: &str) -> bool {
     let (next, current) = (&change.next, &change.current);
     let has_vids = !bridge_vids(next, bridge).is_empty() || !bridge_vids(next, port).is_empty();
-    let is_scripted = (next.is_opaque(bridge) || next.is_opaque(port)) && !has_vids;
+    let is_scripted = (next.runs_script(bridge) || next.runs_script(port)) && !has_vids;
     let keeps_vids = bridge_vids(next, bridge) == bridge_vids(current, bridge)
         && bridge_vids(next, port) == bridge_vids(current, port);
     (next.hooked_tables.contains(port) || is_scripted) && keeps_vids

@@ -109,14 +109,6 @@ impl<'a> Files<'a> {
         self.stanza(name)?.details.as_deref()
     }
 
-    /// Whether the stanza has unknown effects: it runs a script, or an older agent has parsed it.
-    pub(super) fn is_opaque(&self, name: &str) -> bool {
-        self.stanzas.contains_key(name)
-            && self
-                .details(name)
-                .is_none_or(|details| details.hooks.has_unknown)
-    }
-
     /// Whether the stanza has a command with unknown effects.
     pub(super) fn runs_script(&self, name: &str) -> bool {
         self.details(name)
@@ -172,8 +164,7 @@ impl<'a> Files<'a> {
             _ => {}
         }
 
-        let is_old_ovs = details.is_none() && stanza.is_some_and(|stanza| stanza.is_ovs);
-        if is_old_ovs || link.is_some_and(|link| link.kind.is_none()) {
+        if link.is_some_and(|link| link.kind.is_none()) {
             return Kind::Existing;
         }
 
@@ -184,9 +175,7 @@ impl<'a> Files<'a> {
             return Kind::Virtual { kind, peer };
         }
 
-        // Older agents take every `bridge-` option for a bridge, also on a VXLAN.
-        let is_vxlan = link.is_some_and(|link| link.kind.as_deref() == Some("vxlan"));
-        if stanza.is_some_and(|stanza| stanza.bridge.is_some()) && !is_vxlan {
+        if stanza.is_some_and(|stanza| stanza.bridge.is_some()) {
             Kind::Bridge
         } else if stanza.is_some_and(|stanza| stanza.bond.is_some()) {
             Kind::Bond
@@ -312,11 +301,6 @@ impl<'a> Files<'a> {
         self.applied.push((name, interface));
         let addresses = self.addresses.entry(name).or_default();
         let Some(details) = &interface.details else {
-            addresses.extend(interface.addresses.iter().map(|address| ConfAddress {
-                address: *address,
-                prefix_len: None,
-                peer: None,
-            }));
             return;
         };
         addresses.extend(&details.addresses);

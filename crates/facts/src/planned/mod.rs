@@ -151,7 +151,11 @@ impl Change<'_> {
         option: impl Fn(&Details) -> Option<T>,
         running: Option<T>,
     ) -> Option<T> {
-        self.setting(name, option, running.filter(|_| self.next.is_opaque(name)))
+        self.setting(
+            name,
+            option,
+            running.filter(|_| self.next.runs_script(name)),
+        )
     }
 }
 

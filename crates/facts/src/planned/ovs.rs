@@ -17,15 +17,6 @@ type Ports<'a> = BTreeMap<&'a str, OvsPort>;
 /// runs nor is configured.
 pub(super) fn plan(change: &Change<'_>, running: Option<&Ovs>) -> Option<Ovs> {
     let next = &change.next;
-    // Older agents do not report the options.
-    if next
-        .applied
-        .iter()
-        .any(|(_, stanza)| stanza.is_ovs && stanza.details.is_none())
-    {
-        return running.cloned();
-    }
-
     let mut declared = declared_bridges(change);
     if declared.is_empty() && running.is_none() {
         return None;
@@ -106,7 +97,7 @@ fn planned_bridge<'a>(
             files.stanza(port_name).is_some_and(|stanza| stanza.is_ovs)
                 || files.masters.contains_key(port_name)
         });
-        let is_foreign = change.next.hooked.contains(port_name) || change.next.is_opaque(name);
+        let is_foreign = change.next.hooked.contains(port_name) || change.next.runs_script(name);
         if is_guest_interface(port_name) || (is_foreign && !is_declared) {
             ports.entry(port_name).or_insert_with(|| port.clone());
         }
