@@ -21,7 +21,6 @@ use crate::network_test::setting::StateFile;
 const TIMES_SAVED_EVERY: Duration = Duration::from_secs(1_800);
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default)]
 struct Saved {
     cards: Vec<WorkingCard>,
     proofs: Vec<PortProof>,

@@ -19,16 +19,13 @@ pub struct HistoryLine {
 /// A journal entry. A newer agent can send more fields.
 #[derive(Deserialize)]
 struct JournalJson {
-    #[serde(default)]
     time: Option<Timestamp>,
-    #[serde(default)]
     identifier: Option<String>,
     message: String,
 }
 
 #[derive(Deserialize)]
 struct ChangeJson {
-    #[serde(default)]
     at: Option<Timestamp>,
     family: String,
     sentence: String,

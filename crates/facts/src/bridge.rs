@@ -60,7 +60,6 @@ pub struct LearntAddresses {
     pub vlan: Option<VlanId>,
     /// It is 0 for a tunnel that has received frames at some time, but knows no address.
     pub addresses: u32,
-    #[serde(default)]
     pub silence: Silence,
 }
 

@@ -25,7 +25,7 @@ pub struct CorosyncConfFiles {
     pub cluster: Option<CorosyncConf>,
     /// `/etc/corosync/corosync.conf`, the one that corosync reads.
     pub local: Option<CorosyncConf>,
-    /// `None` in a captured tree, and from an agent that is too old to check it.
+    /// `None` in a captured tree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<NextStart>,
 }

@@ -90,7 +90,6 @@ pub struct GuestConfig {
     pub conflict: Option<OptionConflict>,
     /// The whole configuration after its pending changes. `None` if they change nothing here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "next_start")]
     pub pending: Option<Box<GuestConfig>>,
 }
 

@@ -28,7 +28,6 @@ pub struct Ha {
     pub lrm: BTreeMap<NodeName, LrmStatus>,
     /// `/etc/pve/ha/manager_status`; `None` where HA was never used.
     pub manager: Option<ManagerStatus>,
-    #[serde(default)]
     pub config: HaConfig,
     /// Commands that no master has processed yet: `migrate vm:100 pve2`, `disarm-ha freeze`. The
     /// master polls every 10 s.
@@ -107,7 +106,7 @@ impl Ha {
         self.manager.as_ref()?.master_node.as_ref()
     }
 
-    /// Whether the cluster has a live master. `None` if unknown; older agents do not report it.
+    /// Whether the cluster has a live master. `None` if unknown.
     pub fn has_master(&self) -> Option<bool> {
         Some(!self.manager.as_ref()?.is_old?)
     }

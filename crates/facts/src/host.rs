@@ -32,12 +32,9 @@ pub struct PortTraffic {
     pub name: IfaceName,
     pub rx_bytes: u64,
     pub tx_bytes: u64,
-    #[serde(default)]
     pub rx_packets: u64,
-    #[serde(default)]
     pub tx_packets: u64,
     /// The frames that the card dropped because its buffers were full.
-    #[serde(default)]
     pub rx_missed: u64,
 }
 

@@ -273,7 +273,7 @@ mod tests {
     #[test]
     fn learnt_addresses_wait_only_if_no_vlan_changes_its_state() {
         let bridges = |rows: &[(u16, u32)]| {
-            let row = |(vlan, count): &(u16, u32)| json!({"port": "bond0", "vlan": vlan, "addresses": count});
+            let row = |(vlan, count): &(u16, u32)| json!({"port": "bond0", "vlan": vlan, "addresses": count, "silence": "none"});
             let seen: Vec<Value> = rows.iter().map(row).collect();
             let json = json!([{"name": "vmbr0", "ports": [], "seen": seen}]).to_string();
             let at = jiff::Timestamp::UNIX_EPOCH;

@@ -13,10 +13,8 @@ use crate::word::words;
 pub struct Ovs {
     pub bridges: Vec<OvsBridge>,
     /// The run-time state of the bonds. `None` if ovs-vswitchd was not queried or did not answer.
-    #[serde(default)]
     pub bonds: Option<Vec<OvsBond>>,
     /// The addresses that the bridges have learnt, by interface. Those of guests have no rows.
-    #[serde(default)]
     pub seen: Vec<LearntAddresses>,
 }
 

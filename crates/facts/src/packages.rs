@@ -18,13 +18,10 @@ pub struct Packages {
     pub installed_at: BTreeMap<String, Timestamp>,
     /// Packages left by an interrupted upgrade, which may keep the node from booting. Covers all
     /// packages, not only the relevant ones. `None` if dpkg's list was not read.
-    #[serde(default)]
     pub unsettled: Option<Vec<UnsettledPackage>>,
     /// The number of half-installed packages that were omitted from `unsettled` to limit its size.
-    #[serde(default)]
     pub unsettled_not_kept: u32,
     /// The relevant packages that are held back from upgrades.
-    #[serde(default)]
     pub on_hold: BTreeSet<String>,
     /// The new version of each package that an upgrade would install, relevant or not. `None` if
     /// Proxmox VE's list of updates is missing or unreadable.

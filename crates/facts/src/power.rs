@@ -204,7 +204,6 @@ pub struct SystemdState {
 pub struct Jobs {
     pub listed: Vec<SystemdJob>,
     /// The number of jobs omitted from `listed` to limit its size.
-    #[serde(default)]
     pub not_kept: u32,
 }
 

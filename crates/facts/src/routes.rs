@@ -13,7 +13,6 @@ use crate::name::{IfaceName, NodeName, is_guest_interface};
 pub const MAX_ROUTES: usize = 1_024;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Routes {
     /// The main table, without link-local and multicast routes. It shows the alternatives to a
     /// lookup, and covers destinations that only other nodes know.
@@ -33,7 +32,7 @@ pub struct Routes {
     /// Whether the kernel skips routes whose interface has no carrier
     /// (`ignore_routes_with_linkdown`). Otherwise a pulled cable does not activate a backup route.
     pub ignores_dead_links: bool,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub zones: Vec<RoutedZone>,
 }
 

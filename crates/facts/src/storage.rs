@@ -138,7 +138,6 @@ pub struct ReplicationJob {
     /// The longest time between two planned runs. `None` if the schedule is not understood.
     pub interval_minutes: Option<u32>,
     /// Only the guest's own node knows this. It is empty if the job has not run, or if it is unreadable.
-    #[serde(default)]
     pub state: ReplicationState,
 }
 

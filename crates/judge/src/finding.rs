@@ -76,14 +76,12 @@ pub struct Finding {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub suspects: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
-    #[serde(rename = "takes")]
     pub impact: BTreeSet<Element>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
     /// Instructions to undo the remedy. Empty if the remedy changes nothing.
     pub undo: String,
     /// The text for when the problem is over: `switch sw-b is back`.
-    #[serde(default)]
     pub recovery: String,
     #[serde(rename = "delay_ms")]
     pub delay: Delay,

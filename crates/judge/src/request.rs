@@ -55,7 +55,6 @@ pub struct Request {
     /// The action on the nodes.
     pub action: Action,
     /// The targets that are not nodes, such as a switch or a corosync network.
-    #[serde(default, rename = "things")]
     pub elements: BTreeSet<Element>,
 }
 

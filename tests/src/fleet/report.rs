@@ -45,7 +45,12 @@ pub(super) fn measures(facts: &[v1::Fact], heartbeat: u64, now_ms: u64) -> Optio
 /// Returns the host fact of a node whose two ports each carry 200 Mbit/s.
 fn with_traffic(json: &str, now_ms: u64) -> Option<String> {
     let bytes = now_ms * 25_000;
-    let port = |name: &str| json!({"name": name, "rx_bytes": bytes, "tx_bytes": bytes});
+    let port = |name: &str| {
+        json!({
+            "name": name, "rx_bytes": bytes, "tx_bytes": bytes,
+            "rx_packets": 0, "tx_packets": 0, "rx_missed": 0,
+        })
+    };
     let mut host: Map<String, Value> = serde_json::from_str(json).ok()?;
     host.insert("uptime_s".to_owned(), (now_ms / 1_000).into());
     host.insert("traffic".to_owned(), json!([port("eno0"), port("eno1")]));

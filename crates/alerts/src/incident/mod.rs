@@ -130,7 +130,6 @@ pub enum IncidentStep {
     Closed {
         why: CloseReason,
         /// The impact since the fault last opened.
-        #[serde(default)]
         impact: Impact,
     },
     /// Records a journal event that a node reported late.

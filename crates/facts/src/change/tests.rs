@@ -298,7 +298,8 @@ fn changed_routes_are_not_events() {
     let routes = |gateway: &str| {
         let json = format!(
             r#"{{"table":[{{"destination":"0.0.0.0/0","metric":0,"origin":"daemon",
-                "next_hops":[{{"interface":"vmbr0","gateway":"{gateway}"}}]}}]}}"#
+                "next_hops":[{{"interface":"vmbr0","gateway":"{gateway}"}}]}}],
+                "lookups":[],"names":{{}},"neighbours":[],"ignores_dead_links":false}}"#
         );
         Fact::Routes(known(serde_json::from_str(&json).unwrap()))
     };

@@ -404,7 +404,6 @@ pub struct NodePast {
     /// When the node lost quorum, or its corosync. `None` once it has quorum again.
     pub lost_quorum_ms: Option<u64>,
     /// Whether the node had quorum when that was last known.
-    #[serde(default)]
     pub had_quorum: bool,
     /// When the node last got quorum back, and (below) when pmxcfs last answered again.
     pub regained_quorum_ms: Option<u64>,

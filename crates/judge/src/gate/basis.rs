@@ -64,7 +64,6 @@ impl BasisPiece<'_> {
 /// The stored form of a node.
 #[derive(Serialize, Deserialize)]
 struct NodeJson {
-    #[serde(rename = "hearing")]
     connection: ConnectionState,
     heard_at_ms: Option<u64>,
     boot_id: String,

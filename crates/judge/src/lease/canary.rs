@@ -54,7 +54,6 @@ pub struct Regression {
     /// The driver of each of the node's cards, under its old and its new name.
     pub drivers: BTreeMap<IfaceName, Option<String>>,
     /// The cards that were not in service before, under both names.
-    #[serde(default)]
     pub spare: BTreeSet<IfaceName>,
     pub damages: BTreeSet<Damage>,
 }

@@ -235,7 +235,6 @@ pub struct Lease {
     pub withdrawn_because: String,
     pub broken_by: Option<Attribution>,
     /// The number of notes that its owner added.
-    #[serde(default)]
     pub notes: u32,
     /// What the maintenance has changed. Filled in when the lease is over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

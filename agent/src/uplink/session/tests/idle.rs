@@ -90,9 +90,12 @@ fn ha(second: u64) -> Fact {
 
 fn host(second: u64) -> Fact {
     let load = |series| 0.5 + wavering(second, series) as f64 / 400.0;
-    let traffic = ["eno1", "eno2", "eno3", "eno4"].map(
-        |name| json!({"name": name, "rx_bytes": second * 40_321, "tx_bytes": second * 38_765}),
-    );
+    let traffic = ["eno1", "eno2", "eno3", "eno4"].map(|name| {
+        json!({
+            "name": name, "rx_bytes": second * 40_321, "tx_bytes": second * 38_765,
+            "rx_packets": 0, "tx_packets": 0, "rx_missed": 0,
+        })
+    });
     let value = json!({
         "uptime_s": second,
         "load": {"over_1_min": load(1), "over_5_min": load(2) / 2.0, "over_15_min": 0.41},

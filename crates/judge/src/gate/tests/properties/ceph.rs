@@ -18,7 +18,7 @@ pub(super) enum Ceph {
     None,
     /// Ceph runs on all nodes, and each has OSDs.
     Listed,
-    /// The agents are of an older version that does not report Ceph's daemons.
+    /// The agents could not list Ceph's daemons.
     Unlisted,
 }
 
