@@ -15,7 +15,6 @@ use proto::v1;
 use proto::v1::fleet_server::{Fleet, FleetServer};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::timeout;
-use tonic::codec::CompressionEncoding;
 use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
@@ -67,8 +66,6 @@ impl FleetService {
             refusals,
             without_hello: ConcurrencyLimit::new(MAX_WITHOUT_HELLO),
         })
-        // Older agents compress each message.
-        .accept_compressed(CompressionEncoding::Deflate)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
     }
 }
