@@ -44,7 +44,7 @@ impl Rule {
         let alert = match self.urgency {
             Urgency::AtOnce => "sent at once",
             Urgency::IfItLasts => "sent if it lasts",
-            Urgency::WeakPoint => "listed only in the weekly message",
+            Urgency::WeakPoint => "at most listed in the weekly message",
         };
         let maintenance = match self.maintenance {
             InMaintenance::Plan => "its predicted effects are not sent",

@@ -774,6 +774,7 @@ fn weekly_message_is_sent_even_without_alerts() {
         Element::Cluster,
         Severity::Warning,
     );
+    harness.opens(4, "node-kernel-errors", Element::Cluster, Severity::Info);
     harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
     let week = &harness.newly_pending.last().unwrap().message;
     expect![[r#"

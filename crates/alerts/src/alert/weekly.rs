@@ -9,6 +9,7 @@ use jiff::{Timestamp, ToSpan as _};
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, Incident};
+use judge::rule::node::node_kernel_errors;
 use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
 
@@ -75,7 +76,9 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     for incident in input.incidents.all() {
         if incident.is_weak_point() {
             let is_new = incident.opened_unix_ms() >= week.since_unix_ms;
-            if incident.is_open() && is_new && incident.lead.rule != collector_upkeep::RULE {
+            // Upkeep has its own lines. A container can choose the text of a kernel error.
+            let left_out = [collector_upkeep::RULE, node_kernel_errors::RULE];
+            if incident.is_open() && is_new && !left_out.contains(&incident.lead.rule) {
                 weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
             }
         } else if incident.is_open() {
