@@ -25,7 +25,7 @@ RestrictAddressFamilies=AF_PACKET
 const WARNING: &str = "\
 Each port gets one more MAC address in every VLAN in use. That can trip port security or a hoster's
 filter, and takes room in the switches' tables. Frame tests have not been tried on real switches yet.
-Nothing is sent before you run `quorate network test`. To see the addresses first, add --dry-run.";
+Frames are sent only when you run `quorate network test`. To see the addresses, add --dry-run.";
 
 /// Allows test frames on each port and VLAN, standby ports included; off by default
 ///
@@ -41,9 +41,6 @@ pub(crate) struct Args {
 enum FrameAction {
     /// Turns frame tests on, also after they have stopped, and restarts the agent
     Enable {
-        /// Also run them periodically, if all nodes allow that
-        #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(30..))]
-        every: Option<u32>,
         /// Test this port although its loss would cost quorum, a storage or a network
         #[arg(long = "port", value_name = "NAME", value_delimiter = ',')]
         ports: Vec<String>,
@@ -64,13 +61,9 @@ enum FrameAction {
 
 pub(crate) fn run(args: &Args) -> ExitCode {
     print_result(match &args.what {
-        FrameAction::Enable {
-            every,
-            ports,
-            place,
-        } => place
+        FrameAction::Enable { ports, place } => place
             .open("frame-tests enable")
-            .and_then(|place| enable(&place, *every, ports)),
+            .and_then(|place| enable(&place, ports)),
         FrameAction::Disable { place } => place
             .open("frame-tests disable")
             .and_then(|paths| disable(&paths)),
@@ -82,15 +75,10 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 /// Grants the agent `CAP_NET_RAW`, saves the setting with a new key, and restarts the agent.
 /// Returns the lines to print.
-fn enable(
-    place: &NodePaths,
-    every_s: Option<u32>,
-    ports: &[String],
-) -> anyhow::Result<Vec<String>> {
+fn enable(place: &NodePaths, ports: &[String]) -> anyhow::Result<Vec<String>> {
     let named = ports.iter().map(|port| IfaceName::new(port.as_str()));
     let mut setting = Setting {
         key: [0; 32],
-        every_s,
         named_ports: named.collect::<Result<_, _>>()?,
     };
     let filled = SystemRandom::new().fill(&mut setting.key);
@@ -139,14 +127,11 @@ fn status_lines(place: &NodePaths) -> Vec<String> {
     };
 
     let record = Record::load(&host, &place.state_dir).filter(|record| record.key == setting.key);
-    let state = match (record.and_then(|record| record.stopped), setting.every_s) {
-        (Some(stop), _) => format!(
+    let state = match record.and_then(|record| record.stopped) {
+        Some(stop) => format!(
             "Frame tests have stopped, because {stop}. To go on: quorate-agent frame-tests enable"
         ),
-        (None, Some(seconds)) => {
-            format!("Frame tests are on for this node, also every {seconds} s.")
-        }
-        (None, None) => "Frame tests are on for this node.".to_owned(),
+        None => "Frame tests are on for this node.".to_owned(),
     };
 
     let mut lines = vec![state];
@@ -178,7 +163,7 @@ mod tests {
         let args = Place::parse_from(["test", "--root", root.path().to_str().unwrap()]);
         let place = args.place.open("test").unwrap();
         let drop_in = root.path().join(DROP_IN_DIR).join(DROP_IN_FILE);
-        let said = enable(&place, None, &[]).unwrap().join("\n");
+        let said = enable(&place, &[]).unwrap().join("\n");
         assert!(said.contains("port security") && drop_in.exists(), "{said}");
 
         let record = Record {
@@ -188,8 +173,8 @@ mod tests {
         };
         record.save(&place.host(), &place.state_dir).unwrap();
         assert!(status_lines(&place)[0].contains("stopped"));
-        enable(&place, Some(600), &["eno4".to_owned()]).unwrap();
-        assert!(status_lines(&place)[0].contains("every 600 s"));
+        enable(&place, &["eno4".to_owned()]).unwrap();
+        assert!(status_lines(&place)[0].contains("are on"));
 
         disable(&place).unwrap();
         assert!(!drop_in.exists());

@@ -30,8 +30,8 @@ use crate::source::{self, Wake};
 const MAX_CEPH_PROBES: usize = 240;
 /// The limit for `/etc/pve` probes, each of which is one small read.
 const MAX_ETC_PVE_PROBES: usize = 600;
-/// The limit for the steps of frame tests. A run has three.
-const MAX_FRAME_STEPS: usize = 60;
+/// The limit for the steps of frame tests. A turn takes two at most, and over a second.
+const MAX_FRAME_STEPS: usize = 120;
 /// The limit for notifications. Each costs about a second of processor time.
 const MAX_NOTIFICATIONS: usize = 30;
 const RATE_WINDOW: Duration = Duration::from_secs(60);

@@ -69,7 +69,7 @@ pub(crate) enum TestError {
     Off,
     #[error("frame tests have stopped, because {0}")]
     Stopped(Stop),
-    #[error("{0} has stopped all frame tests, or is in the first test of a port")]
+    #[error("{0} has stopped all frame tests, or is testing a port")]
     Blocked(NodeName),
     #[error("{0} is not known")]
     Unknown(&'static str),
@@ -199,6 +199,9 @@ pub(crate) struct Tester {
     setting: Option<Setting>,
     record: Record,
     endpoints: Vec<Endpoint>,
+    /// The ports that have kept their link after an announcement. Each may send once.
+    announced: BTreeSet<IfaceName>,
+    turns: Vec<steps::Turn>,
     tested: BTreeMap<IfaceName, TestedPort>,
     session: Option<Session>,
 }
@@ -222,6 +225,8 @@ impl Tester {
             setting: None,
             record: record.unwrap_or_default(),
             endpoints: Vec::new(),
+            announced: BTreeSet::new(),
+            turns: Vec::new(),
             tested: BTreeMap::new(),
             session: None,
         };
@@ -241,13 +246,9 @@ impl Tester {
         publish(self.fact());
 
         loop {
-            let interval = self.round_interval();
-            let due = self
-                .last_round
-                .map_or(self.started + FIRST_ROUND, |at| at + interval);
             let wait = match self.session {
                 Some(_) => session::PACE,
-                None => due.saturating_duration_since(Instant::now()),
+                None => self.time_until_round(),
             };
 
             match self.requests.recv_timeout(wait) {
@@ -280,6 +281,14 @@ impl Tester {
 
     fn sees_trouble(&self) -> bool {
         self.echoes.is_undecided() || self.echoes.has_failure() || !self.returned_guests.is_empty()
+    }
+
+    fn time_until_round(&self) -> Duration {
+        let due = match self.last_round {
+            Some(at) => at + self.round_interval(),
+            None => self.started + FIRST_ROUND,
+        };
+        due.saturating_duration_since(Instant::now())
     }
 
     fn round_interval(&self) -> Duration {
@@ -322,9 +331,14 @@ impl Tester {
         let mut answer = StepAnswer::default();
         match step {
             Step::Echo => self.run_requested_echoes(),
-            Step::Try { port } => self.run_first_port_test(&port)?,
+            Step::Announce { port } => self.announce(&port)?,
             Step::Listen { run, ports } => answer.listening = self.listen(run, ports)?,
-            Step::Send { run, listening } => answer.flows = self.send(run, &listening)?,
+            Step::Continue { run } => self.continue_run(run)?,
+            Step::Send {
+                run,
+                port,
+                listening,
+            } => answer.flows = self.send(run, &port, &listening)?,
             Step::Finish {
                 run,
                 senders,
@@ -359,19 +373,14 @@ impl Tester {
         Snapshot::of(&self.options.latest_facts, Family::ALL)
     }
 
-    /// Rereads root's setting for frame tests. Enabling the tests again ends a stop, and makes
-    /// every port wait for a first test.
+    /// Rereads root's setting for frame tests. Enabling the tests again ends a stop.
     fn load_setting(&mut self) {
         self.setting = Setting::load(&self.host(), &self.options.state_dir);
         if let Some(setting) = &self.setting
             && setting.key != self.record.key
         {
-            self.record = Record {
-                key: setting.key,
-                arrivals: std::mem::take(&mut self.record.arrivals),
-                received: std::mem::take(&mut self.record.received),
-                ..Record::default()
-            };
+            self.record.key = setting.key;
+            self.record.stopped = None;
         }
     }
 
@@ -548,7 +557,6 @@ impl Tester {
                 name: name.clone(),
                 mac,
                 aggregate: aggregate.clone(),
-                is_tried: self.record.tried.contains(name),
                 is_named: setting.named_ports.contains(name),
                 has_received: self.record.received.contains(name),
             });
@@ -571,11 +579,13 @@ impl Tester {
     }
 
     /// Returns the current results of the echo tests and the frame tests.
-    fn fact(&self) -> Fact {
+    fn fact(&mut self) -> Fact {
+        self.review_turns();
+
         let frames = self.setting.as_ref().map(|setting| FrameTests {
-            every_s: setting.every_s,
             ports: self.test_ports(setting),
             stopped: self.record.stopped.clone(),
+            shut_port: self.record.shut_port.clone(),
             arrivals: self.arrivals(),
         });
         Fact::Tests(Reading::Known {

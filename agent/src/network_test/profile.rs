@@ -79,7 +79,7 @@ impl Profile {
 pub(super) struct FrameProfile {
     /// The key for the tokens of the frames to this node.
     pub(super) key: Key,
-    /// Whether the node has stopped all tests, or is in the first test of a port.
+    /// Whether the node has stopped all tests, or one of its ports has the turn to send.
     pub(super) is_blocking: bool,
     /// The networks of the node's running guests, which the other nodes test too.
     pub(super) guest_networks: GuestNetworks,

@@ -20,7 +20,7 @@ const BATCH_FRAMES: usize = 5;
 pub(super) const PACE: Duration = Duration::from_millis(10);
 /// The interval at which links are checked.
 const WATCH_INTERVAL: Duration = Duration::from_millis(20);
-/// The time after which a session ends although the collector has not finished it.
+/// The time after which a session ends, unless the collector continues it.
 const MAX_DURATION: Duration = Duration::from_secs(60);
 /// The maximum number of different frames that a port stores, and that it reads at once.
 const MAX_FRAMES: usize = 16_384;
@@ -35,6 +35,11 @@ struct Port {
 /// Reads the kernel's count of a port's carrier changes.
 pub(super) fn carrier_changes(port: &IfaceName) -> Option<String> {
     std::fs::read_to_string(format!("/sys/class/net/{port}/carrier_changes")).ok()
+}
+
+pub(super) fn has_carrier(port: &IfaceName) -> bool {
+    let carrier = std::fs::read_to_string(format!("/sys/class/net/{port}/carrier"));
+    carrier.is_ok_and(|carrier| carrier.trim() == "1")
 }
 
 /// The links that must survive a test.
@@ -92,7 +97,7 @@ pub(super) struct Session {
     ports: BTreeMap<IfaceName, Port>,
     latest_facts: LatestFacts,
     links: Links,
-    began: Instant,
+    ends_at: Instant,
     links_checked_at: Instant,
 }
 
@@ -142,7 +147,7 @@ impl Session {
             ports,
             latest_facts: latest_facts.clone(),
             links,
-            began: Instant::now(),
+            ends_at: Instant::now() + MAX_DURATION,
             links_checked_at: Instant::now(),
         })
     }
@@ -157,12 +162,18 @@ impl Session {
         }
     }
 
+    /// Extends the session for the turn of another port. Fails if a link was lost.
+    pub(super) fn extend(&mut self) -> Result<(), TestError> {
+        self.ends_at = Instant::now() + MAX_DURATION;
+        self.check_links()
+    }
+
     /// Stores the frames that have arrived, and checks the links if that is due.
     pub(super) fn poll(&mut self) -> Result<(), TestError> {
         if self.links_checked_at.elapsed() >= WATCH_INTERVAL {
             self.check_links()?;
         }
-        if self.began.elapsed() > MAX_DURATION {
+        if Instant::now() > self.ends_at {
             return Err(TestError::NoRun);
         }
 
@@ -189,19 +200,14 @@ impl Session {
         Ok(())
     }
 
-    /// Sends the frames of all ports side by side.
-    pub(super) fn send(
-        &mut self,
-        queues: &BTreeMap<&IfaceName, Vec<Frame>>,
-    ) -> Result<(), TestError> {
-        let longest = queues.values().map(Vec::len).max().unwrap_or_default();
-        for start in (0..longest).step_by(BATCH_FRAMES) {
+    /// Sends frames on one port, and goes on receiving and watching the links.
+    pub(super) fn send(&mut self, name: &IfaceName, frames: &[Frame]) -> Result<(), TestError> {
+        for batch in frames.chunks(BATCH_FRAMES) {
             self.poll()?;
-            for (name, port) in &self.ports {
-                let queue = queues.get(name).into_iter().flatten();
-                for frame in queue.skip(start).take(BATCH_FRAMES) {
-                    port.socket.send(&frame.to_wire())?;
-                }
+
+            let port = self.ports.get(name).ok_or(TestError::NoRun)?;
+            for frame in batch {
+                port.socket.send(&frame.to_wire())?;
             }
             sleep(PACE);
         }

@@ -17,7 +17,6 @@ pub(crate) type Key = [u8; 32];
 pub(crate) struct Setting {
     /// Random, and new each time that root enables the tests.
     pub(crate) key: Key,
-    pub(crate) every_s: Option<u32>,
     /// The ports that are tested although the cluster cannot spare them.
     pub(crate) named_ports: BTreeSet<IfaceName>,
 }
@@ -25,10 +24,11 @@ pub(crate) struct Setting {
 /// The progress and results of frame tests.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Record {
-    /// The key of the setting that `tried` and `stopped` belong to.
+    /// The key of the setting that `stopped` belongs to.
     pub(crate) key: Key,
-    pub(crate) tried: BTreeSet<IfaceName>,
     pub(crate) stopped: Option<Stop>,
+    /// The port that lost its link in a test, until it has one again.
+    pub(crate) shut_port: Option<IfaceName>,
     pub(crate) arrivals: Vec<Arrival>,
     /// The ports at which a test frame has ever arrived.
     #[serde(default)]

@@ -1,6 +1,6 @@
 //! The steps of frame tests, each with the checks that make it safe.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, NodeName};
@@ -11,23 +11,32 @@ use health::topology::endpoints::MAX_ENDPOINTS;
 
 use super::frames::{self, BURSTS, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};
-use super::session::{Session, carrier_changes};
+use super::session::{Session, carrier_changes, has_carrier};
 use super::setting::StateFile as _;
 use super::{Cluster, TestError, TestedPort, Tester};
 
 /// How often each frame is sent, and the pause before it is sent again.
 const REPEATS: usize = 4;
 const REPEAT_PAUSE: Duration = Duration::from_millis(100);
-/// How long links are watched after the last frame of a run, and of a port's first test.
-const AFTER_RUN: Duration = Duration::from_secs(1);
-const AFTER_FIRST_TEST: Duration = Duration::from_secs(5);
+/// How long a port keeps its turn after its last frame, so that a switch can react. Port security
+/// reacts to a new address.
+const AFTER_ANNOUNCEMENT: Duration = Duration::from_secs(5);
+const AFTER_FLOWS: Duration = Duration::from_secs(1);
+/// How long after the start of its turn a port's lost link is still blamed on the test.
+const SLOW_SWITCH: Duration = Duration::from_secs(20);
 
-/// The frames that each port sends, in order.
-type Queues<'a> = BTreeMap<&'a IfaceName, Vec<Frame>>;
+/// A port that has sent frames lately.
+#[derive(Debug)]
+pub(super) struct Turn {
+    port: IfaceName,
+    began: Instant,
+    carrier_changes: Option<String>,
+}
 
 impl Tester {
     /// Reads all profiles again, and fails unless every node allows frames now.
     fn prepare(&mut self) -> Result<(Cluster, FrameProfile), TestError> {
+        self.review_turns();
         let cluster = self.refresh_profiles(true)?;
         if let Some(stop) = &self.record.stopped {
             return Err(TestError::Stopped(stop.clone()));
@@ -74,19 +83,69 @@ impl Tester {
 
         self.session = None;
         if let TestError::Stopped(stop) = &error {
-            tracing::warn!("{error}");
-            if let Err(unsaved) = self.set_stop(Some(stop.clone())) {
-                tracing::warn!("cannot record the stop: {}", error_chain(&unsaved));
-            }
+            self.stop_all_tests(stop.clone());
         }
         Err(error)
     }
 
-    /// Shows the switch one port's test address in each VLAN, and waits for port security to act.
+    fn stop_all_tests(&mut self, stop: Stop) {
+        tracing::warn!("frame tests have stopped, because {stop}");
+        if let Err(error) = self.set_stop(Some(stop)) {
+            tracing::warn!("cannot record the stop: {}", error_chain(&error));
+        }
+    }
+
+    /// Notices a port that has lost its link in its turn or soon after. Forgets it once it has a link,
+    /// so that no later loss is blamed on the test.
+    pub(super) fn review_turns(&mut self) {
+        for turn in std::mem::take(&mut self.turns) {
+            if carrier_changes(&turn.port) != turn.carrier_changes {
+                self.record.shut_port = Some(turn.port.clone());
+                self.stop_all_tests(Stop::Carrier(turn.port));
+            } else if turn.began.elapsed() < SLOW_SWITCH {
+                self.turns.push(turn);
+            }
+        }
+
+        let repaired = self.record.shut_port.take_if(|port| has_carrier(port));
+        if repaired.is_some()
+            && let Err(error) = self.record.save(&self.host(), &self.options.state_dir)
+        {
+            tracing::warn!("cannot record the repair: {}", error_chain(&error));
+        }
+    }
+
+    /// Calls `send` while no other port in the cluster can send. All frames are sent this way.
     ///
     /// The node blocks the others in `/etc/pve` before it looks whether one of them blocks it. So two
-    /// first tests never overlap, whatever the collector asks, and a crash leaves all tests stopped.
-    pub(super) fn run_first_port_test(&mut self, port: &IfaceName) -> Result<(), TestError> {
+    /// turns never overlap, whatever the collector asks, and a crash leaves all tests stopped.
+    fn take_turn(
+        &mut self,
+        port: &IfaceName,
+        send: impl FnOnce(&mut Session) -> Result<(), TestError>,
+    ) -> Result<(), TestError> {
+        let unfinished = Some(Stop::Unfinished(port.clone()));
+        let sent = self.set_stop(unfinished.clone()).and_then(|()| {
+            let cluster = self.refresh_profiles(true)?;
+            self.ensure_no_peer_blocks(&cluster.own)?;
+
+            self.turns.push(Turn {
+                port: port.clone(),
+                began: Instant::now(),
+                carrier_changes: carrier_changes(port),
+            });
+            self.in_session(send)
+        });
+
+        if self.record.stopped == unfinished {
+            self.set_stop(None)?;
+        }
+        sent
+    }
+
+    /// Shows the switch one port's test address in each VLAN, and waits for port security to act.
+    /// The switches also learn the address, so they need not flood the frames to it.
+    pub(super) fn announce(&mut self, port: &IfaceName) -> Result<(), TestError> {
         self.session = None;
         let (cluster, own) = self.prepare()?;
 
@@ -103,46 +162,23 @@ impl Tester {
             return Err(TestError::NotInUse(port.clone()));
         }
 
-        let unfinished = Some(Stop::Unfinished(port.clone()));
-        let tried = self
-            .set_stop(unfinished.clone())
-            .and_then(|()| self.send_first_frames(&cluster.own, &own, port, queue));
-
-        self.session = None;
-        if tried.is_ok() {
-            self.record.tried.insert(port.clone());
-        }
-        if self.record.stopped == unfinished {
-            self.set_stop(None)?;
-        }
-        tried
-    }
-
-    /// Sends the frames of a port's first test unless a peer blocks it, and then watches the links.
-    fn send_first_frames(
-        &mut self,
-        node: &NodeName,
-        own: &FrameProfile,
-        port: &IfaceName,
-        queue: Vec<Frame>,
-    ) -> Result<(), TestError> {
-        self.refresh_profiles(true)?;
-        self.ensure_no_peer_blocks(node)?;
-
         let senders = BTreeSet::from([port.clone()]);
         let facts = &self.options.latest_facts;
         self.session = Some(Session::open(0, senders, &own.endpoints, facts)?);
-
-        let queues = BTreeMap::from([(port, queue)]);
-        self.in_session(|session| {
+        let sent = self.take_turn(port, |session| {
             for _ in 0..REPEATS {
-                session.send(&queues)?;
+                session.send(port, &queue)?;
             }
-            session.wait(AFTER_FIRST_TEST)
-        })
+            session.wait(AFTER_ANNOUNCEMENT)
+        });
+        self.session = None;
+
+        sent?;
+        self.announced.insert(port.clone());
+        Ok(())
     }
 
-    /// Begins a run on those of `ports` that have had their first test, and returns them.
+    /// Begins a run on those of `ports` that were announced, and returns them.
     pub(super) fn listen(
         &mut self,
         run: u64,
@@ -151,12 +187,23 @@ impl Tester {
         self.session = None;
         let (_, own) = self.prepare()?;
 
-        ports.retain(|port| self.record.tried.contains(port));
+        ports.retain(|port| self.announced.contains(port));
         ports.retain(|port| own.endpoints.iter().any(|endpoint| endpoint.port == *port));
 
         let facts = &self.options.latest_facts;
         self.session = Some(Session::open(run, ports.clone(), &own.endpoints, facts)?);
         Ok(ports)
+    }
+
+    /// Keeps a run open for the next port's turn.
+    pub(super) fn continue_run(&mut self, run: u64) -> Result<(), TestError> {
+        self.senders(run)?;
+
+        // A run can take minutes. No frame is under way now, so none is missed meanwhile.
+        if self.time_until_round().is_zero() {
+            self.run_echoes();
+        }
+        self.in_session(Session::extend)
     }
 
     /// Returns the ports that send in this run.
@@ -165,14 +212,18 @@ impl Tester {
         Ok(session.ok_or(TestError::NoRun)?.senders.clone())
     }
 
-    /// Sends the test frames of a run to the `listening` ports of other nodes, and returns the
+    /// Sends the test frames of one port to the `listening` ports of other nodes, and returns the
     /// flows that were sent.
     pub(super) fn send(
         &mut self,
         run: u64,
+        port: &IfaceName,
         listening: &BTreeSet<PortId>,
     ) -> Result<Vec<Flow>, TestError> {
-        let senders = self.senders(run)?;
+        if !self.senders(run)?.contains(port) || !self.announced.remove(port) {
+            return Err(TestError::NotInUse(port.clone()));
+        }
+
         // The other nodes have updated their profiles when they began to listen.
         let (cluster, own) = self.prepare()?;
 
@@ -188,22 +239,22 @@ impl Tester {
         let ours = Vec::from_iter(
             own.endpoints
                 .iter()
-                .filter(|endpoint| senders.contains(&endpoint.port)),
+                .filter(|endpoint| endpoint.port == *port),
         );
         let flows = frames::flows(&cluster.own, &ours, &theirs, listening);
-        let (queues, bursts) = frame_queues(&cluster, run, &peers, &flows);
+        let (queue, bursts) = frames_of_flows(&cluster, run, &peers, &flows);
 
-        self.in_session(|session| {
+        self.take_turn(port, |session| {
             session.listening.clone_from(listening);
             for _ in 0..REPEATS {
-                session.send(&queues)?;
+                session.send(port, &queue)?;
                 session.wait(REPEAT_PAUSE)?;
             }
             for burst in &bursts {
-                session.send(burst)?;
+                session.send(port, burst)?;
                 session.wait(REPEAT_PAUSE)?;
             }
-            session.wait(AFTER_RUN)
+            session.wait(AFTER_FLOWS)
         })?;
         Ok(flows)
     }
@@ -275,36 +326,25 @@ impl Tester {
     }
 }
 
-/// Builds the frames of `flows`. Returns the queues with a small and a full-size frame for each
-/// VLAN, and the queues of each burst.
-fn frame_queues<'a>(
+/// Returns a small and a full-size frame for each VLAN of `flows`, and the frames of each burst.
+fn frames_of_flows(
     cluster: &Cluster,
     run: u64,
     peers: &[(&NodeName, &FrameProfile)],
-    flows: &'a [Flow],
-) -> (Queues<'a>, Vec<Queues<'a>>) {
-    let mut queues: Queues<'a> = BTreeMap::new();
-    let mut bursts = vec![queues.clone(); BURSTS];
+    flows: &[Flow],
+) -> (Vec<Frame>, Vec<Vec<Frame>>) {
+    let mut queue = Vec::new();
+    let mut bursts = vec![Vec::new(); BURSTS];
     for &(name, peer) in peers {
         let maker = FrameMaker::new(&cluster.name, &peer.key, run);
         for flow in flows.iter().filter(|flow| flow.to.0 == *name) {
-            let (_, port) = &flow.from;
-            let queue = queues.entry(port).or_default();
             for vlan in &flow.vlans {
                 queue.extend(maker.small_and_full_frames(flow, *vlan));
             }
-
             for (number, burst) in bursts.iter_mut().enumerate() {
-                let queue = burst.entry(port).or_default();
-                queue.extend(maker.burst(flow, number));
+                burst.extend(maker.burst(flow, number));
             }
         }
     }
-
-    // The small frames go first. They teach the switches all addresses, so that no large one is
-    // flooded.
-    for queue in queues.values_mut() {
-        queue.sort_by_key(|frame| frame.bytes);
-    }
-    (queues, bursts)
+    (queue, bursts)
 }

@@ -38,7 +38,6 @@ use crate::ledger::LEDGER;
 use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
 use crate::monitoring::{HttpListener, MetricSources};
-use crate::network_test;
 use crate::notify::receiver_service::ReceiverService;
 use crate::notify::{DeliveryConfig, DeliveryService, Transport};
 use crate::process::log;
@@ -154,7 +153,6 @@ async fn run_collector(
         () = health::track_ledger(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
         () = ledger.retain_for_ever(Retention::default()) => bail!("the task that maintains the ledger stopped"),
         () = keepers.record_trends() => bail!("the task that records trends stopped"),
-        () = network_test::run_periodically(&keepers) => bail!("the task that starts network tests stopped"),
     };
     finish_delivery(delivery).await;
     save_trends(&keepers).await;

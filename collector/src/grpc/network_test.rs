@@ -20,6 +20,7 @@ pub(super) async fn test_response(
     let progress = keeper.answer_cache().tests.progress().clone();
     let response = v1::TestNetworkResponse {
         is_running: progress.is_running,
+        is_unfinished: progress.is_unfinished,
         progress: progress.lines,
         ..v1::TestNetworkResponse::default()
     };
@@ -65,7 +66,6 @@ fn finding_message(finding: &Finding) -> v1::TestFinding {
 fn port_message(port: &PlannedPort) -> v1::FrameTestPort {
     let state = match port.state {
         PortState::Ready => v1::FrameTestState::Ready,
-        PortState::Untried => v1::FrameTestState::Untried,
         PortState::Indispensable => v1::FrameTestState::Indispensable,
         PortState::Settling => v1::FrameTestState::Settling,
         PortState::Stopped => v1::FrameTestState::Stopped,

@@ -36,7 +36,7 @@ pub(crate) async fn collect_fresh_answers(
     reuse: Reuse,
 ) -> FreshAnswers {
     let ceph = ceph::ask_ok_to_stop(keeper, declared, request, reuse);
-    let tests = network_test::before_verdict(keeper, declared, request);
+    let tests = network_test::before_verdict(keeper);
     let guests = check_guests(keeper, |node| {
         request.action.stops_guests() && request.nodes.contains(node)
     });

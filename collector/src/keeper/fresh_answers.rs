@@ -66,9 +66,7 @@ pub(crate) struct AnswerCache {
 
 #[derive(Debug, Default)]
 pub(crate) struct NetworkTestRuns {
-    /// When the last run of frame tests began. A run holds the lock.
-    pub(crate) began_ms: Mutex<Option<u64>>,
-    /// The same for echo tests.
+    /// When the last echo tests for a verdict began. They hold the lock.
     pub(crate) echoed_ms: Mutex<Option<u64>>,
     progress: std::sync::Mutex<TestProgress>,
 }
@@ -77,6 +75,8 @@ pub(crate) struct NetworkTestRuns {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct TestProgress {
     pub(crate) is_running: bool,
+    /// Whether the frame tests ended before all ports had their turn.
+    pub(crate) is_unfinished: bool,
     pub(crate) lines: Vec<String>,
 }
 

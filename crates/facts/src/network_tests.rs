@@ -111,11 +111,11 @@ impl Echo {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct FrameTests {
-    /// The interval of periodic runs, if root allows them.
-    pub every_s: Option<u32>,
     /// The ports in use that have a link.
     pub ports: Vec<TestPort>,
     pub stopped: Option<Stop>,
+    /// The port that lost its link in a test, until it has one again.
+    pub shut_port: Option<IfaceName>,
     /// The latest results for the frames that other nodes sent to this one.
     pub arrivals: Vec<Arrival>,
 }
@@ -127,8 +127,6 @@ pub struct TestPort {
     pub mac: HardwareAddress,
     /// The port's bond, if the switch can deliver a frame to any port of it.
     pub aggregate: Option<IfaceName>,
-    /// Whether the port has kept its link in its first test.
-    pub is_tried: bool,
     /// Whether root allows tests although the cluster cannot spare the port.
     pub is_named: bool,
     /// Whether a test frame has ever arrived here.
@@ -142,7 +140,7 @@ pub struct TestPort {
 pub enum Stop {
     Carrier(IfaceName),
     Corosync(LinkNumber),
-    /// The agent ended during the first test of this port.
+    /// The agent ended during the turn of this port.
     Unfinished(IfaceName),
 }
 
@@ -151,7 +149,7 @@ impl fmt::Display for Stop {
         match self {
             Self::Carrier(port) => write!(f, "{port} lost its link during a test"),
             Self::Corosync(link) => write!(f, "corosync link {link} lost a node during a test"),
-            Self::Unfinished(port) => write!(f, "the first test of {port} did not finish"),
+            Self::Unfinished(port) => write!(f, "the test of {port} did not finish"),
         }
     }
 }
@@ -186,23 +184,27 @@ impl Arrival {
 /// A collector's request to an agent. It can only select among the ports and nodes that the agent
 /// knows from its own files.
 ///
-/// A run is `Listen`, `Send` and `Finish`, each on all nodes before the next begins. So a frame that
-/// was sent and is not there at the end is lost, however slow an agent is.
+/// A run is `Announce` for each port, `Listen` on all nodes, `Send` for each port, and at last
+/// `Finish`. Each step ends before the next begins. So a frame that was sent and is not there at the
+/// end is lost, however slow an agent is.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
     /// Reads the learnt addresses and runs the echo tests now.
     Echo,
-    /// Runs the first test of one port.
-    Try { port: IfaceName },
+    /// Shows the switches the test address of one port.
+    Announce { port: IfaceName },
     /// Receives frames on these ports. The answer lists those that do.
     Listen {
         run: u64,
         ports: BTreeSet<IfaceName>,
     },
-    /// Sends frames to some of these ports. The answer lists the flows.
+    /// Confirms before each `Send` that the node still listens, and has lost no link.
+    Continue { run: u64 },
+    /// Sends frames from one port to some of the listening ones. The answer lists the flows.
     Send {
         run: u64,
+        port: IfaceName,
         listening: BTreeSet<(NodeName, IfaceName)>,
     },
     /// Replaces the results for the ports of `senders` that took part with those of their flows to

@@ -1,21 +1,21 @@
 //! Decides which ports may send test frames, and sums up the results of all active tests.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crate::finding::Finding;
 use crate::rule;
 use crate::rule::network::{frame_tests_stopped, mtu_mismatch, path_test_failed, vlan_missing};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
 use facts::network_tests::{Delivery, FrameTests};
 use facts::report::{Facts as _, Family};
-use health::cluster::{Cache, Cluster};
+use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::proof::{Proof, is_testable};
+use health::state::port::Signal;
+use health::state::proof::Proof;
 use health::topology::PortId;
 use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 
@@ -28,11 +28,9 @@ const MAX_PORTS: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PortState {
     Ready,
-    /// The port waits for its first test, which a person must start.
-    Untried,
     /// Its loss would cost quorum, a storage or a vital network, and root has not named it.
     Indispensable,
-    /// Its link has just come up.
+    /// Its link is down, or has just come up.
     Settling,
     /// Some node has stopped all tests.
     Stopped,
@@ -63,96 +61,40 @@ pub struct Summary {
     pub not_tested: Vec<String>,
 }
 
-/// Returns the settings of each node that has frame tests enabled, without their results.
-fn frame_test_settings(scene: &Scene<'_>) -> Vec<(NodeName, FrameTests)> {
-    let mut enabled = Vec::new();
-    for node in scene.nodes() {
-        let Some(frames) = node.tests().and_then(|tests| tests.frames.as_ref()) else {
-            continue;
-        };
-
-        // The arrivals are the bulk, and no caller needs them.
-        let settings = FrameTests {
-            every_s: frames.every_s,
-            ports: frames.ports.iter().take(MAX_PORTS).cloned().collect(),
-            stopped: frames.stopped.clone(),
-            arrivals: Vec::new(),
-        };
-        enabled.push((node.name().clone(), settings));
-    }
-    enabled
-}
-
-/// Returns the interval of periodic frame tests: the longest one, if every node that has frame tests
-/// allows them.
-pub fn period_s(scene: &Scene<'_>) -> Option<u32> {
-    let mut longest = None;
-    for (_, frames) in frame_test_settings(scene) {
-        longest = longest.max(Some(frames.every_s?));
-    }
-    longest
-}
-
-/// Whether frame tests are on, and could prove a path that HA would move a guest onto.
-pub fn can_prove_a_move(scene: &Scene<'_>) -> bool {
-    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
-    for node in scene.nodes() {
-        let has_frames = node.tests().is_some_and(|tests| tests.frames.is_some());
-        let Some(traced) = graph.nodes.get(node.name()).filter(|_| has_frames) else {
-            continue;
-        };
-
-        for need in &traced.needs {
-            if (need.arriving_guest.is_some() || need.purpose == Purpose::Migration)
-                && need.stacks().any(is_testable)
-                && health
-                    .proof(&node, need)
-                    .is_some_and(|proof| !proof.is_current())
-            {
-                return true;
-            }
-        }
-    }
-    false
-}
-
 /// Lists the ports of the nodes that have frame tests. Standby ports come first, so that they are the
 /// ones that meet port security.
 pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
-    let nodes = frame_test_settings(scene);
+    let reporting = Vec::from_iter(scene.nodes());
+    let mut nodes = Vec::new();
+    for node in &reporting {
+        if let Some(frames) = node.tests().and_then(|tests| tests.frames.as_ref()) {
+            nodes.push((node, frames));
+        }
+    }
     if nodes.is_empty() {
         return Vec::new();
     }
 
     let is_stopped = nodes.iter().any(|(_, frames)| frames.stopped.is_some());
     let graph = scene.cluster.graph(scene.now);
-    let mut informed = Simulator::new(scene, scene.cluster);
-    // A port that was tried is tested on although its partner has failed. Otherwise no working port
-    // would be left to compare that partner with.
-    let mut uninformed = None;
-    if !graph.tested.drops.is_empty() {
-        uninformed = Some(Simulator::new(scene, &without_tests(scene.cluster)));
-    }
+    let mut what_if = scene.what_if().ok();
 
     let mut planned = Vec::new();
-    for (name, frames) in &nodes {
-        for port in &frames.ports {
-            let id = (name.clone(), port.name.clone());
-            let simulator = match &mut uninformed {
-                Some(uninformed) if port.is_tried => uninformed,
-                _ => &mut informed,
-            };
-
+    for (node, frames) in nodes {
+        for port in frames.ports.iter().take(MAX_PORTS) {
+            let id = (node.name().clone(), port.name.clone());
             let state = if is_stopped {
                 PortState::Stopped
-            } else if has_new_link(scene, &id) {
+            } else if !has_settled_link(node, &port.name) {
                 PortState::Settling
-            } else if !port.is_named && !simulator.can_spare(&id) {
-                PortState::Indispensable
-            } else if port.is_tried {
+            } else if port.is_named
+                || what_if
+                    .as_mut()
+                    .is_some_and(|what_if| can_spare(what_if, &id))
+            {
                 PortState::Ready
             } else {
-                PortState::Untried
+                PortState::Indispensable
             };
             let mac = port.mac.clone();
             planned.push(PlannedPort { id, mac, state });
@@ -163,51 +105,37 @@ pub fn plan(scene: &Scene<'_>) -> Vec<PlannedPort> {
     planned
 }
 
-/// Whether the port's link came up so recently that its switch might not forward yet.
-fn has_new_link(scene: &Scene<'_>, (node, port): &PortId) -> bool {
-    let known = scene.cluster.nodes.get(node);
-    let up_ms = known.and_then(|known| known.past.ports.get(port)?.got_carrier_ms);
-    up_ms.is_some_and(|ms| scene.now.mono_ms < ms.saturating_add(LINK_SETTLES_MS))
+/// Whether the port has had a link for so long that its switch forwards.
+fn has_settled_link(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let mut links = node.links().into_iter().flatten();
+    if !links.any(|link| link.name == *port && Signal::of(link).is_up()) {
+        return false;
+    }
+
+    let up_ms = node
+        .node
+        .past
+        .ports
+        .get(port)
+        .and_then(|past| past.got_carrier_ms);
+    up_ms.is_none_or(|ms| node.now.mono_ms >= ms.saturating_add(LINK_SETTLES_MS))
 }
 
-/// Returns a copy of the cluster without the results of its network tests.
-fn without_tests(cluster: &Cluster) -> Cluster {
-    let mut cluster = cluster.clone();
-    for node in cluster.nodes.values_mut() {
-        Arc::make_mut(&mut Arc::make_mut(node).seen.facts).remove(&Family::Tests);
-    }
-    cluster.cache = Cache::default();
-    cluster
-}
+/// Whether a switch can shut the port down without costing quorum, a storage or a vital network.
+fn can_spare(what_if: &mut WhatIf, (node, port): &PortId) -> bool {
+    let before = what_if.simulate(&Hypothesis::default());
+    let port = Element::Iface(node.clone(), port.clone());
+    let (Ok(before), Ok(after)) = (before, what_if.simulate(&Hypothesis::down([port]))) else {
+        return false;
+    };
 
-/// Simulates that a switch shuts a port down. `None` if too little is known for that.
-struct Simulator(Option<WhatIf>);
-
-impl Simulator {
-    fn new(scene: &Scene<'_>, cluster: &Cluster) -> Self {
-        let warning_ms = scene.thresholds.reforming_warning_ms;
-        Self(WhatIf::new(cluster, scene.now, scene.site, warning_ms).ok())
-    }
-
-    /// Whether the port can fail without costing quorum, a storage or a vital network.
-    fn can_spare(&mut self, (node, port): &PortId) -> bool {
-        let Some(what_if) = &mut self.0 else {
-            return false;
-        };
-        let before = what_if.simulate(&Hypothesis::default());
-        let port = Element::Iface(node.clone(), port.clone());
-        let (Ok(before), Ok(after)) = (before, what_if.simulate(&Hypothesis::down([port]))) else {
-            return false;
-        };
-
-        let is_harmful = after
-            .needs
-            .iter()
-            .any(|loss| loss.is_vital || matches!(loss.purpose, Purpose::Storage(_)));
-        !is_harmful
-            && after.fencing.is_empty()
-            && count_quorate_nodes(&after) >= count_quorate_nodes(&before).max(1)
-    }
+    let is_harmful = after
+        .needs
+        .iter()
+        .any(|loss| loss.is_vital || matches!(loss.purpose, Purpose::Storage(_)));
+    !is_harmful
+        && after.fencing.is_empty()
+        && count_quorate_nodes(&after) >= count_quorate_nodes(&before).max(1)
 }
 
 fn count_quorate_nodes(outcome: &Outcome) -> usize {
@@ -390,21 +318,21 @@ mod tests {
         assert_eq!(plan(&fixture.scene())[0].id.1, iface("nic1"));
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
         pull(&mut fixture, "pve-01", "nic1");
+        assert_eq!(state(&fixture, "pve-01", "nic1"), PortState::Settling);
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Indispensable);
         edit(&mut fixture, |frames| frames.ports[0].is_named = true);
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
     }
 
     #[test]
-    fn broken_standby_prevents_only_the_first_test_of_its_partner() {
+    fn broken_standby_prevents_the_test_of_its_partner() {
         let mut fixture = trunk(ACTIVE_BACKUP);
         test_frames(
             &mut fixture,
             None,
             bad_port((1, 1), Some(40), Delivery::Lost),
         );
-        assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Ready);
-        edit(&mut fixture, |frames| frames.ports[0].is_tried = false);
+        assert_eq!(state(&fixture, "pve-01", "nic1"), PortState::Ready);
         assert_eq!(state(&fixture, "pve-01", "nic0"), PortState::Indispensable);
     }
 
@@ -425,17 +353,5 @@ mod tests {
         });
         assert_eq!(state(&fixture, "pve-03", "nic1"), PortState::Stopped);
         assert_eq!(summary(&fixture.scene()).stops.len(), 1);
-    }
-
-    #[test]
-    fn periodic_runs_need_the_consent_of_every_node() {
-        let mut fixture = tested();
-        edit(&mut fixture, |frames| frames.every_s = Some(600));
-        assert_eq!(period_s(&fixture.scene()), None);
-        fixture.edit_all(|_, report| {
-            let frames = value(&mut report.tests).frames.as_mut().unwrap();
-            frames.every_s = frames.every_s.or(Some(60));
-        });
-        assert_eq!(period_s(&fixture.scene()), Some(600));
     }
 }

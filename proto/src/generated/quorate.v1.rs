@@ -1656,6 +1656,9 @@ pub struct TestNetworkResponse {
     /// The figures of the echo tests.
     #[prost(message, repeated, tag = "10")]
     pub measured: ::prost::alloc::vec::Vec<MeasuredNetwork>,
+    /// The latest run ended before all ports had their turn. The last line of `progress` says why.
+    #[prost(bool, tag = "12")]
+    pub is_unfinished: bool,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -2154,13 +2157,10 @@ pub enum FrameTestState {
     Unspecified = 0,
     #[serde(rename = "ready")]
     Ready = 1,
-    /// It waits for its first test, which a person must start.
-    #[serde(rename = "untried")]
-    Untried = 2,
     /// Its loss would cost quorum, a storage or a vital network, and root has not named it.
     #[serde(rename = "indispensable")]
     Indispensable = 3,
-    /// Its link came up less than a minute ago.
+    /// Its link is down, or came up less than a minute ago.
     #[serde(rename = "settling")]
     Settling = 4,
     /// Some node has stopped all frame tests.
@@ -2176,7 +2176,6 @@ impl FrameTestState {
         match self {
             Self::Unspecified => "FRAME_TEST_STATE_UNSPECIFIED",
             Self::Ready => "FRAME_TEST_STATE_READY",
-            Self::Untried => "FRAME_TEST_STATE_UNTRIED",
             Self::Indispensable => "FRAME_TEST_STATE_INDISPENSABLE",
             Self::Settling => "FRAME_TEST_STATE_SETTLING",
             Self::Stopped => "FRAME_TEST_STATE_STOPPED",
@@ -2187,7 +2186,6 @@ impl FrameTestState {
         match value {
             "FRAME_TEST_STATE_UNSPECIFIED" => Some(Self::Unspecified),
             "FRAME_TEST_STATE_READY" => Some(Self::Ready),
-            "FRAME_TEST_STATE_UNTRIED" => Some(Self::Untried),
             "FRAME_TEST_STATE_INDISPENSABLE" => Some(Self::Indispensable),
             "FRAME_TEST_STATE_SETTLING" => Some(Self::Settling),
             "FRAME_TEST_STATE_STOPPED" => Some(Self::Stopped),

@@ -37,7 +37,8 @@ pub struct Site {
     pub without_lldp: Vec<String>,
     /// Whether collector.toml declares the switches.
     pub declared: bool,
-    /// Whether all nodes have periodic frame tests. Cases and `--frame-tests` set this.
+    /// Whether all nodes allow frame tests, and a person runs them after each event.
+    /// Cases and `--frame-tests` set this.
     pub frame_tests: bool,
 
     pub cards: BTreeMap<String, Card>,

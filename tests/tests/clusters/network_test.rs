@@ -1,7 +1,8 @@
-//! Tests `quorate network test` on a real cluster. VLANs, bonds and port security are left to the trials.
+//! Tests `quorate network test` on a real cluster. VLANs and bonds are left to the trials.
 //!
 //! Needs root, corosync, iproute2, nftables and util-linux.
 use std::process::Command;
+use std::time::Duration;
 
 use quorate_tests::{
     Plan, RELAXED_THRESHOLDS, TIMEOUT, TestCluster, agent_binary, declaration, wait_until,
@@ -24,6 +25,18 @@ table inet firewall {
   }
 }
 END";
+
+/// Makes the switches note each port at which a test frame arrives.
+const NOTE_OFFENDERS: &str = "nft -f - <<END
+table bridge security {
+  set offenders { type ifname; flags dynamic; }
+  chain ports {
+    type filter hook prerouting priority 0
+    ether type 0x88b5 add @offenders { iifname }
+  }
+}
+END";
+const LIST_OFFENDERS: &str = "nft list set bridge security offenders | grep -o 'p[0-9]-[0-9]'";
 
 #[track_caller]
 fn run(command: &mut Command) {
@@ -160,13 +173,43 @@ fn frame_tests_wait_for_root_and_then_for_a_person() {
         run(enable.args(["frame-tests", "enable", "--port", "eth0,eth1"]));
     }
     restart_agents(&mut cluster);
-    let are_untried = |results: &Value| states(results) == ["untried"; 6];
-    test_until(&cluster, &["--dry-run"], 0, are_untried);
-    // A check runs frame tests, but never the first test of a port.
-    ask(&cluster, &["check", "sw-1"]);
-    test_until(&cluster, &["--dry-run"], 0, are_untried);
-
     let all_pass = |results: &Value| results["frame_paths_passed"] == 12;
     let results = test_until(&cluster, &[], 0, all_pass);
     assert_eq!(states(&results), ["ready"; 6]);
+
+    // Port security comes later.
+    let fabric = cluster.rack.fabric().to_string();
+    let on_switches = |script: &str| {
+        let mut shell = Command::new("nsenter");
+        shell.args(["--target", &fabric, "--net", "sh", "-ec", script]);
+        shell
+    };
+    run(&mut on_switches(NOTE_OFFENDERS));
+    let offenders = || {
+        let output = on_switches(LIST_OFFENDERS).output().unwrap();
+        Vec::from_iter(text(&output).split_whitespace().map(str::to_owned))
+    };
+
+    // Verdicts share tests that are a few seconds old.
+    std::thread::sleep(Duration::from_secs(15));
+    for target in ["sw-1", "pve-01"] {
+        ask(&cluster, &["check", target]);
+    }
+    assert_eq!(offenders(), [""; 0], "a check has sent frames");
+
+    let guard = format!(
+        "until ports=$({LIST_OFFENDERS}); do sleep 0.1; done
+         for port in $ports; do ip link set $port down; done"
+    );
+    let mut guard = on_switches(&guard).spawn().unwrap();
+    test_until(&cluster, &[], 2, |results| {
+        states(results).contains(&"stopped")
+    });
+    guard.wait().unwrap();
+
+    ask(&cluster, &["network", "test"]);
+    assert_eq!(offenders(), ["p1-0"]);
+    cluster
+        .wait_for_incident("frame-tests-stopped", "pve-01/eth0")
+        .unwrap();
 }

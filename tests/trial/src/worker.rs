@@ -123,9 +123,14 @@ fn play(rig: &mut Rig, quorate: &Quorate, event: &Event) -> Result<Phase> {
     let start = Instant::now();
     rig.inject(event)?;
 
+    // A fault that only frames show is known once they have run.
+    let test_began = Instant::now();
+    quorate.test_frames(rig)?;
+    let window = LISTEN + test_began.elapsed();
+
     Ok(Phase {
         forecast,
-        ..listen(rig, quorate, start, LISTEN)?
+        ..listen(rig, quorate, start, window)?
     })
 }
 

@@ -19,8 +19,9 @@ const FAILED: u8 = 2;
 /// Send test packets to nodes and servers, to find faults inside switches
 ///
 /// Echo tests cover the paths that the nodes use now. Frame tests also cover standby ports and guest
-/// VLANs, on the nodes where root has run `quorate-agent frame-tests enable`. The first run tries one
-/// port at a time, for 5 s each. A run goes on if you interrupt this command.
+/// VLANs, on the nodes where root has run `quorate-agent frame-tests enable`. They use one port in the
+/// cluster at a time, for about 8 s each, and stop at the first lost link. A run goes on if you
+/// interrupt this command.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -89,14 +90,11 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
         counted(results.echo_paths_passed, "echo path"),
         counted(results.frame_paths_passed, "frame path")
     );
-    let mut states = results.ports.iter().map(v1::FrameTestPort::state);
-    let is_unfinished =
-        !results.stops.is_empty() || states.any(|state| state == FrameTestState::Untried);
 
     if !results.faults.is_empty() {
         let faults = counted(results.faults.len(), "fault");
         (FAILED, BAD, "FAILED", format!("{faults}; {passed}"))
-    } else if is_unfinished {
+    } else if results.is_unfinished || !results.stops.is_empty() {
         let words = format!("frame tests did not finish; {passed}");
         (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
     } else if results.echo_paths_passed == 0 && results.frame_paths_passed == 0 {
@@ -164,12 +162,11 @@ fn render_dry_run(results: &v1::TestNetworkResponse, width: Option<usize>) -> St
 fn explain_port_state(state: FrameTestState) -> &'static str {
     match state {
         FrameTestState::Ready => "ready",
-        FrameTestState::Untried => "waits for its first test",
         FrameTestState::Indispensable => {
             "the cluster could not spare the port; `quorate-agent frame-tests enable --port NAME` \
              tests it anyway"
         }
-        FrameTestState::Settling => "the link came up less than a minute ago",
+        FrameTestState::Settling => "the link has not been up for a minute",
         FrameTestState::Stopped => "frame tests have stopped",
         FrameTestState::Unspecified => "unknown state",
     }
@@ -223,8 +220,10 @@ mod tests {
     fn exit_code_is_zero_only_if_something_passed_and_the_run_finished() {
         let code = |results: &v1::TestNetworkResponse| render_results(results, None).0;
         assert_eq!(code(&v1::TestNetworkResponse::default()), 3);
-        assert_eq!(code(&with_port(FrameTestState::Untried)), 3);
         let mut results = with_port(FrameTestState::Ready);
+        results.is_unfinished = true;
+        assert_eq!(code(&results), 3);
+        results.is_unfinished = false;
         results.unneeded_faults.push(v1::TestFinding::default());
         assert_eq!(code(&results), 0);
         results.stops.push(v1::TestFinding::default());
@@ -269,7 +268,7 @@ mod tests {
                 What to do: Add it.
 
             Not tested
-              - pve-01 nic2: the link came up less than a minute ago
+              - pve-01 nic2: the link has not been up for a minute
               - pve-02: no report from the agent
         "#]]
         .assert_eq(&strip_str(&render_results(&results, None).1).to_string());

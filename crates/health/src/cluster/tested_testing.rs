@@ -38,7 +38,6 @@ pub fn test_frames(
                 name: id(to).1,
                 mac: mac("0e:71:00:00:00:01"),
                 aggregate: aggregate.map(iface),
-                is_tried: true,
                 is_named: false,
                 has_received: false,
             });

@@ -57,7 +57,7 @@ fn untested_networks_note(proof: Proof, paths: &[&Unproven]) -> Reason {
     };
     let text = Text::new("not checked", detail);
     Reason::note(ReasonKind::NotChecked, Element::Cluster, text)
-        .remedy("With `quorate-agent frame-tests enable` on each node, every check tests this.")
+        .remedy("With frame tests enabled, `quorate network test` tests this.")
 }
 
 /// Builds the warning for one card or bond that is not known to carry the networks which moved

@@ -19,11 +19,12 @@ const TEST_PREFIX: &str = "0e:71:";
 const TEST_FILTER: &str = "ether[6:2] = 0x0e71";
 /// LLDP and LACP use these destinations. No switch learns from them.
 const LINK_LOCAL_PREFIX: &str = "01:80:c2:";
-/// Each guest sends ten a second, for longer than a first run takes.
+/// Each guest sends ten a second, for longer than a run takes.
 const PINGS: u32 = 900;
 const COROSYNC_PORT: u16 = 5405;
 const MINUTE: Duration = Duration::from_secs(60);
-const MAX_RUN_S: f64 = 30.0;
+/// Switches forget an address after this time, and then flood the frames to it.
+const MAX_RUN_S: f64 = 300.0;
 const MAX_CPU_PERCENT: f64 = 0.05;
 
 /// Measures on a site with bonds that frame tests harm nothing and raise no false alarm.
@@ -34,7 +35,7 @@ pub(crate) fn measure_safety(site: &Site) -> Result<Vec<Figure>> {
     let mut figures = vec![while_off(rig, &quorate)?];
     figures.extend(with_guest_traffic(rig)?);
     figures.extend(with_disturbances(rig, &quorate)?);
-    figures.extend(with_port_security(rig)?);
+    figures.extend(with_port_security(rig, &quorate)?);
     Ok(figures)
 }
 
@@ -54,7 +55,6 @@ pub(crate) fn measure_cost(site: &Site) -> Result<Vec<Figure>> {
     let echoes = test_network(rig)?.echo_paths_passed;
 
     enable(rig)?;
-    test_network(rig)?;
     let start = Instant::now();
     let frames = test_network(rig)?.frame_paths_passed;
     let run_s = start.elapsed().as_secs_f64();
@@ -63,11 +63,11 @@ pub(crate) fn measure_cost(site: &Site) -> Result<Vec<Figure>> {
         Figure::at_least("echo paths passed", echoes, site.nodes),
         Figure::below("% of a core for echo tests", percent, MAX_CPU_PERCENT),
         Figure::at_least("frame paths passed", frames, wanted),
-        Figure::below("seconds for the second run", run_s, MAX_RUN_S),
+        Figure::below("seconds for a run", run_s, MAX_RUN_S),
     ])
 }
 
-/// Enables frame tests, so that every port waits for its first test.
+/// Enables frame tests, which also ends a stop.
 fn enable(rig: &mut Rig) -> Result<()> {
     for node in rig.site.nodes() {
         quorate::allow_frame_tests(rig, node)?;
@@ -75,7 +75,7 @@ fn enable(rig: &mut Rig) -> Result<()> {
         machine.run("pkill -x quorate-agent\ntimeout 20 pidwait -x quorate-agent || true")?;
         quorate::start_agent(machine)?;
     }
-    quorate::wait_for_untried_ports(rig)
+    quorate::wait_for_ready_ports(rig)
 }
 
 fn while_off(rig: &mut Rig, quorate: &Quorate) -> Result<Figure> {
@@ -198,27 +198,38 @@ fn with_disturbances(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 3]> {
     ])
 }
 
-/// Every switch port shuts down on its first test frame. So each further frame would show.
-fn with_port_security(rig: &mut Rig) -> Result<[Figure; 3]> {
+/// After a run has passed, every switch port shuts down on its first test frame. So each further
+/// frame would show.
+fn with_port_security(rig: &mut Rig, quorate: &Quorate) -> Result<[Figure; 6]> {
     enable(rig)?;
+    let passed = test_network(rig)?.frame_paths_passed;
     let before = rig.measure()?;
     rig.listen_on_switch_ports("/run/guard", |port| {
         format!("--immediate-mode -c 1 \"{TEST_FILTER}\" && ip link set {port} down")
     })?;
+
+    rig.idle(MINUTE / 4)?;
+    for switch in rig.site.switches() {
+        quorate.check(rig, &Action::TakeDown(switch.to_owned()))?;
+    }
+    quorate.check(rig, &Action::Reboot(Node(1)))?;
+    let down_after_checks = rig.count_shut_ports()?;
+
     let (mut stops, mut broken) = (0, BTreeSet::new());
     for _ in 0..8 {
         stops = test_network(rig)?.stops.len();
         broken.extend(rig.measure()?.broken_since(&before).cloned());
         rig.idle(MINUTE / 6)?;
     }
-    let mut down = 0;
-    for port in rig.switch_ports() {
-        let shown = format!("ip link show dev {port} up");
-        down += usize::from(rig.fabric.machine.output(&shown)?.trim().is_empty());
-    }
+
+    let mut alarms = quorate.alarms()?;
+    alarms.retain(|summary| summary.contains("frame test took"));
     Ok([
-        Figure::exactly("ports that port security shut down", down, 1),
+        Figure::at_least("frame paths passed before port security", passed, 1),
+        Figure::exactly("ports that checks shut down", down_after_checks, 0),
+        Figure::exactly("ports that tests shut down", rig.count_shut_ports()?, 1),
         Figure::at_least("nodes that stopped all tests then", stops, 1),
+        Figure::at_least("alerts that name the test as the cause", alarms.len(), 1),
         Figure::exactly("needs that broke then, such as quorum", broken.len(), 0),
     ])
 }
@@ -226,6 +237,15 @@ fn with_port_security(rig: &mut Rig) -> Result<[Figure; 3]> {
 impl Rig {
     fn switch_ports(&self) -> Vec<String> {
         self.site.ports().map(|(port, _)| far_end(&port)).collect()
+    }
+
+    fn count_shut_ports(&self) -> Result<usize> {
+        let mut down = 0;
+        for port in self.switch_ports() {
+            let shown = format!("ip link show dev {port} up");
+            down += usize::from(self.fabric.machine.output(&shown)?.trim().is_empty());
+        }
+        Ok(down)
     }
 
     fn on_switch_ports(&self, command: impl Fn(&str) -> String) -> Result<()> {

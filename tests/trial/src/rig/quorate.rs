@@ -50,7 +50,7 @@ struct TestPort {
     state: String,
 }
 
-/// Enables periodic frame tests from the agent's next start. Cards without a bond are tested although
+/// Enables frame tests from the agent's next start. Cards without a bond are tested although
 /// the site may need them.
 pub(super) fn allow_frame_tests(rig: &Rig, node: Node) -> Result<()> {
     let single = rig
@@ -59,23 +59,22 @@ pub(super) fn allow_frame_tests(rig: &Rig, node: Node) -> Result<()> {
         .iter()
         .filter(|(_, card)| card.bond.is_none());
     let ports = Vec::from_iter(single.map(|(name, _)| format!("--port {name}"))).join(" ");
-    rig.node(node)?.run(&format!(
-        "quorate-agent frame-tests enable --every 30 {ports}"
-    ))
+    rig.node(node)?
+        .run(&format!("quorate-agent frame-tests enable {ports}"))
 }
 
-/// Waits until every node has ports for frame tests, and none of them has had its first test.
-pub(super) fn wait_for_untried_ports(rig: &mut Rig) -> Result<()> {
+/// Waits until every node has ports for frame tests, and none is stopped or settling.
+pub(super) fn wait_for_ready_ports(rig: &mut Rig) -> Result<()> {
     rig.wait_until("the ports for frame tests", |rig| {
         let ports = TestResults::deserialize(ask(rig, "network test --dry-run")?)?.ports;
         let has_port = |node: Node| ports.iter().any(|port| port.node == node.to_string());
-        let is_new = |port: &TestPort| matches!(port.state.as_str(), "untried" | "indispensable");
-        let is_done = rig.site.nodes().all(has_port) && ports.iter().all(is_new);
+        let is_settled = |port: &TestPort| matches!(port.state.as_str(), "ready" | "indispensable");
+        let is_done = rig.site.nodes().all(has_port) && ports.iter().all(is_settled);
         Ok((!is_done).then(|| format!("{ports:?}")))
     })
 }
 
-/// Runs `quorate network test`. A first run takes so long that the site must be kept going meanwhile.
+/// Runs `quorate network test`. A run takes so long that the site must be kept going meanwhile.
 pub(super) fn test_network(rig: &mut Rig) -> Result<TestResults> {
     let command = format!("quorate network test --json --identity {OPERATOR}");
     let mut child = rig.host("collector")?.spawn(&command)?;
@@ -146,11 +145,19 @@ impl Quorate {
             Ok((quorate.count() < rig.site.nodes).then(|| status.to_string()))
         })?;
         if rig.site.frame_tests {
-            wait_for_untried_ports(rig)?;
+            wait_for_ready_ports(rig)?;
             let results = test_network(rig)?;
             ensure!(results.frame_paths_passed > 0, "no frames: {results:?}");
         }
         Ok(Self { receiver })
+    }
+
+    /// Runs the frame tests if the site has them, as an admin would after work on the network.
+    pub(crate) fn test_frames(&self, rig: &mut Rig) -> Result<()> {
+        if rig.site.frame_tests {
+            test_network(rig)?;
+        }
+        Ok(())
     }
 
     /// Returns the messages that arrived within `window` after `start`.

@@ -106,7 +106,6 @@ fn pass_frame_tests(fixture: &mut ClusterFixture) {
                 name: to.port.clone(),
                 mac: mac("0e:71:00:00:00:01"),
                 aggregate: to.aggregate.clone(),
-                is_tried: true,
                 is_named: false,
                 has_received: true,
             });
