@@ -37,7 +37,7 @@ const MAX_NOTIFICATIONS: usize = 30;
 const RATE_WINDOW: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an answer waits for the guests and the test logins. The collector waits 7 s.
+/// How long an answer waits for the guests and the test logins. The collector waits 8 s.
 const GUESTS_TIMEOUT: Duration = Duration::from_millis(5_500);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// Maximum number of daemons in one probe.
@@ -161,7 +161,7 @@ impl Prober {
 
         match question {
             ProbeQuestion::EtcPve => check_etc_pve(&self.counter_checks, &self.latest_facts).await,
-            ProbeQuestion::Guests => self.check_guests().await,
+            ProbeQuestion::Guests(logins) => self.check_guests(logins).await,
             ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
             ProbeQuestion::Notify(notification) => send_notification(&notification).await,
             ProbeQuestion::CephOkToStop { what, ids } => self.ask_ceph(what, ids).await,
@@ -183,35 +183,34 @@ impl Prober {
             .unwrap_or_else(|error| Err(refusal_from_error(&error)))
     }
 
-    /// Looks for the guests' disks and repeats the test logins. Answers whether the guests were read in time.
-    async fn check_guests(&self) -> Result<String, ProbeRefusal> {
+    /// Looks for the guests' disks and tests the logins. Answers whether the results were published in time.
+    async fn check_guests(&self, logins: v1::TestLogins) -> Result<String, ProbeRefusal> {
         let until = tokio::time::Instant::now() + GUESTS_TIMEOUT;
         self.counter_checks.request_guests();
         check_etc_pve(&self.counter_checks, &self.latest_facts).await?;
 
         let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
-        self.test_logins(until).await;
+        let has_logins = self.test_logins(logins, until).await;
 
         let read = self
             .latest_facts
             .wait_for_reading_since(Family::Guests, changed_ms);
-        Ok(timeout_at(until, read).await.is_ok().to_string())
+        let has_guests = timeout_at(until, read).await.is_ok();
+        Ok((has_guests && has_logins).to_string())
     }
 
-    /// Repeats the ssh test logins, unless they are turned off, and waits until the results are
-    /// published.
-    async fn test_logins(&self, until: tokio::time::Instant) {
-        let Some(results) = self.logins.repeat(until).await else {
-            return;
+    /// Tests the ssh logins. Returns whether the published results are those of this request.
+    async fn test_logins(&self, wanted: v1::TestLogins, until: tokio::time::Instant) -> bool {
+        let newest = || Snapshot::of(&self.latest_facts, &[Family::Logins]);
+        let Some(results) = self.logins.test(wanted, until).await else {
+            // If the tests are turned off, there is no older result to mistake for a new one.
+            return newest().logins().is_none();
         };
 
         let mut posts = self.latest_facts.listen();
-        let published = async {
-            while Snapshot::of(&self.latest_facts, &[Family::Logins]).logins() != Some(&results)
-                && posts.changed().await.is_ok()
-            {}
-        };
-        let _ = timeout(REPORT_TIMEOUT, published).await;
+        let published =
+            async { while newest().logins() != Some(&results) && posts.changed().await.is_ok() {} };
+        timeout(REPORT_TIMEOUT, published).await.is_ok()
     }
 
     /// Runs a step of a network test, and waits until its results are published.
@@ -287,7 +286,7 @@ impl ProbeHistory {
 /// A probe whose arguments have been validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
-    Guests,
+    Guests(v1::TestLogins),
     EtcPve,
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
@@ -298,7 +297,9 @@ impl ProbeQuestion {
     fn parse(question: v1::probe::Question) -> Result<Self, ProbeRefusal> {
         match question {
             v1::probe::Question::EtcPve(_) => Ok(Self::EtcPve),
-            v1::probe::Question::CheckGuests(_) => Ok(Self::Guests),
+            v1::probe::Question::CheckGuests(check) => {
+                Ok(Self::Guests(check.logins.unwrap_or_default()))
+            }
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 step.map(Self::NetworkTest)
@@ -337,7 +338,7 @@ impl ProbeQuestion {
     fn kind(&self) -> ProbeKind {
         match self {
             Self::EtcPve => ProbeKind::EtcPve,
-            Self::Guests => ProbeKind::Guests,
+            Self::Guests(_) => ProbeKind::Guests,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,

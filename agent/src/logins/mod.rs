@@ -1,9 +1,9 @@
-//! Tests the ssh logins that a migration from this node needs: before a verdict, and rarely otherwise.
+//! Tests the ssh logins that a migration from this node needs, and only when a verdict asks.
 //!
-//! The targets come from `/etc/pve`. A collector can only ask for a repetition, within the limits of
-//! [`schedule`].
+//! The targets come from `/etc/pve`. A collector can only select among them, within the limit of
+//! [`peer`].
 
-mod schedule;
+mod peer;
 mod ssh;
 
 use std::collections::BTreeMap;
@@ -16,15 +16,16 @@ use facts::name::NodeName;
 use facts::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
-use tokio::sync::{mpsc, oneshot};
-use tokio::task::JoinSet;
+use proto::v1::TestLogins;
+use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::task::{JoinError, JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
 use crate::latest_facts::LatestFacts;
-use crate::network_test::{Snapshot, tolerates_failed_logins};
-use schedule::{Peer, Target};
+use crate::network_test::Snapshot;
+use peer::{Peer, Target};
 
 const MAX_AT_ONCE: usize = 8;
 const MAX_WAITING: usize = 8;
@@ -33,6 +34,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct Request {
+    wanted: TestLogins,
     until: Instant,
     done: oneshot::Sender<Logins>,
 }
@@ -42,10 +44,17 @@ struct Request {
 pub(crate) struct LoginHandle(Option<mpsc::Sender<Request>>);
 
 impl LoginHandle {
-    /// Repeats the tests, but waits only until `until`. The results are also reported as a fact.
-    pub(crate) async fn repeat(&self, until: Instant) -> Option<Logins> {
+    /// Runs the tests, but waits only until `until`. The results are also reported as a fact.
+    pub(crate) async fn test(&self, wanted: TestLogins, until: Instant) -> Option<Logins> {
         let (done, reported) = oneshot::channel();
-        self.0.as_ref()?.try_send(Request { until, done }).ok()?;
+        self.0
+            .as_ref()?
+            .try_send(Request {
+                wanted,
+                until,
+                done,
+            })
+            .ok()?;
         reported.await.ok()
     }
 }
@@ -58,7 +67,9 @@ pub(crate) struct LoginTester {
     /// The file in `/run` that keeps a restart of the agent from ending a pause.
     pauses: PathBuf,
     peers: BTreeMap<NodeName, Peer>,
-    running: JoinSet<(NodeName, Login)>,
+    running: JoinSet<Result<(NodeName, Login), JoinError>>,
+    /// Limits the number of ssh processes.
+    permits: Arc<Semaphore>,
     requests: mpsc::Receiver<Request>,
     waiting: Vec<Request>,
     /// The last report, and its time.
@@ -79,16 +90,22 @@ impl LoginTester {
     ) -> (Self, LoginHandle) {
         let saved = std::fs::read_to_string(&pauses).unwrap_or_default();
         let mut peers: BTreeMap<NodeName, Peer> = serde_json::from_str(&saved).unwrap_or_default();
-        peers.retain(|_, peer| peer.is_paused_at(boottime_ms()));
+        peers.retain(|_, peer| peer.has_long_pause(boottime_ms()));
 
         let timeouts = timeouts.for_slow_commands(MAX_AT_ONCE, LOGIN_TIMEOUT);
         let (sender, requests) = mpsc::channel(MAX_WAITING);
         let tester = Self {
-            test: Arc::new(move |node, target| test_login(&Host::live(&timeouts), node, target)),
+            test: Arc::new(move |node, target| {
+                match ssh::log_in(&Host::live(&timeouts), node, target) {
+                    Ok(()) => Login::Works,
+                    Err(failure) => Login::Fails(failure),
+                }
+            }),
             latest_facts,
             pauses,
             peers,
             running: JoinSet::new(),
+            permits: Arc::new(Semaphore::new(MAX_AT_ONCE)),
             requests,
             waiting: Vec::new(),
             reported: None,
@@ -100,7 +117,6 @@ impl LoginTester {
     pub(crate) async fn next(&mut self) -> Fact {
         loop {
             self.update_targets();
-            self.begin_tests();
             if let Some(value) = self.report() {
                 return Fact::Logins(Reading::Known {
                     value,
@@ -113,9 +129,9 @@ impl LoginTester {
             let wake = deadlines.fold(Instant::now() + POLL_INTERVAL, Instant::min);
             tokio::select! {
                 () = sleep_until(wake) => {}
-                Some(Ok((node, result))) = self.running.join_next() => self.end_test(node, result),
+                Some(Ok(Ok((node, result)))) = self.running.join_next() => self.end_test(node, result),
                 Some(request) = self.requests.recv(), if self.waiting.len() < MAX_WAITING => {
-                    self.peers.values_mut().for_each(Peer::request);
+                    self.begin_tests(&request.wanted);
                     self.waiting.push(request);
                 }
             }
@@ -133,30 +149,38 @@ impl LoginTester {
             self.peers.entry(node.clone()).or_default();
         }
         for (node, peer) in &mut self.peers {
-            peer.set_target(targets.get(node).cloned());
+            peer.set_target(targets.get(node).cloned(), boottime_ms());
         }
     }
 
-    /// Starts the logins that are due, up to [`MAX_AT_ONCE`].
-    fn begin_tests(&mut self) {
+    /// Starts the logins that a verdict needs, and that the limit allows.
+    fn begin_tests(&mut self, wanted: &TestLogins) {
+        self.update_targets();
+
         for (node, peer) in &mut self.peers {
-            if self.running.len() < MAX_AT_ONCE
-                && let Some(target) = peer.begin(boottime_ms())
-            {
-                let (node, test) = (node.clone(), Arc::clone(&self.test));
-                self.running
-                    .spawn_blocking(move || (node.clone(), test(&node, &target)));
-            }
+            let is_allowed = wanted.nodes.iter().any(|name| name == node.as_str());
+            let Some(target) = peer.request(is_allowed, wanted.must_be_fresh, boottime_ms()) else {
+                continue;
+            };
+
+            let (node, test, permits) = (
+                node.clone(),
+                Arc::clone(&self.test),
+                Arc::clone(&self.permits),
+            );
+            self.running.spawn(async move {
+                let _permit = permits.acquire().await;
+                spawn_blocking(move || (node.clone(), test(&node, &target))).await
+            });
         }
     }
 
-    /// Stores the result of a login. If it pauses further tests, the pause is saved to disk.
+    /// Stores the result of a login, and saves a long pause.
     fn end_test(&mut self, node: NodeName, result: Login) {
-        let count = self.peers.len() as u64;
         let peer = self.peers.entry(node).or_default();
-        peer.end(result, count, boottime_ms());
+        peer.end(result, boottime_ms());
 
-        if peer.is_paused()
+        if peer.has_risky_failure()
             && let Ok(json) = serde_json::to_string(&self.peers)
             && let Err(error) = std::fs::write(&self.pauses, json)
         {
@@ -167,19 +191,21 @@ impl LoginTester {
     /// Answers the requests that are ready. Returns the results if they have changed or are due.
     fn report(&mut self) -> Option<Logins> {
         let (now, now_ms) = (Instant::now(), boottime_ms());
-        let is_busy = self.peers.values().any(Peer::is_busy);
+        let is_busy = self.peers.values().any(Peer::is_running);
         let ready = Vec::from_iter(
             self.waiting
                 .extract_if(.., |request| !is_busy || request.until <= now),
         );
 
+        // A login is not late while its verdict still waits.
+        if ready.is_empty() && !self.waiting.is_empty() {
+            return None;
+        }
+
         let mut results = Logins::new();
-        for (node, peer) in &mut self.peers {
-            if !ready.is_empty() {
-                peer.discard_stale_success(now_ms);
-            }
-            if let Some(result) = &peer.result {
-                results.insert(node.clone(), result.clone());
+        for (node, peer) in &self.peers {
+            if let Some(state) = peer.state(now_ms) {
+                results.insert(node.clone(), state);
             }
         }
 
@@ -225,16 +251,6 @@ fn migration_targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
     Some(targets)
 }
 
-/// Logs in at `node`. A failure that could get this node banned there pauses further tests.
-fn test_login(host: &Host, node: &NodeName, target: &Target) -> Login {
-    let Err(mut failure) = ssh::log_in(host, node, target) else {
-        return Login::Works;
-    };
-
-    failure.is_paused = failure.kind.looks_like_an_attack() && !tolerates_failed_logins(host, node);
-    Login::Fails(failure)
-}
-
 #[cfg(test)]
 mod tests {
     use std::path::Path;
@@ -274,8 +290,16 @@ mod tests {
         LoginTester::new(&timeouts, latest_facts, dir.join("pauses"))
     }
 
-    /// Returns what a verdict sees if each login now has this result.
-    async fn ask((tester, handle): &mut (LoginTester, LoginHandle), result: Login) -> Vec<Login> {
+    /// Returns what a verdict sees that allows these nodes, if each login now has this result.
+    async fn ask(
+        (tester, handle): &mut (LoginTester, LoginHandle),
+        nodes: &[&str],
+        result: Login,
+    ) -> Vec<Login> {
+        let wanted = TestLogins {
+            nodes: nodes.iter().map(ToString::to_string).collect(),
+            must_be_fresh: true,
+        };
         tester.test = Arc::new(move |_, _| result.clone());
         let run = async {
             loop {
@@ -283,33 +307,56 @@ mod tests {
             }
         };
         tokio::select! {
-            answer = handle.repeat(Instant::now() + Duration::from_secs(600)) => assert!(answer.is_some()),
+            answer = handle.test(wanted, Instant::now() + Duration::from_secs(600)) => assert!(answer.is_some()),
             () = run => {}
         }
         tester.reported.clone().unwrap().0.into_values().collect()
     }
 
     fn denied() -> Login {
-        Login::Fails(LoginFailure {
-            is_paused: true,
-            ..LoginFailure::new(FailureKind::Denied, "no")
-        })
+        Login::Fails(LoginFailure::new(FailureKind::Denied, "no"))
     }
 
     #[tokio::test]
-    async fn request_sees_a_new_refusal_whose_pause_survives_a_restart() {
+    async fn no_login_without_a_request() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut tester, _handle) = start(dir.path(), true);
+        tester.next().await;
+
+        assert!(tester.running.is_empty());
+        assert!(
+            tester
+                .reported
+                .unwrap()
+                .0
+                .into_values()
+                .eq([Login::Untried])
+        );
+    }
+
+    #[tokio::test]
+    async fn collector_can_only_select_among_the_members() {
         let dir = tempfile::tempdir().unwrap();
         let mut agent = start(dir.path(), true);
-        assert_eq!(ask(&mut agent, Login::Works).await, [Login::Works]);
-        assert_eq!(ask(&mut agent, denied()).await, [denied()]);
+        assert_eq!(ask(&mut agent, &["a", "c", "outside"], denied()).await, []);
+        assert_eq!(ask(&mut agent, &["b"], Login::Works).await, [Login::Works]);
+    }
 
-        let mut agent = start(dir.path(), true);
-        assert_eq!(ask(&mut agent, Login::Works).await, [denied()]);
+    #[tokio::test]
+    async fn pause_after_a_refusal_survives_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        for result in [denied(), Login::Works] {
+            let mut agent = start(dir.path(), true);
+            assert_eq!(ask(&mut agent, &["b"], result).await, [denied()]);
+        }
     }
 
     #[tokio::test]
     async fn node_without_guests_tests_nothing() {
         let dir = tempfile::tempdir().unwrap();
-        assert_eq!(ask(&mut start(dir.path(), false), Login::Works).await, []);
+        assert_eq!(
+            ask(&mut start(dir.path(), false), &["b"], Login::Works).await,
+            []
+        );
     }
 }

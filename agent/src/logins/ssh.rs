@@ -8,7 +8,7 @@ use facts::parse::ssh;
 use facts::text::error_chain;
 use ipnet::IpNet;
 
-use super::schedule::Target;
+use super::peer::Target;
 use crate::host::{Host, HostError, ToolOutput};
 
 /// Apart from the first, these only keep ssh from waiting, or from leaving anything behind.
@@ -30,7 +30,7 @@ pub(super) fn log_in(host: &Host, node: &NodeName, target: &Target) -> Result<()
     if let Some(network) = &target.migration_network {
         let Ok(network) = network.parse::<IpNet>() else {
             let error = format!("the migration network {network} is not understood");
-            return Err(LoginFailure::new(FailureKind::Inconclusive, &error));
+            return Err(LoginFailure::new(FailureKind::NotRun, &error));
         };
 
         // Proxmox VE runs this through `pvecm`, which costs a second of Perl.
@@ -53,12 +53,17 @@ fn run_remote_command(
     address: IpAddr,
     command: String,
 ) -> Result<ToolOutput, LoginFailure> {
-    let mut args = ssh_options(host, node).map_err(|error| inconclusive_failure(&error))?;
+    let mut args = ssh_options(host, node)
+        .map_err(|error| LoginFailure::new(FailureKind::NotRun, &error_chain(&error)))?;
     args.extend([format!("root@{address}"), command]);
 
-    let output = host
-        .ssh(node, &args)
-        .map_err(|error| inconclusive_failure(&error))?;
+    let output = host.ssh(node, &args).map_err(|error| {
+        let kind = match error {
+            HostError::Deadline { .. } | HostError::Hangs { .. } => FailureKind::Hangs,
+            _ => FailureKind::NotRun,
+        };
+        LoginFailure::new(kind, &error_chain(&error))
+    })?;
     if !output.is_success {
         return Err(ssh::failure(&output.text()));
     }
@@ -79,10 +84,6 @@ fn ssh_options(host: &Host, node: &NodeName) -> Result<Vec<String>, HostError> {
         args.push("-oUserKnownHostsFile=/dev/null ~/.ssh/known_hosts".to_owned());
     }
     Ok(args)
-}
-
-fn inconclusive_failure(error: &HostError) -> LoginFailure {
-    LoginFailure::new(FailureKind::Inconclusive, &error_chain(error))
 }
 
 #[cfg(test)]

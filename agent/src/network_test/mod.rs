@@ -40,7 +40,6 @@ use crate::host::{Host, HostError, Timeouts};
 use crate::latest_facts::LatestFacts;
 use crate::source::SOURCES;
 use echo::{Echoes, Own, Plan};
-pub(crate) use profile::tolerates_failed_logins;
 use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
 use setting::{Record, Setting, StateFile as _};
@@ -441,7 +440,6 @@ impl Tester {
                 profile.learn_reached(&echoes, links);
             }
             guest_bridge::add_to(&mut profile, facts, own, &self.profiles, &echoes);
-            profile.tolerates_failed_logins = !profile::bans_failed_logins(&self.host());
         }
 
         let Some(setting) = &self.setting else {

@@ -19,14 +19,6 @@ use crate::host::{Host, HostError};
 /// The number of nodes that each node tests with, per network. With two, a fault at one node leaves
 /// each of the others a working partner.
 pub(super) const PARTNERS: usize = 2;
-/// The directories of the programs that ban an address for failed logins.
-const BANNING_PROGRAMS: &[&str] = &[
-    "etc/fail2ban",
-    "etc/crowdsec",
-    "etc/sshguard",
-    "etc/csf",
-    "var/ossec",
-];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -40,8 +32,6 @@ pub(super) struct Profile {
     /// The nodes that have answered on each bridge. This outlasts a reboot, as a fault can.
     pub(super) reached: BTreeMap<IfaceName, BTreeSet<NodeName>>,
     pub(super) frames: Option<FrameProfile>,
-    /// Whether nothing on the node bans an address for failed ssh logins. False if echo tests are off.
-    pub(super) tolerates_failed_logins: bool,
 }
 
 impl Profile {
@@ -124,19 +114,6 @@ pub(super) fn peers<'a>(
     let mut peers = Vec::from_iter(profiles.iter().filter(|(name, _)| *name != own));
     peers.sort_by_key(|(name, _)| *name < own);
     peers
-}
-
-/// Returns whether a program such as fail2ban is installed.
-pub(super) fn bans_failed_logins(host: &Host) -> bool {
-    BANNING_PROGRAMS.iter().any(|path| host.exists(path))
-}
-
-/// Whether another node has declared that failed logins cause no ban there.
-pub(crate) fn tolerates_failed_logins(host: &Host, node: &NodeName) -> bool {
-    let profiles = read(host, std::iter::once(node)).unwrap_or_default();
-    profiles
-        .values()
-        .any(|profile| profile.tolerates_failed_logins)
 }
 
 #[cfg(test)]

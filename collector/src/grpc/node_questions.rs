@@ -4,19 +4,19 @@
 
 use std::time::Duration;
 
+use facts::logins::Login;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
-use facts::report::Family;
-use judge::finding::Finding;
+use facts::report::{Facts as _, Family};
 use judge::gate::Request;
 use judge::rule::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
-use proto::v1::{CheckGuests, EtcPve, probe::Question};
+use proto::v1::{CheckGuests, EtcPve, TestLogins, probe::Question};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::declarations::Declarations;
 use crate::grpc::ceph::{self, Reuse};
-use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::fresh_answers::{EtcPveAnswers, FreshAnswers, GuestCheck};
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
 use crate::network_test;
@@ -24,8 +24,13 @@ use crate::network_test;
 /// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
 /// 1.5 s more to report the changes there.
 const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
-/// The timeout for the check of guests. The agent answers after 5.5 s, and the client waits 10 s.
-const GUESTS_WITHIN: Duration = Duration::from_secs(7);
+/// The timeout for that and the check of guests together. The agent answers the second after 5.5 s,
+/// and the client waits 10 s.
+const GUESTS_WITHIN: Duration = Duration::from_secs(8);
+/// A node that has to wait longer for its turn checks its guests, but logs in nowhere.
+const PERMIT_WITHIN: Duration = Duration::from_secs(3);
+/// A node at which this many logins may hang gets no more for checks.
+const MAX_HANGING_LOGINS: usize = 3;
 
 /// Runs the live checks for a verdict concurrently: Ceph's `ok-to-stop`, `/etc/pve`, the network
 /// tests and the guests.
@@ -37,12 +42,12 @@ pub(crate) async fn collect_fresh_answers(
 ) -> FreshAnswers {
     let ceph = ceph::ask_ok_to_stop(keeper, declared, request, reuse);
     let tests = network_test::before_verdict(keeper);
-    let guests = check_guests(keeper, |node| {
+    let guests = check_guests(keeper, reuse, |node| {
         request.action.stops_guests() && request.nodes.contains(node)
     });
-    let (ceph, mut hanging, (), late) =
-        tokio::join!(ceph, find_hanging_pmxcfs(keeper), tests, guests);
+    let (ceph, (), (etc_pve, late)) = tokio::join!(ceph, tests, guests);
 
+    let mut hanging = etc_pve.hanging;
     for node in late {
         if !hanging.iter().any(|found| found.nodes.contains(&node)) {
             hanging.push(late_guests_on(&node));
@@ -56,90 +61,138 @@ pub(crate) async fn collect_fresh_answers(
 pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
     FreshAnswers {
         ceph: Vec::new(),
-        hanging: find_hanging_pmxcfs(keeper).await,
+        hanging: check_etc_pve(keeper).await.hanging,
     }
 }
 
-/// Has these nodes look for their guests' disks, and repeat the ssh logins that a migration needs.
-/// The results arrive as facts. Returns the nodes that did not finish in time.
+/// Checks `/etc/pve` everywhere. Then the wanted nodes look for their guests' disks, and test the ssh
+/// logins that a migration needs. Those results arrive as facts. Also returns the nodes that did not
+/// finish in time.
 pub(crate) async fn check_guests(
     keeper: &Keeper,
+    reuse: Reuse,
     is_wanted: impl Fn(&NodeName) -> bool,
-) -> Vec<NodeName> {
+) -> (EtcPveAnswers, Vec<NodeName>) {
+    let until = Instant::now() + GUESTS_WITHIN;
+    // sshd reads root's keys from /etc/pve, so a login would hang with it.
+    let etc_pve = check_etc_pve(keeper).await;
+
     let mut asked = JoinSet::new();
     for node in nodes_with_pmxcfs(keeper).into_iter().filter(is_wanted) {
-        let keeper = keeper.clone();
+        let (keeper, peers) = (keeper.clone(), etc_pve.working.clone());
         asked.spawn(async move {
-            let is_late = timeout(GUESTS_WITHIN, is_guest_check_late(&keeper, &node)).await;
-            is_late.unwrap_or(true).then_some(node)
+            // A task of its own keeps its permit, also if the caller has gone.
+            let check = is_guest_check_late(keeper, node.clone(), peers, reuse);
+            let is_late = timeout_at(until, tokio::spawn(check)).await;
+            (!matches!(is_late, Ok(Ok(false)))).then_some(node)
         });
     }
 
     let late = asked.join_all().await.into_iter().flatten().collect();
-    keeper.is_responsive().await;
-    late
+    (etc_pve, late)
 }
 
-/// Has the node check its guests, and returns whether it did not finish in time. Callers that
-/// arrived before the node was asked share the result.
-async fn is_guest_check_late(keeper: &Keeper, node: &NodeName) -> bool {
-    let arrived_ms = keeper.now().mono_ms;
-    let last = keeper.answer_cache().last_guest_check(node).await;
+/// Has the node check its guests and log in at `peers`, and returns whether it did not finish in
+/// time. Callers that arrived before the node was asked share the result.
+async fn is_guest_check_late(
+    keeper: Keeper,
+    node: NodeName,
+    mut peers: Vec<NodeName>,
+    reuse: Reuse,
+) -> bool {
+    let (arrived_ms, must_be_fresh) = (keeper.now().mono_ms, reuse == Reuse::Never);
+    let last = keeper.answer_cache().last_guest_check(&node).await;
     let mut last = last.lock().await;
-    if let Some((asked_ms, is_late)) = *last
-        && arrived_ms < asked_ms
+    if let Some(check) = *last
+        && arrived_ms < check.asked_ms
+        && (check.has_fresh_logins || !must_be_fresh)
     {
-        return is_late;
+        return check.is_late;
     }
 
+    let permit = timeout(
+        PERMIT_WITHIN,
+        keeper.answer_cache().login_permits.0.acquire(),
+    )
+    .await;
+    // A maintenance may try a node at which logins hung, because nothing else shows a repair.
+    peers.retain(|peer| permit.is_ok() && (must_be_fresh || has_room_for_login(&keeper, peer)));
+    let logins = Some(TestLogins {
+        nodes: peers.iter().map(ToString::to_string).collect(),
+        must_be_fresh,
+    });
+
     let asked_ms = keeper.now().mono_ms;
-    // A failure gets a finding from `find_hanging_pmxcfs`, or shows in the node's reports.
     let answer = keeper
-        .ask(node, Question::CheckGuests(CheckGuests {}))
+        .ask(&node, Question::CheckGuests(CheckGuests { logins }))
         .await;
-    let is_late = answer.is_ok_and(|json| json == "false");
-    *last = Some((asked_ms, is_late));
+    // The verdict and the next holder of the permit must see the results.
+    keeper.is_responsive().await;
+
+    let is_late = !answer.is_ok_and(|json| json == "true");
+    *last = Some(GuestCheck {
+        asked_ms,
+        has_fresh_logins: must_be_fresh,
+        is_late,
+    });
     is_late
 }
 
-/// Returns a finding for each node whose `/etc/pve` hangs. All callers that arrived before the
-/// nodes were asked share the result.
-async fn find_hanging_pmxcfs(keeper: &Keeper) -> Vec<Finding> {
+/// Whether one more login cannot help to fill up the sshd of `to`.
+fn has_room_for_login(keeper: &Keeper, to: &NodeName) -> bool {
+    let view = keeper.view();
+    let mut hanging = 0;
+    for node in view.seen.fresh(keeper.now()) {
+        let login = node.logins().and_then(|logins| logins.get(to));
+        hanging += usize::from(login.is_some_and(Login::may_hang));
+    }
+    hanging < MAX_HANGING_LOGINS
+}
+
+/// Asks each node whether its `/etc/pve` answers. All callers that arrived before the nodes were
+/// asked share the result.
+async fn check_etc_pve(keeper: &Keeper) -> EtcPveAnswers {
     let arrived_ms = keeper.now().mono_ms;
-    let mut last = keeper.answer_cache().hanging.lock().await;
-    if let Some((asked_at_ms, found)) = &*last
+    let mut last = keeper.answer_cache().etc_pve.lock().await;
+    if let Some((asked_at_ms, answers)) = &*last
         && arrived_ms < *asked_at_ms
     {
-        return found.clone();
+        return answers.clone();
     }
 
     let asked_at_ms = keeper.now().mono_ms;
     let mut asked = JoinSet::new();
     for node in nodes_with_pmxcfs(keeper) {
-        asked.spawn(check_etc_pve(keeper.clone(), node));
+        let keeper = keeper.clone();
+        asked.spawn(async move {
+            let answer = keeper.ask(&node, Question::EtcPve(EtcPve {}));
+            (timeout(ETC_PVE_WITHIN, answer).await, node)
+        });
     }
-    let found: Vec<Finding> = asked.join_all().await.into_iter().flatten().collect();
+
+    let mut answers = EtcPveAnswers::default();
+    for (answer, node) in asked.join_all().await {
+        match answer {
+            Ok(Ok(_)) => answers.working.push(node),
+            Err(_) | Ok(Err(QuestionError::Late { .. })) => {
+                let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
+                answers.hanging.push(no_answer_from(&node, &why));
+            }
+            Ok(Err(QuestionError::Failed { error, .. }))
+                if error.kind == ReadErrorKind::Timeout =>
+            {
+                answers.hanging.push(pmxcfs_hangs_on(&node, &error));
+            }
+            // Other errors need no finding here: they show in the node's regular reports.
+            Ok(Err(_)) => {}
+        }
+    }
+
     // Wait for the cluster's task, so that its view includes everything that the nodes reported
     // before they answered.
     keeper.is_responsive().await;
-    *last = Some((asked_at_ms, found.clone()));
-    found
-}
-
-/// Returns a finding if the node does not answer, or if its `/etc/pve` hangs.
-async fn check_etc_pve(keeper: Keeper, node: NodeName) -> Option<Finding> {
-    let question = Question::EtcPve(EtcPve {});
-    match timeout(ETC_PVE_WITHIN, keeper.ask(&node, question)).await {
-        Err(_) | Ok(Err(QuestionError::Late { .. })) => {
-            let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
-            Some(no_answer_from(&node, &why))
-        }
-        Ok(Err(QuestionError::Failed { error, .. })) if error.kind == ReadErrorKind::Timeout => {
-            Some(pmxcfs_hangs_on(&node, &error))
-        }
-        // Other errors need no finding here: they show in the node's regular reports.
-        Ok(_) => None,
-    }
+    *last = Some((asked_at_ms, answers.clone()));
+    answers
 }
 
 /// Returns the nodes that could read the member list, which pmxcfs generates.

@@ -1,7 +1,7 @@
 //! Verdicts for display, on all nodes and switches at once.
 //!
 //! They come from the same functions as those of `Gate.Check` for watching clients: none is stored,
-//! and Ceph is not asked. So one that depends on Ceph is never GO.
+//! no login is tried, and Ceph is not asked. So one that depends on Ceph is never GO.
 
 use facts::name::NodeName;
 use health::element::Element;

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use facts::logins::Login;
 use facts::name::NodeName;
-use facts::report::Facts as _;
+use judge::finding::Finding;
 use judge::gate::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
@@ -58,7 +57,8 @@ pub(crate) fn parse_change_request(
 /// The answers that the nodes gave for the verdicts of one plan.
 #[derive(Debug, Default)]
 pub(crate) struct PlanAnswers {
-    common: FreshAnswers,
+    /// The findings for the nodes whose `/etc/pve` hangs.
+    hanging: Vec<Finding>,
     /// Ceph's answers about each node. It has no entry for the nodes that there was no time for.
     ceph: BTreeMap<NodeName, Vec<CephAnswer>>,
 }
@@ -83,7 +83,7 @@ pub(crate) fn waiting_nodes(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Stat
         .collect())
 }
 
-/// Runs the live checks for a rollout plan: `/etc/pve`, failed ssh logins, and Ceph's `ok-to-stop`
+/// Runs the live checks for a rollout plan: `/etc/pve`, ssh logins, and Ceph's `ok-to-stop`
 /// for as many of `nodes` as time allows.
 pub(crate) async fn collect_plan_answers(
     keeper: &Keeper,
@@ -93,31 +93,23 @@ pub(crate) async fn collect_plan_answers(
     let until = Instant::now() + CEPH_WITHIN;
     let of_ceph = async {
         let mut all = BTreeMap::new();
-        for node in nodes {
-            let request = upgrade_request(&node);
+        for node in &nodes {
+            let request = upgrade_request(node);
             let asked = ceph::ask_ok_to_stop(keeper, declared, &request, Reuse::Recent);
             let Ok(answers) = timeout_at(until, asked).await else {
                 break;
             };
-            all.insert(node, answers);
+            all.insert(node.clone(), answers);
         }
         all
     };
-    // The plan must show a repair. A login that works is repeated when the node's maintenance begins.
-    let logins =
-        node_questions::check_guests(keeper, |node| has_failed_login(keeper, declared, node));
-    let (common, ceph, _) = tokio::join!(node_questions::ask_without_ceph(keeper), of_ceph, logins);
-    PlanAnswers { common, ceph }
-}
-
-/// Whether the node reports an ssh login to another node that does not work.
-fn has_failed_login(keeper: &Keeper, declared: &Declarations, node: &NodeName) -> bool {
-    let view = keeper.view();
-    let Some(node) = declared.scene(&view.seen, keeper.now()).node(node) else {
-        return false;
-    };
-    node.logins()
-        .is_some_and(|logins| logins.values().any(|login| *login != Login::Works))
+    // A node that is late here is asked again when its maintenance begins.
+    let guests = node_questions::check_guests(keeper, Reuse::Recent, |node| nodes.contains(node));
+    let (ceph, (etc_pve, _)) = tokio::join!(of_ceph, guests);
+    PlanAnswers {
+        hanging: etc_pve.hanging,
+        ceph,
+    }
 }
 
 /// Builds the rollout's plan and progress, with a verdict for each node that waits for its update.
@@ -188,7 +180,7 @@ pub(crate) fn rollout_message(
 fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) -> Verdict {
     let fresh = FreshAnswers {
         ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
-        hanging: answers.common.hanging.clone(),
+        hanging: answers.hanging.clone(),
     };
     basis(
         known.view,

@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use facts::name::NodeName;
 use judge::finding::Finding;
 use judge::gate::{CephAnswer, CephDaemons, CephQuestion};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 
 /// The answers that nodes gave for one verdict.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -49,14 +49,40 @@ pub(crate) struct CachedAnswers {
     pub(crate) answers: Vec<CephAnswer>,
 }
 
-/// When a node was last asked, and whether it was late. The caller holds the lock until the answer arrives.
-type LastAsked = Arc<Mutex<Option<(u64, bool)>>>;
+/// What the nodes have just answered about `/etc/pve`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct EtcPveAnswers {
+    pub(crate) working: Vec<NodeName>,
+    pub(crate) hanging: Vec<Finding>,
+}
+
+/// The latest check of one node's guests.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct GuestCheck {
+    pub(crate) asked_ms: u64,
+    pub(crate) has_fresh_logins: bool,
+    pub(crate) is_late: bool,
+}
+
+/// The caller holds the lock until the answer arrives.
+type LastAsked = Arc<Mutex<Option<GuestCheck>>>;
+
+/// Limits how many nodes test their logins at once. sshd drops connections from ten unfinished ones.
+#[derive(Debug)]
+pub(crate) struct LoginPermits(pub(crate) Semaphore);
+
+impl Default for LoginPermits {
+    fn default() -> Self {
+        Self(Semaphore::new(4))
+    }
+}
 
 /// Allows one question of each kind at a time. Callers that wait share its answer.
 #[derive(Debug, Default)]
 pub(crate) struct AnswerCache {
-    /// When the nodes were asked, and the findings for those whose `/etc/pve` hangs.
-    pub(crate) hanging: Mutex<Option<(u64, Vec<Finding>)>>,
+    /// When the nodes were asked, and their answers.
+    pub(crate) etc_pve: Mutex<Option<(u64, EtcPveAnswers)>>,
+    pub(crate) login_permits: LoginPermits,
     mons: Mutex<Vec<CachedAnswers>>,
     osds: Mutex<Vec<CachedAnswers>>,
     mds: Mutex<Vec<CachedAnswers>>,

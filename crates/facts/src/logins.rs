@@ -6,18 +6,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::name::NodeName;
 
-/// The pause after a failed login at a node that might ban this one. A ban by sshguard covers all ports,
+/// The pause after a login that sshd refused or did not finish. A ban by sshguard covers all ports,
 /// corosync's too, and by default follows three refused root logins in 30 minutes. fail2ban needs two in 10.
-pub const BAN_PAUSE_MINUTES: u64 = 31;
+pub const PAUSE_MINUTES: u64 = 31;
+/// How long a check uses an earlier result. A maintenance needs a fresh one.
+pub const REUSE_MINUTES: u64 = 10;
 
-/// The latest result for each other node. A node without an entry is untested.
+/// The state of the login at each other node. A node that cannot be tried has no entry.
 pub type Logins = BTreeMap<NodeName, Login>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Login {
+    /// No verdict has asked for it.
+    Untried,
+    /// It takes longer than its verdict could wait.
+    Unfinished,
     Works,
+    /// It worked for an earlier verdict.
+    Worked,
     Fails(LoginFailure),
+}
+
+impl Login {
+    /// Whether the attempt may still occupy the other node's sshd.
+    pub fn may_hang(&self) -> bool {
+        match self {
+            Self::Unfinished => true,
+            Self::Fails(failure) => failure.kind == FailureKind::Hangs,
+            Self::Untried | Self::Works | Self::Worked => false,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,8 +44,6 @@ pub struct LoginFailure {
     pub kind: FailureKind,
     /// The error, in the words of ssh if it has any.
     pub error: String,
-    /// Whether the next attempt waits for [`BAN_PAUSE_MINUTES`], and then for a verdict.
-    pub is_paused: bool,
 }
 
 impl LoginFailure {
@@ -34,7 +51,6 @@ impl LoginFailure {
         Self {
             kind,
             error: crate::text::excerpt(error),
-            is_paused: false,
         }
     }
 }
@@ -49,14 +65,27 @@ pub enum FailureKind {
     Address,
     /// Root's shell prints a text, which a migration takes for the answer of its tunnel.
     Output,
-    /// The test could not run, or gave up sooner than a migration does.
+    /// sshd is busy, and the test gave up sooner than a migration does.
     Inconclusive,
+    /// ssh was killed. Its session can still be there on the other node.
+    Hangs,
+    /// The test could not be started.
+    NotRun,
     Other,
 }
 
 impl FailureKind {
-    /// Whether sshd logs this as a failed attempt, which tools such as fail2ban count.
-    pub fn looks_like_an_attack(self) -> bool {
-        matches!(self, Self::Denied | Self::HostKey | Self::Other)
+    /// Whether more attempts could do harm: tools such as fail2ban count those that sshd refuses, and
+    /// those that hang use up its slots.
+    pub fn needs_pause(self) -> bool {
+        !matches!(
+            self,
+            Self::Unreachable | Self::Address | Self::Output | Self::NotRun
+        )
+    }
+
+    /// Whether a migration's login would fail too.
+    pub fn is_certain(self) -> bool {
+        !matches!(self, Self::Inconclusive | Self::Hangs | Self::NotRun)
     }
 }

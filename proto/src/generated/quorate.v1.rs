@@ -1184,7 +1184,7 @@ pub struct CheckRequest {
     /// Corosync networks that go down, by link number. A lease cannot cover them.
     #[prost(uint32, repeated, tag = "5")]
     pub networks: ::prost::alloc::vec::Vec<u32>,
-    /// Set by programs that poll. The verdict is not saved and Ceph is not asked, so a node with Ceph daemons gets UNKNOWN at best.
+    /// Set by programs that poll. The verdict is not saved, no ssh login is tried, and Ceph is not asked, so a node with Ceph daemons gets UNKNOWN at best.
     #[prost(bool, tag = "6")]
     pub is_watch: bool,
 }
@@ -4414,10 +4414,22 @@ pub struct NetworkTestStep {
     #[prost(string, tag = "1")]
     pub step_json: ::prost::alloc::string::String,
 }
-/// Reads the guests again, with their disks, and repeats the ssh logins that a migration needs. The
-/// results arrive as facts before the answer, which is `false` if the guests were not read in time.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct CheckGuests {}
+/// Reads the guests again, with their disks, and tests the ssh logins that a migration needs. The
+/// results arrive as facts before the answer, which is `false` if they were not there in time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CheckGuests {
+    #[prost(message, optional, tag = "1")]
+    pub logins: ::core::option::Option<TestLogins>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TestLogins {
+    /// The nodes that are well enough for a login. The agent ignores names that are not in its cluster.
+    #[prost(string, repeated, tag = "1")]
+    pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Without this, a result of the last minutes is enough. The agent's limit holds in any case.
+    #[prost(bool, tag = "2")]
+    pub must_be_fresh: bool,
+}
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EtcPve {}

@@ -188,7 +188,6 @@ fn printable_error(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
-    use std::sync::atomic::Ordering;
 
     use facts::notification::NotificationSeverity;
     use facts::read_error::ReadError;
@@ -231,7 +230,7 @@ mod tests {
         let status = send_through_best_node(&[keeper], &notification).await.ok();
         assert!(status.is_none() || start.elapsed() < CHECK_WITHIN);
 
-        questions.retain(|count| count.load(Ordering::Relaxed) > 1);
+        questions.retain(|asked| asked.lock().unwrap().len() > 1);
         (status.map(|answer| answer.status), questions.len())
     }
 

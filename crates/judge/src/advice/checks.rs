@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeMap;
 
 use facts::corosync_conf::CorosyncConf;
-use facts::logins::{FailureKind, Login};
+use facts::logins::Login;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Facts as _;
@@ -367,8 +367,9 @@ pub(super) fn ssh_logins_work(setup: &Setup<'_>) -> Option<Outcome> {
         let logins = node.logins()?;
         let peers = setup.nodes.iter().filter(|peer| peer.name() != node.name());
         all_yes(peers.map(|peer| match logins.get(peer.name())? {
-            Login::Works => Some(true),
-            Login::Fails(failure) => (failure.kind != FailureKind::Inconclusive).then_some(false),
+            Login::Untried | Login::Unfinished => None,
+            Login::Works | Login::Worked => Some(true),
+            Login::Fails(failure) => failure.kind.is_certain().then_some(false),
         }))
     })?;
     Some(fail_on_nodes(

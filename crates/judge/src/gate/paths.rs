@@ -12,9 +12,11 @@ use crate::answer::Answer;
 use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::text::Text;
+use facts::logins::Login;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::name_list::listed;
 use facts::report::Facts as _;
+use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
@@ -54,6 +56,10 @@ pub(super) fn evaluate(
         let targets = case.request.nodes.iter();
         reasons.extend(targets.filter_map(|name| blocked_migration_reason(case, graph, name)));
         reasons.extend(insecure_migration_note(case));
+        reasons.extend(
+            case.targets()
+                .filter_map(|node| untried_logins_note(case, node)),
+        );
         return;
     }
 
@@ -101,6 +107,22 @@ fn insecure_migration_note(case: &Case<'_>) -> Option<Reason> {
 
     let text = Text::new("not checked", "ports 60000-60050 for insecure migration");
     Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
+}
+
+/// Notes that the logins for HA's migrations from `target` were not tried for this verdict.
+fn untried_logins_note(case: &Case<'_>, target: &FreshNode<'_>) -> Option<Reason> {
+    let (name, logins) = (target.name(), target.logins()?);
+    let detail = if logins.values().any(|login| *login == Login::Untried) {
+        format!("the ssh logins for migrations from {name}, which only a check tries")
+    } else if logins.values().any(|login| *login == Login::Worked) {
+        format!("changes to ssh since the last test logins from {name}")
+    } else {
+        return None;
+    };
+
+    let text = Text::new("not checked", detail);
+    ha_moves_before_shutdown(case, |_, node| node == Some(name))
+        .then(|| Reason::note(ReasonKind::NotChecked, Element::Node(name.clone()), text))
 }
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration

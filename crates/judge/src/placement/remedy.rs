@@ -64,7 +64,9 @@ impl Obstacle {
             Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
             Cause::Login(failure) => login_remedy(node, failure),
             Cause::LoginUntested => {
-                "Ask again in a few seconds. Only a running agent tests it.".to_owned()
+                format!(
+                    "Ask again in a few seconds. Only a running agent tests it, and not while /etc/pve or sshd hangs on {node}."
+                )
             }
             Cause::MigrationFails(_) => format!(
                 "Remove the cause, and migrate the guest first: `{}`.",

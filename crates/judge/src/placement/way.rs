@@ -4,7 +4,7 @@
 use super::Impact::{Possible, Refused};
 use super::{Cause, Impact, Placement, Transfer};
 use facts::guests::Guest;
-use facts::logins::{BAN_PAUSE_MINUTES, FailureKind, Login, LoginFailure};
+use facts::logins::{FailureKind, Login, LoginFailure, PAUSE_MINUTES, REUSE_MINUTES};
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
@@ -34,12 +34,13 @@ impl Placement<'_> {
         }
 
         match from.logins().and_then(|logins| logins.get(to)) {
-            None => Some((Cause::LoginUntested, Possible)),
+            None | Some(Login::Unfinished) => Some((Cause::LoginUntested, Possible)),
             Some(Login::Fails(failure)) => Some((
                 Cause::Login(failure.clone()),
                 login_impact(failure, transfer),
             )),
-            Some(Login::Works) => self
+            // Only a preview sees a login that was never tried. The gate lists it as not checked.
+            Some(Login::Works | Login::Worked | Login::Untried) => self
                 .check_migration_loss([from.name(), to], transfer)
                 .or_else(|| check_recent_migration_failure(from, guest)),
         }
@@ -71,7 +72,7 @@ impl Placement<'_> {
 
 fn login_impact(failure: &LoginFailure, transfer: Transfer) -> Impact {
     match failure.kind {
-        FailureKind::Inconclusive => Possible,
+        kind if !kind.is_certain() => Possible,
         // Only a live migration always opens a tunnel.
         FailureKind::Output if transfer != Transfer::Live => Possible,
         _ => Refused,
@@ -103,15 +104,21 @@ pub(super) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
         FailureKind::Output => {
             format!("On {node}, let /root/.bashrc print only in interactive shells.")
         }
+        FailureKind::Hangs => format!(
+            "Find out why root's login hangs on {node}. Only `quorate maintenance begin` tries it again."
+        ),
+        FailureKind::NotRun => "Remove that cause on the guest's node.".to_owned(),
         FailureKind::Inconclusive | FailureKind::Other => {
-            format!("Read `journalctl -u ssh` on {node}, and ask again.")
+            format!("Read `journalctl -u ssh` on {node}.")
         }
     };
 
-    if !failure.is_paused {
-        return remedy;
+    if !failure.kind.needs_pause() {
+        return format!(
+            "{remedy} `quorate maintenance begin` tries again at once, and a check after {REUSE_MINUTES} minutes."
+        );
     }
     format!(
-        "{remedy} Quorate waits {BAN_PAUSE_MINUTES} minutes between attempts, so that no node gets banned. To test sooner, delete /run/quorate/agent.logins on the guest's node and restart its agent."
+        "{remedy} Quorate waits {PAUSE_MINUTES} minutes between attempts, so that no node gets banned or clogged. To test sooner, delete /run/quorate/agent.logins on the guest's node and restart its agent."
     )
 }

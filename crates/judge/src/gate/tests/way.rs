@@ -50,6 +50,25 @@ fn no_result_is_a_warning() {
 }
 
 #[test]
+fn verdict_says_what_it_has_not_tried() {
+    for (login, answer, is_noted) in [
+        (Login::Works, Answer::Go, false),
+        (Login::Worked, Answer::Go, true),
+        (Login::Untried, Answer::Go, true),
+        (Login::Unfinished, Answer::Warn, false),
+    ] {
+        let mut fixture = migrating(stock(3));
+        fixture.edit("pve-01", |report| {
+            value(&mut report.logins).insert(name("pve-02"), login);
+        });
+
+        let verdict = reboot(&fixture, "pve-01");
+        assert_eq!(verdict.answer, answer);
+        assert_eq!(verdict.not_checked.contains("ssh"), is_noted);
+    }
+}
+
+#[test]
 fn failed_migrations_warn_for_an_hour() {
     for (is_at_login, answer) in [(false, Answer::Warn), (true, Answer::Go)] {
         let mut fixture = migrating(stock(3));

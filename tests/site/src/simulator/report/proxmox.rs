@@ -286,7 +286,7 @@ impl Sources<'_> {
         })
     }
 
-    /// No event breaks ssh itself, and the agent's rare tests miss a short fault of the network.
+    /// No event breaks ssh itself, so each login works as if a verdict had just asked.
     pub(super) fn logins(&self) -> Result<Logins> {
         self.peers()
             .map(|peer| Ok((node_name(peer)?, Login::Works)))
