@@ -19,7 +19,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [tests, release, trials]
+        part: [tests, release, undo, trials]
     container:
       # Packages are built on the oldest supported Debian. Test clusters need namespaces and mounts.
       image: rust:1.95-bookworm

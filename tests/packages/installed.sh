@@ -45,6 +45,7 @@ check "the programs run" sh -c "quorate --version && quorate-agent --version && 
 for program in quorate quorate-agent quorate-collector; do
     check "$program has an SBOM" grep -q '"purl": "pkg:cargo/rustls@' "/usr/share/doc/$program/$program.cdx.json"
 done
+check "the guide that verdicts name is there" grep -q network-undo /usr/share/doc/quorate/network-changes.md
 check "the collector has a user of its own" getent passwd quorate
 check "collector.toml is readable only by the collector" test "$(stat -c '%a %U %G' /etc/quorate/collector.toml)" = "640 root quorate"
 check "its state too" test "$(stat -c '%a %U' $collector)" = "700 quorate"

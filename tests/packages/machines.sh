@@ -1,4 +1,4 @@
-# Machines with a real systemd, as containers on one switch. Sourced by cluster.sh and hangs.sh,
+# Machines with a real systemd, as containers on one switch. Sourced by the tests beside it,
 # which it starts again in namespaces.
 # shellcheck shell=bash
 

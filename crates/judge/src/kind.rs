@@ -128,6 +128,8 @@ kinds! {
     /// The same update has damaged a node with the same hardware.
     CanaryFailed = "canary-failed" => Return,
     NetworkWaits = "network-waits" => Return,
+    /// Where to read how a network change is undone.
+    NetworkUndo = "network-undo" => NoPromise,
     TaskRuns = "task-runs" => Guests,
     TaskElsewhere = "task-elsewhere" => Guests,
     TasksUnknown = "tasks-unknown" => Guests,

@@ -18,6 +18,7 @@ const STEPS: &str = "tests/packages/installed.sh";
 const REPOSITORY: &str = "tests/packages/repository.sh";
 const CLUSTER: &str = "tests/packages/cluster.sh";
 const HANGS: &str = "tests/packages/hangs.sh";
+const NETWORK_UNDO: &str = "tests/packages/network-undo.sh";
 const CLUSTER_TOOLS: &[(&str, &str)] = &[("curl", "curl"), ("jq", "jq"), ("python3", "python3")];
 
 /// Tests the packages in the directory `this`, and the upgrade to those in `next`. Returns a
@@ -35,7 +36,7 @@ pub(super) fn check(this: &Path, next: &Path, only: Option<u32>) -> Result<Strin
     );
     for (_, suite) in &runners {
         progress::step(&format!("installing the packages on {suite}"));
-        let base = base(suite)?;
+        let base = base(suite, &[])?;
         let root = &this.join(suite);
         remove(root)?;
         fs::create_dir_all(root)?;
@@ -58,6 +59,16 @@ pub(super) fn check(this: &Path, next: &Path, only: Option<u32>) -> Result<Strin
     Ok(format!(
         "installed, upgraded, removed and purged on Debian {numbers}"
     ))
+}
+
+/// Tests the guide's way back from a network change, on each Debian release.
+pub(crate) fn check_network_undo() -> Result<()> {
+    prepare()?;
+    for (_, suite) in Release::of_this_machine().runners() {
+        let base = base(suite, &["ifupdown2", "iputils-ping"])?;
+        shell::run(Command::new(NETWORK_UNDO).arg(base))?;
+    }
+    Ok(())
 }
 
 fn prepare() -> Result<()> {
@@ -92,12 +103,15 @@ pub(super) fn check_cluster(
     for (number, suite) in Release::of_this_machine().runners() {
         progress::step(&format!("installing a cluster on {suite}"));
         let mut cluster = Command::new(CLUSTER);
-        cluster.arg(base(suite)?).args([this, next]);
+        cluster.arg(base(suite, &[])?).args([this, next]);
         cluster.args(arm64.take()).stderr(Stdio::inherit());
         let mut seen = shell::output(&mut cluster)?;
 
         let mut hangs = Command::new(HANGS);
-        hangs.arg(base(suite)?).args([this, next]).arg("--timed");
+        hangs
+            .arg(base(suite, &[])?)
+            .args([this, next])
+            .arg("--timed");
         seen += &shell::output(hangs.stderr(Stdio::inherit()))?;
         lines.extend(seen.lines().map(|line| format!("Debian {number}: {line}")));
     }
@@ -133,17 +147,18 @@ fn put(from: &Path, to: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Returns the path of a minimal Debian image for `suite`. It is rebuilt only when the file
-/// `RECIPE` changes.
-fn base(suite: &str) -> Result<PathBuf> {
+/// Returns the path of a minimal Debian image for `suite`, with these further packages. It is
+/// rebuilt only when the file `RECIPE` changes.
+fn base(suite: &str, packages: &[&str]) -> Result<PathBuf> {
     let mut hasher = DefaultHasher::new();
     hasher.write(&fs::read(RECIPE).with_context(|| format!("cannot read {RECIPE}"))?);
+    hasher.write(packages.join(" ").as_bytes());
     let dir = shell::cache_dir()?.join("bases");
     let tar = dir.join(format!("{suite}-{:016x}.tar", hasher.finish()));
     if !tar.is_file() {
         println!("building a plain {suite} (once)");
         fs::create_dir_all(&dir)?;
-        shell::run(Command::new(RECIPE).arg(suite).arg(&tar))?;
+        shell::run(Command::new(RECIPE).arg(suite).arg(&tar).args(packages))?;
     }
     Ok(tar)
 }

@@ -4,7 +4,7 @@
 //! Their contents are defined in `packaging/debian`, the units in `systemd/`, and the configuration files in
 //! `packaging/`. This module builds the programs, and debhelper assembles the packages.
 
-mod installed;
+pub(crate) mod installed;
 mod packed;
 mod programs;
 mod progress;

@@ -37,6 +37,8 @@ enum LongPart {
     Tests,
     /// Build a release, and install a cluster from it
     Release,
+    /// The guide's way back from a network change
+    Undo,
     /// Every fixed trial
     Trials,
 }
@@ -84,6 +86,7 @@ fn run_long(parts: &[LongPart]) -> Result<()> {
         let result = match part {
             LongPart::Tests => run_tier(Tier::Long),
             LongPart::Release => run_xtask(&["release", "--test"]),
+            LongPart::Undo => section("undo", crate::deb::installed::check_network_undo),
             LongPart::Trials => run_xtask(&["trial", "--cases", "all"]),
         };
         if let Err(error) = result {

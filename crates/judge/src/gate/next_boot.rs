@@ -42,6 +42,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
         reasons.extend(unchecked_edits_note(node));
         reasons.extend(stopped_firewall_warning(case, node));
     }
+    reasons.extend(undo_note(case));
 
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
     // will come back.
@@ -190,9 +191,12 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
         Family::Interfaces,
         file,
     ));
-    Some(with_network_change_remedy(
-        reason, name, is_pending, is_reload,
-    ))
+    Some(reason.remedy(match is_pending {
+        true => format!("`rm /etc/network/interfaces.new` on {name} discards them."),
+        false => format!(
+            "`ifquery -a -c` on {name} shows how the file differs from the running network."
+        ),
+    }))
 }
 
 /// Describes the harms that are not fatal, and the options whose effect is in doubt.
@@ -214,30 +218,17 @@ fn describe_change_risks(change: &Change, is_pending: bool) -> Option<String> {
     (!risks.is_empty()).then(|| risks.join("; "))
 }
 
-fn with_network_change_remedy(
-    reason: Reason,
-    name: &NodeName,
-    is_pending: bool,
-    is_reload: bool,
-) -> Reason {
-    if !is_pending {
-        return reason.remedy(format!(
-            "`ifquery -a -c` on {name} shows how the file differs from the running network."
-        ));
-    }
-    if !is_reload {
-        return reason.remedy(format!(
-            "`rm /etc/network/interfaces.new` on {name} discards them."
-        ));
+/// Points to the way back from a network change. A refused change needs it most, if it is overridden.
+fn undo_note(case: &Case<'_>) -> Option<Reason> {
+    if case.request.action != Action::Network || case.request.nodes.is_empty() {
+        return None;
     }
 
-    reason
-        .remedy(format!(
-            "Set up an automatic rollback on {name} first: `cp /etc/network/interfaces /root/interfaces.old`, then \
-             `systemd-run --unit=network-back --on-active=3min sh -c 'cp /root/interfaces.old /etc/network/interfaces; \
-             ifreload -a'`."
-        ))
-        .undo("`systemctl stop network-back.timer` keeps the new network.")
+    let text = Text::new(
+        "try the change so that it undoes itself",
+        "the steps are in /usr/share/doc/quorate/network-changes.md",
+    );
+    Some(Reason::note(ReasonKind::NetworkUndo, case.subject(), text))
 }
 
 /// Notes that an edit may have changed options that are not judged, and nobody knows which.

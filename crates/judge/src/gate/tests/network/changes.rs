@@ -25,6 +25,9 @@ fn judge(mut fixture: ClusterFixture, text: &str, edits: &[(&str, &str)]) -> (An
         value(&mut report.interfaces).pending = Some(configuration(&edited, 2))
     });
     let verdict = judged(&fixture, &["pve-02"], Action::Network);
+    let mut kinds = verdict.reasons.iter().map(|reason| reason.kind);
+    assert!(kinds.any(|kind| kind == ReasonKind::NetworkUndo));
+
     fixture.edit("pve-02", |report| {
         let files = value(&mut report.interfaces);
         files.current = files.pending.take();
