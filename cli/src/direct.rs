@@ -351,6 +351,7 @@ fn last_restart(shell: &Shell, node: &NodeName) -> Option<Restart> {
     let script = format!(
         "{all} -b -1 -n 2000; {all} -b | head -n 1000; journalctl -q -o json -b -t systemd-pstore"
     );
+    let script = crate::ssh::in_background(&script, RESTART_TIMEOUT);
     let events = read_journal_events(shell, &script, RESTART_TIMEOUT).ok()?;
     let boots = Vec::from_iter(boots(&events));
     let [.., before, present] = boots[..] else {

@@ -185,6 +185,8 @@ impl Node {
             let shell = Shell::Remote(self.ssh_args(address));
             match shell.run("true", &[], LOGIN_TIMEOUT) {
                 Ok(_) => return Ok(shell),
+                // sshd has answered, and hangs. A login at another address would take one more of its slots.
+                Err(error @ SshError::Timeout(_)) => return Err(error),
                 Err(error) => first_error = first_error.or(Some(error)),
             }
         }
@@ -203,6 +205,15 @@ impl Node {
         args.extend(["--".to_owned(), format!("root@{address}")]);
         args
     }
+}
+
+/// Wraps a script that reads a lot, so that it has a low priority and ends also if ssh is gone.
+pub(crate) fn in_background(script: &str, timeout: Duration) -> String {
+    format!(
+        "timeout {} nice -n 19 ionice -t -c 2 -n 7 {}",
+        timeout.as_secs(),
+        shell!("sh -c").exact_arg(script)
+    )
 }
 
 /// A root shell on a node. Every command opens its own connection.

@@ -238,9 +238,8 @@ fn run_journal_script(shell: &Shell, script: &str) -> Result<Output, SshError> {
          echo begin >&2\n{script}echo 'script end'"
     );
     let limited = format!(
-        "timeout {} nice -n 19 ionice -t -c 2 -n 7 {} | head -c {MAX_BYTES}",
-        SCRIPT_TIMEOUT.as_secs(),
-        shell!("sh -c").exact_arg(&script)
+        "{} | head -c {MAX_BYTES}",
+        crate::ssh::in_background(&script, SCRIPT_TIMEOUT)
     );
     let output = shell.output(&limited, &[], SSH_TIMEOUT)?;
 
