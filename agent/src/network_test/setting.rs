@@ -31,7 +31,6 @@ pub(crate) struct Record {
     pub(crate) shut_port: Option<IfaceName>,
     pub(crate) arrivals: Vec<Arrival>,
     /// The ports at which a test frame has ever arrived.
-    #[serde(default)]
     pub(crate) received: BTreeSet<IfaceName>,
 }
 

@@ -130,7 +130,6 @@ pub struct TestPort {
     /// Whether root allows tests although the cluster cannot spare the port.
     pub is_named: bool,
     /// Whether a test frame has ever arrived here.
-    #[serde(default)]
     pub has_received: bool,
 }
 
