@@ -7,7 +7,7 @@ use facts::corosync::Corosync;
 use facts::corosync_conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::report::Facts as _;
+use facts::report::{Facts as _, Family};
 
 use super::ha::pmxcfs_hangs;
 use super::membership::is_quorate;
@@ -99,6 +99,13 @@ pub fn forced_quorum(node: &FreshNode<'_>, conf: &CorosyncConf) -> Option<u32> {
 pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
     let (libraries, tool) = (node.corosync()?, node.quorumtool()?);
     if have_same_votes(libraries, tool) {
+        return None;
+    }
+
+    // The tool runs some seconds after each change of the membership.
+    let read_at = |family| node.fact(family)?.read_state().at;
+    if libraries.ring_id != tool.ring_id && read_at(Family::Quorumtool) < read_at(Family::Corosync)
+    {
         return None;
     }
 

@@ -244,6 +244,19 @@ fn disagreeing_vote_counts_are_never_go() {
             ReasonKind::ReadingMissing,
         );
 
+        // A reading from before the last change of the membership is only outdated.
+        for (seconds, answer) in [(-60, Answer::Go), (120, Answer::Warn)] {
+            fixture.edit(node, |report| {
+                if let Reading::Known { value, at, .. } = &mut report.quorumtool
+                    && let Reading::Known { at: changed, .. } = &report.corosync
+                {
+                    value.ring_id = Some("9.9".to_owned());
+                    *at = *changed + jiff::SignedDuration::from_secs(seconds);
+                }
+            });
+            assert_eq!(reboot(&fixture, "pve-03").answer, answer);
+        }
+
         // A number that the tool does not print contradicts nothing.
         fixture.edit(node, |report| {
             value(&mut report.quorumtool).total_votes = None
