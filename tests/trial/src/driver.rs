@@ -68,11 +68,10 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
         return rollout::run(troubles, &Path::new(OUTPUT).join("rollout"));
     }
 
-    let recorded = args.record.then(|| scoreboard::open(args.resume));
-    let recorded = recorded.transpose()?;
+    let recorded = args.record.then(scoreboard::load).transpose()?;
     let mut report = Report {
         args,
-        commit: recorded.as_ref().map(|run| run.commit.clone()),
+        commit: args.record.then(scoreboard::commit).transpose()?,
         entries: Vec::new(),
         failed: Vec::new(),
     };
@@ -274,7 +273,9 @@ impl Report<'_> {
     fn resume(&mut self, job: &Job, recorded: Option<&Run>) -> Result<bool> {
         if let Some(run) = recorded {
             for entry in run.attempts(&job.trial) {
-                if !entry.is_pending() {
+                let will_stay =
+                    run.is_done(&job.trial) || self.commit.as_ref() == Some(&entry.commit);
+                if will_stay && !entry.is_pending() {
                     job.print_title();
                     self.judge(job, entry.clone());
                 }

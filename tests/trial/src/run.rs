@@ -1,8 +1,7 @@
-//! A run: all trials that were recorded for one commit, in one command or in several.
+//! A run: the latest recorded results of each trial, with the commit that gave them.
 
 use std::collections::BTreeMap;
 
-use anyhow::{Result, bail};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::{FailureKind, Trial};
@@ -11,33 +10,21 @@ use crate::score::{
     Detection, Failure, broken_by_action, detections, located, score, score_verdict,
 };
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Run {
-    pub(crate) commit: String,
     /// The oldest entry comes first. A repeated trial has one entry for each attempt.
     pub(crate) entries: Vec<Entry>,
 }
 
 impl Run {
-    /// Returns the `recorded` run if it describes this commit, and otherwise an empty one.
-    pub(crate) fn open(recorded: Option<Self>, commit: String, resume: bool) -> Result<Self> {
-        match recorded {
-            Some(run) if run.commit == commit => Ok(run),
-            Some(run) if resume => bail!(
-                "cannot resume the run of commit {} at commit {commit}; omit --resume to replace it",
-                run.commit
-            ),
-            _ => Ok(Self {
-                commit,
-                entries: Vec::new(),
-            }),
-        }
-    }
-
-    /// Adds an entry. It replaces a pending entry of the same trial, but never a result.
-    pub(crate) fn add(&mut self, entry: Entry) {
-        self.entries
-            .retain(|old| !(old.is_pending() && old.key() == entry.key()));
+    /// Adds an entry. It replaces a pending entry of the same trial. A score also replaces what other
+    /// commits gave for that trial, but never a result of its own commit.
+    pub(crate) fn add(&mut self, mut entry: Entry, commit: &str) {
+        commit.clone_into(&mut entry.commit);
+        self.entries.retain(|old| {
+            let is_outdated = old.commit != commit && entry.score().is_some();
+            old.key() != entry.key() || !(old.is_pending() || is_outdated)
+        });
         self.entries.push(entry);
     }
 
@@ -59,6 +46,8 @@ impl Run {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub(crate) id: String,
+    /// Empty until the entry is recorded.
+    pub(crate) commit: String,
     pub(crate) site: String,
     pub(crate) description: String,
     pub(crate) replay: String,
@@ -70,6 +59,7 @@ impl Entry {
     pub(crate) fn new(trial: &Trial, is_random: bool, outcome: Outcome) -> Self {
         Self {
             id: trial.id.clone(),
+            commit: String::new(),
             site: trial.site.name.clone(),
             description: trial.to_string(),
             replay: trial.replay.clone(),

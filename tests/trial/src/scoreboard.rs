@@ -35,31 +35,28 @@ field rates. `cargo xtask trial --record` writes this page, and [Trials](develop
 **Simulated:** /etc/pve, HA and systemd. Switches are Linux bridges, cards are veth pairs, guests are network namespaces, and a storage server
 only answers pings and accepts connections. There is no journal and no watchdog.
 ";
-const NO_RUN: &str = "
-No run of one commit is recorded yet.
-";
 
-/// Returns the run of the current commit. Fails if the tree has uncommitted changes.
-pub(crate) fn open(resume: bool) -> Result<Run> {
-    let commit = xtask::record::clean_commit(&root())?;
-    Run::open(load()?, commit, resume)
+/// Returns the commit that new results describe. Fails if the tree has uncommitted changes.
+pub(crate) fn commit() -> Result<String> {
+    xtask::record::clean_commit(&root())
 }
 
-/// Adds entries to the run of this commit, and writes the page. A run of another commit is replaced.
+/// Adds the entries of this commit to the run, and writes the page.
 pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
     // Several commands can record at once.
     let lock = fs::File::open(root())?;
     lock.lock()?;
 
     // Trials take hours, and use the scripts and programs that the tree has at that time.
-    let mut run = open(false)?;
+    let now = self::commit()?;
     ensure!(
-        run.commit == commit,
-        "cannot record: the commit changed from {commit} to {} during the run",
-        run.commit
+        now == commit,
+        "the commit changed from {commit} to {now}; continue with --resume"
     );
+
+    let mut run = load()?;
     for entry in entries {
-        run.add(entry);
+        run.add(entry, commit);
     }
 
     // The rename keeps Ctrl-C from leaving half a file.
@@ -67,36 +64,37 @@ pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, serde_json::to_string_pretty(&run)? + "\n")?;
     fs::rename(new, path)?;
-    Ok(fs::write(root().join(PAGE), page(Some(&run)))?)
+    Ok(fs::write(root().join(PAGE), page(&run))?)
 }
 
 fn root() -> PathBuf {
     crate_path("../..")
 }
 
-fn load() -> Result<Option<Run>> {
+pub(crate) fn load() -> Result<Run> {
     let text = match fs::read_to_string(root().join(RESULTS)) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Run::default()),
         text => text?,
     };
     serde_json::from_str(&text).with_context(|| format!("{RESULTS} is invalid"))
 }
 
-fn page(run: Option<&Run>) -> String {
-    let mut page = INTRODUCTION.to_owned();
-    let Some(run) = run else {
-        return page + NO_RUN;
-    };
-
+fn page(run: &Run) -> String {
     let entries = &run.entries;
-    page += &format!("\n## Commit {}\n\n", run.commit);
+    let commits = commits_line(entries);
+
+    let mut page = INTRODUCTION.to_owned();
+    page += "\n## Results\n\n";
     page += &summary(entries);
-    page += "\nAn unfinished trial counts in none of the other rows. Every attempt counts, also a repeated one.\n";
+    page += &commits;
+    page += "\nAn unfinished trial counts in none of the other rows. Each trial counts with all attempts at the latest commit that finished it.\n";
     page += "\n## By site\n\nThe numbers are failures. Those in brackets come on top, from faults that are hidden in a switch.\n\n";
     page += &table_by_site(entries);
+    page += &commits;
     page += &located_line(entries);
     page += "\n## Compared with a constant answer\n\n";
     page += &table_of_gates(entries);
+    page += &commits;
     page += "\n## Failures and unfinished trials\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
     for (site, entries) in by_site(entries) {
         let items = String::from_iter(entries.into_iter().map(list_item));
@@ -105,6 +103,19 @@ fn page(run: Option<&Run>) -> String {
         }
     }
     page
+}
+
+/// Returns the line below a table, which names the commits of its trials.
+fn commits_line(entries: &[Entry]) -> String {
+    let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+    for entry in entries {
+        *counts.entry(&entry.commit).or_default() += 1;
+    }
+
+    let parts = counts
+        .iter()
+        .map(|(commit, count)| format!("{count} at commit {commit}"));
+    format!("\n*Trials: {}*\n", Vec::from_iter(parts).join(", "))
 }
 
 /// Returns the main table: one row for each figure, and one column for each origin of trials.
@@ -316,12 +327,11 @@ mod tests {
 
     /// Records each outcome of a node's reboot at commit `a`, as a separate command would.
     fn run_with(outcomes: Vec<(usize, Outcome)>) -> Run {
-        let mut stored = "null".to_owned();
+        let mut stored = serde_json::to_string(&Run::default()).unwrap();
         for (node, outcome) in outcomes {
-            let recorded = serde_json::from_str(&stored).unwrap();
-            let mut run = Run::open(recorded, "a".to_owned(), false).unwrap();
-            run.add(Entry::new(&trial(node), true, Outcome::Pending));
-            run.add(Entry::new(&trial(node), true, outcome));
+            let mut run: Run = serde_json::from_str(&stored).unwrap();
+            run.add(Entry::new(&trial(node), true, Outcome::Pending), "a");
+            run.add(Entry::new(&trial(node), true, outcome), "a");
             stored = serde_json::to_string(&run).unwrap();
         }
         serde_json::from_str(&stored).unwrap()
@@ -329,7 +339,7 @@ mod tests {
 
     #[track_caller]
     fn assert_shows(run: &Run, text: &str) {
-        let page = page(Some(run));
+        let page = page(run);
         assert!(page.contains(text), "{page}");
     }
 
@@ -337,7 +347,7 @@ mod tests {
     fn page_matches_the_recorded_results() {
         assert_eq!(
             fs::read_to_string(root().join(PAGE)).unwrap(),
-            page(load().unwrap().as_ref())
+            page(&load().unwrap())
         );
     }
 
@@ -382,27 +392,21 @@ mod tests {
     }
 
     #[test]
-    fn another_commit_replaces_the_run() {
-        let old = run_with(vec![(1, wrong_go())]);
-        let new = Run::open(Some(old), "b".to_owned(), false).unwrap();
+    fn later_commit_replaces_only_the_trials_that_it_finishes() {
+        let mut run = run_with(vec![(1, wrong_go()), (2, passed())]);
+        run.add(Entry::new(&trial(1), true, Outcome::Pending), "b");
+        assert_shows(&run, "**wrong GO** | 1 of 2 |");
+        assert!(!run.is_done(&trial(1)) && run.is_done(&trial(2)));
 
-        assert!(new.entries.is_empty());
-        assert_shows(&new, "## Commit b\n");
-    }
-
-    #[test]
-    fn resume_needs_the_same_commit() {
-        for (commit, is_accepted) in [("a", true), ("b", false)] {
-            let old = run_with(vec![(1, passed())]);
-            let resumed = Run::open(Some(old), commit.to_owned(), true);
-            assert_eq!(resumed.is_ok(), is_accepted);
-        }
+        run.add(Entry::new(&trial(1), true, passed()), "b");
+        assert_shows(&run, "**wrong GO** | 0 of 2 |");
+        assert_shows(&run, "*Trials: 1 at commit a, 1 at commit b*");
     }
 
     #[test]
     fn fixed_cases_have_their_own_column() {
         let mut run = run_with(vec![(1, wrong_go())]);
-        run.add(Entry::new(&trial(2), false, passed()));
+        run.add(Entry::new(&trial(2), false, passed()), "a");
 
         assert_shows(&run, "| | chosen by hand | fixed cases |");
         assert_shows(&run, "**wrong GO** | 1 of 1 | 0 of 1 |");

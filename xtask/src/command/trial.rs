@@ -54,10 +54,10 @@ pub struct Trial {
     #[arg(long, value_name = "N")]
     pub minutes: Option<u64>,
     /// Run only the trials that have no result in target/trial, even from older code. With --record,
-    /// only the recorded results of this commit count
+    /// only the recorded results count
     #[arg(long)]
     pub resume: bool,
-    /// Add the trials to this commit's run in docs/scoreboard.md; replaces a run of another commit
+    /// Add the trials to docs/scoreboard.md; each replaces its result of an earlier commit
     #[arg(long, conflicts_with = "save")]
     pub record: bool,
     /// Save each trial as a regression test that needs no root
