@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::bridge::{LearntAddresses, Silence};
 use crate::cmap::{RECENT_LATENCY, RECENT_LOSS};
 use crate::name::{IfaceName, VlanId};
+use crate::network_tests::Echo;
 use crate::reading::Reading;
 use crate::report::{Fact, Family};
 
@@ -84,7 +85,7 @@ const MEASURES: &[Row] = &[
     (
         Family::Tests,
         &[("latency_us", 500.0), ("loss_permille", 0.0)],
-        &[],
+        &["rounds"],
     ),
 ];
 
@@ -148,7 +149,15 @@ fn delay_of_change(before: &Fact, now: &Fact) -> Option<SendDelay> {
     }
 
     let (was, is) = (before.to_json(), now.to_json());
-    delay_of_value(family, was.known()?, is.known()?)
+    let delay = delay_of_value(family, was.known()?, is.known()?)?;
+
+    // An agent keeps two minutes of rounds at least, so the collector gets each one around a loss.
+    if let Fact::Tests(Reading::Known { value, .. }) = now
+        && value.echoes.iter().any(Echo::has_lossy_round)
+    {
+        return Some(delay.min(SendDelay::Minute));
+    }
+    Some(delay)
 }
 
 /// Summarises a bridge fact's learnt addresses: each port and VLAN that has any, whether it is
@@ -227,6 +236,29 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_rounds_around_a_loss_are_sent_soon() {
+        let tests = |delivery: Option<&str>, age_s: u32, lost: u32| {
+            let echo = json!({
+                "source": "10.0.0.1", "destination": "10.0.0.2", "bytes": 1500, "delivery": delivery,
+                "rounds": [{"age_s": age_s, "sent": 12, "lost": lost}],
+            });
+            let json = json!({"echoes": [echo]}).to_string();
+            Family::Tests
+                .known(&json, jiff::Timestamp::UNIX_EPOCH, Vec::new())
+                .unwrap()
+        };
+
+        for (delivery, lost, expected) in [
+            (Some("passed"), 0, SendDelay::QuarterHour),
+            (Some("passed"), 12, SendDelay::Minute),
+            (None, 12, SendDelay::QuarterHour),
+        ] {
+            let delay = send_delay(&tests(delivery, 0, 0), &tests(delivery, 20, lost));
+            assert_eq!(delay, Some(expected));
+        }
+    }
 
     #[test]
     fn only_fluctuating_values_are_sent_with_a_delay() {

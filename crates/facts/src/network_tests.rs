@@ -75,6 +75,18 @@ pub struct Echo {
     /// The shortest round trip of the latest round.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latency_us: Option<u32>,
+    /// The latest rounds, the newest first. Those without any answer are included.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rounds: Vec<EchoRound>,
+}
+
+/// The packets of one round, without those that a size limit or a server's rate limit explains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EchoRound {
+    /// The time from the round to the reading.
+    pub age_s: u32,
+    pub sent: u32,
+    pub lost: u32,
 }
 
 impl Echo {
@@ -92,6 +104,7 @@ impl Echo {
             largest_bytes: None,
             loss_permille: None,
             latency_us: None,
+            rounds: Vec::new(),
         }
     }
 
@@ -100,6 +113,11 @@ impl Echo {
         let bridge = self.bridge.as_ref()?;
         let mut ports = links.iter().filter(|link| link.master == self.bridge);
         ports.any(Link::is_tunnel).then_some(bridge)
+    }
+
+    /// Whether a recent round has lost packets, on a path that can be measured.
+    pub fn has_lossy_round(&self) -> bool {
+        self.delivery.is_some() && self.rounds.iter().any(|round| round.lost > 0)
     }
 
     pub fn is_answered(&self) -> bool {

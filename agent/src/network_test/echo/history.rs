@@ -6,6 +6,8 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use facts::network_tests::EchoRound;
+
 const MAX_ROUNDS: usize = 24;
 /// The fewest and the most packets over which loss is measured.
 const MIN_PACKETS: u32 = 12;
@@ -183,6 +185,22 @@ impl History {
             .any(|round| has_answer(round) && self.count_sent_and_lost(round).1 > 0)
     }
 
+    /// Returns the counts of each round, the newest first.
+    pub(super) fn counts(&self, now: Instant) -> Vec<EchoRound> {
+        let mut counts = Vec::new();
+        for round in &self.rounds {
+            let Some(first) = round.first() else {
+                continue;
+            };
+
+            let age = now.saturating_duration_since(first.sent_at);
+            let age_s = u32::try_from(age.as_secs()).unwrap_or(u32::MAX);
+            let (sent, lost) = self.count_sent_and_lost(round);
+            counts.push(EchoRound { age_s, sent, lost });
+        }
+        counts
+    }
+
     /// Measures the packet loss in the recent rounds, without the rounds that got no answer at all.
     pub(super) fn loss(&self) -> Loss {
         let recovery = match self.is_rate_limited {
@@ -299,7 +317,7 @@ impl History {
     fn count_sent_and_lost(&self, round: &Round) -> (u32, u32) {
         let mut packets = Vec::from_iter(round.iter().filter(|packet| packet.shows_loss));
         // A rate limit drops the end of a round. So only a packet before the last answer can be lost.
-        if self.is_rate_limited {
+        if self.is_rate_limited && has_answer(round) {
             let last = packets.iter().rposition(|packet| packet.is_answered());
             packets.truncate(last.unwrap_or(0));
         }

@@ -367,7 +367,9 @@ impl Path {
 
     /// Returns what the recent rounds show, or `None` if there has never been a route.
     pub(super) fn result(&self) -> Option<Echo> {
-        let route = self.route.clone()?;
+        let mut route = self.route.clone()?;
+        route.rounds = self.history.counts(Instant::now());
+
         match self.history.largest_answered() {
             Some(largest) if self.history.silent_rounds() < SILENT_ROUNDS => {
                 Some(self.result_with_answers(route, largest))

@@ -89,6 +89,26 @@ impl Wire {
 }
 
 #[test]
+fn each_round_is_counted_also_without_an_answer() {
+    let (mut node, mut server) = (Wire::to_node(), Wire::to_server());
+    node.play(1, |flow, _, _| flow > 0);
+    server.play(1, |_, _, answers| answers < 3);
+
+    for (mut wire, expected) in [(node, [(96, 96), (96, 24)]), (server, [(5, 5), (2, 0)])] {
+        wire.play(1, |_, _, _| false);
+
+        let rounds = wire
+            .history
+            .counts(Instant::now() + std::time::Duration::from_secs(60));
+        assert!(rounds.iter().all(|round| round.age_s >= 60));
+        assert_eq!(
+            Vec::from_iter(rounds.iter().map(|round| (round.sent, round.lost))),
+            expected
+        );
+    }
+}
+
+#[test]
 fn lasting_loss_is_measured_and_ends() {
     for (seed, percent) in (0..50).flat_map(|seed| [5, 32].map(|percent| (seed, percent))) {
         let (mut wire, mut random) = (Wire::to_node(), Rng::with_seed(seed));
