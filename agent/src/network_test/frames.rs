@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network::PortId;
+use facts::network::endpoints::Endpoint;
 use facts::network_tests::{Arrival, Delivery, Flow};
-use health::topology::PortId;
-use health::topology::endpoints::Endpoint;
 use ring::{digest, hmac};
 
 use super::profile::PARTNERS;
@@ -324,7 +324,7 @@ fn partner_ports(
 
 #[cfg(test)]
 mod tests {
-    use health::topology::endpoints::NetworkName;
+    use facts::network::endpoints::NetworkName;
 
     use super::*;
 

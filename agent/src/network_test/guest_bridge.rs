@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::guests::GuestNet;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network::endpoints;
 use facts::network_tests::{Delivery, Echo};
 use facts::report::Facts;
-use health::topology::endpoints;
 
 use super::profile::{self, Profile, Profiles};
 use super::returned::{running_cards, uplink_with};

@@ -23,14 +23,14 @@ use std::{io, thread};
 
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network::PortId;
+use facts::network::endpoints::{self, Endpoint, LinkLocal, Server};
 use facts::network_tests::{
     Arrival, Echo, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort,
 };
 use facts::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
-use health::topology::PortId;
-use health::topology::endpoints::{self, Endpoint, LinkLocal, Server};
 use ipnet::IpNet;
 use jiff::Timestamp;
 use proto::fact::ReadFact;

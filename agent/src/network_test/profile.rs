@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::endpoints::{Endpoint, GuestNetworks};
 use facts::network_tests::{Delivery, Echo};
-use health::topology::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
 use super::guest_bridge::Cards;

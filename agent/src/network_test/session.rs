@@ -5,10 +5,10 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, LinkNumber};
+use facts::network::PortId;
+use facts::network::endpoints::Endpoint;
 use facts::network_tests::Stop;
 use facts::report::{Facts as _, Family};
-use health::topology::PortId;
-use health::topology::endpoints::Endpoint;
 
 use super::frames::Frame;
 use super::socket::{HEADER_BYTES, PortSocket};

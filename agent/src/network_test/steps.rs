@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, NodeName};
+use facts::network::PortId;
+use facts::network::endpoints::MAX_ENDPOINTS;
 use facts::network_tests::{Arrival, Delivery, Flow, Stop};
 use facts::text::error_chain;
-use health::topology::PortId;
-use health::topology::endpoints::MAX_ENDPOINTS;
 
 use super::frames::{self, BURSTS, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};

@@ -36,6 +36,12 @@ pub struct Guest {
 }
 
 impl Guest {
+    /// Returns the network cards that are not disconnected.
+    pub fn plugged_cards(&self) -> impl Iterator<Item = &GuestNet> {
+        let cards = self.config.iter().flat_map(|config| &config.nets);
+        cards.filter(|card| !card.is_unplugged)
+    }
+
     /// Returns the name that HA uses for the guest: `vm:100` or `ct:101`.
     pub fn service_id(&self) -> String {
         self.kind.service_id(self.id)
@@ -238,6 +244,17 @@ pub struct GuestNet {
     /// The card's static addresses: those of a container, or those that cloud-init gives to a VM.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub addresses: Vec<IpAddr>,
+}
+
+impl GuestNet {
+    /// Returns the VLANs that `trunks` names one by one. A range only says what the guest may use, and a
+    /// bridge often carries less.
+    pub fn trunk_vlans(&self) -> impl Iterator<Item = VlanId> {
+        self.trunks
+            .iter()
+            .filter(|range| range.start() == range.end())
+            .filter_map(|range| VlanId::new((*range.start()).into()).ok())
+    }
 }
 
 /// A device, directory or processor feature of the host that a guest uses directly.

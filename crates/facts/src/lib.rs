@@ -37,6 +37,7 @@ pub mod link;
 pub mod lldp;
 pub mod logins;
 pub mod members;
+pub mod network;
 pub mod network_tests;
 pub mod notification;
 pub mod ovs;

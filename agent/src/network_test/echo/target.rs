@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
 use facts::name::{IfaceName, NodeName};
-use health::topology::endpoints::{LinkLocal, Server};
+use facts::network::endpoints::{LinkLocal, Server};
 use ipnet::IpNet;
 
 use crate::network_test::profile::{PARTNERS, Profile};

@@ -1,8 +1,8 @@
 use std::net::{IpAddr, TcpListener};
 
 use facts::name::NodeName;
+use facts::network::endpoints::Server;
 use fastrand::Rng;
-use health::topology::endpoints::Server;
 use ipnet::IpNet;
 
 use super::history::{History, Packet};

@@ -13,7 +13,7 @@ use facts::report::Family;
 use super::{State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::topology::signal::lacp_states;
+use facts::network::signal::lacp_states;
 
 pub fn is_lacp(bond: &Bond) -> bool {
     bond.mode == Some(BondMode::Ieee8023ad)

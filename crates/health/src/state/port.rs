@@ -12,8 +12,8 @@ use super::{State, Status, lacp};
 use crate::cluster::{Cluster, FreshNode, Node, Now};
 use crate::purpose::Purpose;
 use crate::thresholds::NodeThresholds;
-pub use crate::topology::signal::{Signal, bond_of};
 use crate::topology::{Need, PortId, is_nic};
+pub use facts::network::signal::{Signal, bond_of};
 
 /// The time over which a port's errors are counted.
 const ERROR_WINDOW_MS: u64 = 600_000;

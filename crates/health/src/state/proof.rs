@@ -5,6 +5,7 @@ use std::fmt;
 
 use facts::bridge::{Bridge, Silence};
 use facts::name::{IfaceName, VlanId};
+use facts::network::endpoints;
 use facts::network_tests::{Delivery, Echo};
 use facts::proof::{Readings, Traffic};
 use facts::report::{Facts as _, Family};
@@ -13,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Health, State, Status, knet};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
-use crate::topology::{Need, Stack, endpoints};
+use crate::topology::{Need, Stack};
 
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;

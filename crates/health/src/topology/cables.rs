@@ -8,13 +8,13 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::{Network, Reporter};
-use super::view::NodeView;
 use super::{Basis, Failover, FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, PortId};
 use super::{Stack, StackPort};
 use crate::purpose::Purpose;
 use facts::hardware_address::HardwareAddress;
 use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};
+use facts::network::view::NodeView;
 use facts::report::Facts as _;
 
 type Views<'a> = [(Reporter<'a>, Option<NodeView<'a>>)];

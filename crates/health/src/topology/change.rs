@@ -7,11 +7,11 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::directory::Directory;
-use super::view::NodeView;
 use super::{Basis, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping, Stack};
 use crate::purpose::Purpose;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
+use facts::network::view::NodeView;
 use facts::planned::Doubt;
 
 const DEFAULT_MTU: u32 = 1_500;

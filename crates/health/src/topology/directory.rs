@@ -9,7 +9,6 @@ use ipnet::IpNet;
 
 use super::Host;
 use super::graph::Reporter;
-use super::view::NodeView;
 use crate::cluster::{FreshNode, witness};
 use crate::ha_rules::HaRules;
 use crate::purpose::Purpose;
@@ -18,6 +17,7 @@ use facts::guests::{Guest, GuestNet};
 use facts::ha_config::RequestedState;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId, guest_of_interface};
+use facts::network::view::NodeView;
 use facts::report::{Facts as _, Family};
 use facts::routes::NeighbourEntry;
 
@@ -236,9 +236,9 @@ impl Directory {
 
 /// Returns the guest's plugged-in cards, each with its network.
 pub(crate) fn cards(guest: &Guest) -> impl Iterator<Item = (&GuestNet, Purpose)> {
-    let cards = guest.config.iter().flat_map(|config| &config.nets);
-    let plugged_in = cards.filter(|card| !card.is_unplugged);
-    plugged_in.filter_map(|card| Some((card, network_of(card)?)))
+    guest
+        .plugged_cards()
+        .filter_map(|card| Some((card, network_of(card)?)))
 }
 
 /// Returns the bridge and the VLAN tag of a guest's card, as a purpose.
@@ -248,18 +248,9 @@ pub fn network_of(card: &GuestNet) -> Option<Purpose> {
     Some(Purpose::Guests { bridge, vlan })
 }
 
-/// Returns the VLANs that the card's `trunks` name one by one. A range only says what the guest may
-/// use, and a bridge often carries less.
-pub(crate) fn trunk_vlans(card: &GuestNet) -> impl Iterator<Item = VlanId> {
-    card.trunks
-        .iter()
-        .filter(|range| range.start() == range.end())
-        .filter_map(|range| VlanId::new((*range.start()).into()).ok())
-}
-
-/// Returns the card's bridge with each of its [`trunk_vlans`].
+/// Returns the card's bridge with each of its [`GuestNet::trunk_vlans`].
 pub(super) fn trunk_networks(card: &GuestNet) -> impl Iterator<Item = Purpose> {
-    trunk_vlans(card).filter_map(|vlan| {
+    card.trunk_vlans().filter_map(|vlan| {
         let bridge = IfaceName::new(card.bridge.clone()?).ok()?;
         let vlan = Some(vlan.get());
         Some(Purpose::Guests { bridge, vlan })

@@ -13,22 +13,20 @@ mod cables;
 mod change;
 mod contradiction;
 mod directory;
-pub mod endpoints;
+#[cfg(test)]
+mod endpoint_tests;
 mod evaluate;
 mod graph;
 mod need;
 mod pattern;
 mod place;
 mod server;
-pub(crate) mod signal;
 mod site;
-mod stack;
 mod switch;
 pub mod tested;
 #[cfg(test)]
 mod tests;
 mod trace;
-mod view;
 
 use core::net::IpAddr;
 use std::collections::BTreeMap;
@@ -40,9 +38,13 @@ use facts::name::{IfaceName, NodeName};
 pub use cables::is_between_nodes;
 pub use change::{Change, Harm, HarmKind};
 pub use contradiction::{Contradiction, contradictions};
-pub(crate) use directory::trunk_vlans;
 pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure, Takeover, TakeoverKind};
+pub use facts::network::stack::{
+    BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort,
+};
+pub use facts::network::stack::{is_nic, is_port, is_uplink};
+pub use facts::network::{PathState, PortId};
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
 pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};
@@ -50,20 +52,7 @@ pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
 pub use server::Server;
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
-pub use stack::{BondRequirement, Defect, Failover, PortGrouping, Stack, StackPort};
-pub use stack::{is_nic, is_port, is_uplink};
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
-
-/// A port of a node: a NIC, or an interface that takes its place.
-pub type PortId = (NodeName, IfaceName);
-
-/// Whether a need, or an element of its path, is working.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PathState {
-    Down,
-    Unknown,
-    Up,
-}
 
 /// The graph, with the switch behind each port.
 #[derive(Debug, Clone, Default)]

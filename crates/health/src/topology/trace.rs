@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_networks};
 use super::graph::Reporter;
-use super::stack::{is_loopback, is_vlan_unaware_bridge};
-use super::view::{NodeView, RouteChoice, covers};
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
 use facts::guests::{Guest, GuestNet};
 use facts::name::{NodeName, VlanId};
+use facts::network::stack::{is_loopback, is_vlan_unaware_bridge};
+use facts::network::view::{NodeView, RouteChoice, covers};
 use facts::report::Facts as _;
 use facts::routes::{NextHop, RoutedZone};
 use facts::storage::{StorageConfig, StorageKind};

@@ -14,7 +14,7 @@ use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::Facts as _;
 
 use super::Health;
-use crate::topology::{is_uplink, trunk_vlans};
+use crate::topology::is_uplink;
 
 /// One VLAN that is missing at one interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -103,7 +103,7 @@ impl Health<'_> {
                 let Some(bridge) = &card.bridge else {
                     continue;
                 };
-                for tag in card.vlan.into_iter().chain(trunk_vlans(card)) {
+                for tag in card.vlan.into_iter().chain(card.trunk_vlans()) {
                     tags.entry(bridge.as_str()).or_default().insert(tag);
                 }
             }

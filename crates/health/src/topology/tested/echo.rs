@@ -9,9 +9,9 @@ use facts::network_tests::{Delivery, Echo};
 use super::locate::{self, Located};
 use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, Testers};
 use crate::purpose::Purpose;
-use crate::topology::stack::is_loopback;
-use crate::topology::view::{NodeView, covers};
 use crate::topology::{Graph, PathState, Stack, StackPort};
+use facts::network::stack::is_loopback;
+use facts::network::view::{NodeView, covers};
 
 /// The maximum number of results that count per node.
 const MAX_ECHOES: usize = 64;

@@ -9,11 +9,11 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::Reporter;
-use super::view::NodeView;
 use super::{Graph, Need, Path, PathState, PortId, Stack};
 use crate::purpose::Purpose;
 use echo::Station;
 use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network::view::NodeView;
 use facts::network_tests::{Delivery, NetworkTests, TestPort};
 use facts::report::Facts as _;
 

@@ -470,7 +470,7 @@ fn further_portals_are_tested_only_for_iscsi() {
 
         let scene = fixture.scene();
         let node = scene.nodes().next().unwrap();
-        let servers = health::topology::endpoints::servers(&node, node.name()).unwrap();
+        let servers = facts::network::endpoints::servers(&node, node.name()).unwrap();
         let tested = servers.iter().find(|server| server.address == second);
         assert_eq!(tested.and_then(|server| server.port), expected);
     }

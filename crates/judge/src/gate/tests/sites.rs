@@ -10,11 +10,11 @@ use crate::finding::Severity;
 use crate::gate::{Action, Answer, Reason, ReasonKind, Request, check};
 use crate::rule;
 use crate::testing::{ClusterFixture, START_UNIX_MS, mac, value};
+use facts::network::endpoints::{self, GuestNetworks};
 use facts::network_tests::{Arrival, Delivery, Flow, FrameTests, TestPort};
 use facts::read_error::ReadError;
 use facts::report::{Family, NodeReport};
 use health::cluster::ConnectionState;
-use health::topology::endpoints::{self, GuestNetworks};
 use health::topology::{DeclaredSwitch, PortPattern};
 
 /// Long enough for every source to have noticed a fault, and too short for a node to reboot.

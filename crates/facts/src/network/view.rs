@@ -5,22 +5,23 @@ use std::collections::BTreeMap;
 
 use ipnet::IpNet;
 
-use facts::bond::Bond;
-use facts::bridge::Bridge;
-use facts::interfaces::{Configuration, Interface};
-use facts::link::{Address, Link};
-use facts::name::{IfaceName, is_guest_interface};
-use facts::ovs::{Ovs, OvsBond};
-use facts::planned::Running;
-use facts::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
+use crate::bond::Bond;
+use crate::bridge::Bridge;
+use crate::interfaces::{Configuration, Interface};
+use crate::link::{Address, Link};
+use crate::name::{IfaceName, is_guest_interface};
+use crate::ovs::{Ovs, OvsBond};
+use crate::planned::Running;
+use crate::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
 
 /// A node's network as it runs, or as its files would make it.
-pub(super) struct NodeView<'a> {
-    pub(super) links: &'a [Link],
-    pub(super) bonds: &'a [Bond],
-    pub(super) bridges: &'a [Bridge],
-    pub(super) ovs: Option<&'a Ovs>,
-    pub(super) routes: Option<&'a Routes>,
+#[derive(Debug)]
+pub struct NodeView<'a> {
+    pub links: &'a [Link],
+    pub bonds: &'a [Bond],
+    pub bridges: &'a [Bridge],
+    pub ovs: Option<&'a Ovs>,
+    pub routes: Option<&'a Routes>,
     configuration: Option<&'a Configuration>,
     by_name: BTreeMap<&'a str, &'a Link>,
     /// The ports of each bond and bridge, without those of guests.
@@ -32,18 +33,18 @@ pub(super) struct NodeView<'a> {
 }
 
 /// The next hops for one destination.
-#[derive(Default)]
-pub(super) struct RouteChoice {
+#[derive(Debug, Default)]
+pub struct RouteChoice {
     /// Those in use. Empty if there is no route.
-    pub(super) active: Vec<NextHop>,
+    pub active: Vec<NextHop>,
     /// Those that take over by themselves.
-    pub(super) backups: Vec<NextHop>,
-    pub(super) is_dynamic: bool,
-    pub(super) is_default: bool,
+    pub backups: Vec<NextHop>,
+    pub is_dynamic: bool,
+    pub is_default: bool,
 }
 
 impl<'a> NodeView<'a> {
-    pub(super) fn new(state: &Running<'a>, configuration: Option<&'a Configuration>) -> Self {
+    pub fn new(state: &Running<'a>, configuration: Option<&'a Configuration>) -> Self {
         let mut view = Self {
             links: state.links,
             bonds: state.bonds,
@@ -79,36 +80,36 @@ impl<'a> NodeView<'a> {
         view
     }
 
-    pub(super) fn link(&self, name: &str) -> Option<&'a Link> {
+    pub fn link(&self, name: &str) -> Option<&'a Link> {
         self.by_name.get(name).copied()
     }
 
     /// Returns the ports of a bond or bridge, without those of guests.
-    pub(super) fn members(&self, master: &IfaceName) -> impl Iterator<Item = &'a Link> {
+    pub fn members(&self, master: &IfaceName) -> impl Iterator<Item = &'a Link> {
         self.members.get(master).into_iter().flatten().copied()
     }
 
     /// Returns the VLAN interface with this id on `parent`.
-    pub(super) fn vlan_on(&self, parent: &'a IfaceName, id: u16) -> Option<&'a Link> {
+    pub fn vlan_on(&self, parent: &'a IfaceName, id: u16) -> Option<&'a Link> {
         self.vlans.get(&(parent, id)).copied()
     }
 
-    pub(super) fn ovs_bond(&self, name: &IfaceName) -> Option<&'a OvsBond> {
+    pub fn ovs_bond(&self, name: &IfaceName) -> Option<&'a OvsBond> {
         let bonds = self.ovs?.bonds.as_ref()?;
         bonds.iter().find(|bond| bond.name == name.as_str())
     }
 
     /// Returns the interface's entry in the node's network files.
-    pub(super) fn configured(&self, name: &IfaceName) -> Option<&'a Interface> {
+    pub fn configured(&self, name: &IfaceName) -> Option<&'a Interface> {
         self.configuration?.interface(name.as_str())
     }
 
-    pub(super) fn addresses(&self) -> impl Iterator<Item = (&'a Link, &'a Address)> {
+    pub fn addresses(&self) -> impl Iterator<Item = (&'a Link, &'a Address)> {
         self.addresses.iter().copied()
     }
 
     /// Returns the interfaces that have this address. In a routed mesh there are several.
-    pub(super) fn interfaces_with(
+    pub fn interfaces_with(
         &self,
         address: IpAddr,
     ) -> impl Iterator<Item = (&'a Link, &'a Address)> {
@@ -116,26 +117,26 @@ impl<'a> NodeView<'a> {
             .filter(move |(_, own)| own.address == address)
     }
 
-    pub(super) fn has_address(&self, interface: &IfaceName, address: IpAddr) -> bool {
+    pub fn has_address(&self, interface: &IfaceName, address: IpAddr) -> bool {
         self.interfaces_with(address)
             .any(|(link, _)| link.name == *interface)
     }
 
     /// Parses an address, or looks up the address that the node found for a host name.
-    pub(super) fn resolve(&self, host: &str) -> Option<IpAddr> {
+    pub fn resolve(&self, host: &str) -> Option<IpAddr> {
         host.parse()
             .ok()
             .or_else(|| self.routes?.names.get(host).copied())
     }
 
-    pub(super) fn neighbour(&self, address: IpAddr, on: &IfaceName) -> Option<&'a NeighbourEntry> {
+    pub fn neighbour(&self, address: IpAddr, on: &IfaceName) -> Option<&'a NeighbourEntry> {
         let mut entries = self.routes?.neighbours.iter();
         entries.find(|entry| entry.address == address && entry.interface == *on)
     }
 
     /// Returns the next hops for a destination. The kernel's own answer comes first, then the main
     /// table, then the networks of the node's addresses.
-    pub(super) fn route_to(&self, destination: IpAddr, source: Option<IpAddr>) -> RouteChoice {
+    pub fn route_to(&self, destination: IpAddr, source: Option<IpAddr>) -> RouteChoice {
         let mut choice = self.best_route(|route| route.destination.contains(&destination));
 
         let mut lookups = self.routes.into_iter().flat_map(|routes| &routes.lookups);
@@ -170,12 +171,12 @@ impl<'a> NodeView<'a> {
         choice
     }
 
-    pub(super) fn default_route(&self, is_ipv4: bool) -> RouteChoice {
+    pub fn default_route(&self, is_ipv4: bool) -> RouteChoice {
         self.best_route(|route| is_default(route) && route.destination.addr().is_ipv4() == is_ipv4)
     }
 
     /// Returns the interface on which the files set a gateway in the main table, if routes are known.
-    pub(super) fn gateway_interface(&self, is_ipv4: bool) -> Option<&'a str> {
+    pub fn gateway_interface(&self, is_ipv4: bool) -> Option<&'a str> {
         self.routes?;
 
         for interface in self.automatic_interfaces() {
@@ -190,7 +191,7 @@ impl<'a> NodeView<'a> {
     }
 
     /// Returns the addresses that the node has, and then those that its files give it.
-    pub(super) fn intended_addresses(&self) -> impl Iterator<Item = IpAddr> {
+    pub fn intended_addresses(&self) -> impl Iterator<Item = IpAddr> {
         let configured = self
             .automatic_interfaces()
             .flat_map(|interface| &interface.addresses);
@@ -256,7 +257,7 @@ fn is_default(route: &Route) -> bool {
 }
 
 /// Whether `other` is in the network of `address`.
-pub(super) fn covers(address: &Address, other: IpAddr) -> bool {
+pub fn covers(address: &Address, other: IpAddr) -> bool {
     let base = address.peer.unwrap_or(address.address);
     let network = address
         .prefix_len

@@ -9,14 +9,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::directory::{cards, trunk_vlans};
+use super::PathState;
+use super::stack::{Failover, Stack, StackPort};
 use super::view::NodeView;
-use super::{Failover, PathState, Stack, StackPort};
-use facts::bond::is_passing;
-use facts::link::Link;
-use facts::name::{IfaceName, NodeName, VlanId};
-use facts::planned::Running;
-use facts::report::Facts;
+use crate::bond::is_passing;
+use crate::guests::Guest;
+use crate::link::Link;
+use crate::name::{IfaceName, NodeName, VlanId};
+use crate::planned::Running;
+use crate::report::Facts;
 
 /// The maximum number of endpoints of one node: 256 VLANs on two ports.
 pub const MAX_ENDPOINTS: usize = 512;
@@ -222,9 +223,9 @@ pub fn guest_networks(facts: &impl Facts) -> GuestNetworks {
     let running = guests.filter(|guest| guest.running != Some(false));
 
     let mut networks = GuestNetworks::new();
-    for (card, _) in running.flat_map(cards) {
+    for card in running.flat_map(Guest::plugged_cards) {
         if let Some(Ok(bridge)) = card.bridge.clone().map(IfaceName::new) {
-            networks.extend(trunk_vlans(card).map(|vlan| (bridge.clone(), Some(vlan))));
+            networks.extend(card.trunk_vlans().map(|vlan| (bridge.clone(), Some(vlan))));
             networks.insert((bridge, card.vlan));
         }
     }
@@ -289,7 +290,7 @@ fn subnet_stacks(view: &NodeView<'_>) -> Vec<(NetworkName, Stack)> {
 
 /// Whether frame tests can cover the stack: it is no mesh, has no defect, at most one VLAN tag and
 /// a known MTU.
-pub(crate) fn is_testable(stack: &Stack) -> bool {
+pub fn is_testable(stack: &Stack) -> bool {
     let failover = stack.bond().map(|bond| bond.failover);
     let is_mesh = stack.is_bridged() || failover == Some(Failover::Broadcast);
     !is_mesh && stack.defect.is_none() && stack.vlans.len() <= 1 && stack.mtu_bytes().is_some()
@@ -307,47 +308,4 @@ fn can_send(view: &NodeView<'_>, port: &StackPort) -> bool {
             && link.link_type.as_deref() != Some("infiniband")
             && lacp.is_none_or(is_passing)
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::cluster::network_testing::{self, ClusterFixture, iface, vlan};
-    use crate::cluster::testing::name;
-
-    /// Returns port, VLAN, MTU and aggregate of each endpoint of pve-01.
-    fn of_first(fixture: &ClusterFixture, others: &GuestNetworks) -> Vec<String> {
-        let node = fixture
-            .cluster
-            .fresh(fixture.now)
-            .find(|it| *it.name() == name("pve-01"))
-            .unwrap();
-        let all = endpoints(&node, &(&guest_networks(&node) | others));
-        let line = |it: &Endpoint| {
-            let vlan = it.vlan.map_or(0, VlanId::get);
-            let aggregate = it.aggregate.as_ref().map_or("-", IfaceName::as_str);
-            format!("{} {vlan} {} {aggregate}", it.port, it.mtu_bytes)
-        };
-        all.iter().map(line).collect()
-    }
-
-    #[test]
-    fn only_vlans_in_use_are_tested_on_active_and_standby_ports() {
-        let fixture = network_testing::trunk(network_testing::ACTIVE_BACKUP);
-        let mut expected = Vec::new();
-        for (vlan, mtu) in [(0, 1_500), (20, 1_500), (30, 1_500), (40, 9_000)] {
-            expected.extend(["nic0", "nic1"].map(|port| format!("{port} {vlan} {mtu} -")));
-        }
-        assert_eq!(of_first(&fixture, &GuestNetworks::new()), expected);
-    }
-
-    #[test]
-    fn vlan_of_another_nodes_guest_is_tested_if_the_bridge_carries_it() {
-        let mut fixture = network_testing::trunk(network_testing::LACP);
-        network_testing::pull(&mut fixture, "pve-01", "nic1");
-        let others = [31, 99].map(|id| (iface("vmbr0"), Some(vlan(id))));
-        let found = of_first(&fixture, &others.into());
-        assert!(found.contains(&"nic0 31 1500 bond0".to_owned()));
-        assert_eq!(found.len(), 5, "{found:?}");
-    }
 }

@@ -1,10 +1,10 @@
 //! The link of a port, as the kernel and the port's bond report it.
 
 use super::view::NodeView;
-use facts::bond::{Bond, BondMode, BondPort, MiiStatus, is_passing};
-use facts::link::Link;
-use facts::name::IfaceName;
-use facts::ovs::Ovs;
+use crate::bond::{Bond, BondMode, BondPort, MiiStatus, is_passing};
+use crate::link::Link;
+use crate::name::IfaceName;
+use crate::ovs::Ovs;
 
 use super::PathState;
 
@@ -41,7 +41,7 @@ impl Signal {
     }
 
     /// Judges a port by both its own state and that in its bond.
-    pub(crate) fn combined(link: &Link, bonds: &[Bond], ovs: Option<&Ovs>) -> Self {
+    pub fn combined(link: &Link, bonds: &[Bond], ovs: Option<&Ovs>) -> Self {
         let own = Self::of(link);
         if own.is_down() {
             return own;
@@ -71,7 +71,7 @@ impl Signal {
         self.path_state() == PathState::Down
     }
 
-    pub(crate) fn path_state(self) -> PathState {
+    pub fn path_state(self) -> PathState {
         match self {
             Self::Up => PathState::Up,
             Self::Disabled | Self::NoCarrier | Self::UnusedByBond => PathState::Down,
@@ -82,7 +82,7 @@ impl Signal {
 
 /// Whether LACP has failed on this port, but not on all of its bond. Then it has a link, but cannot
 /// take over. A bond without any partner still uses one of its ports.
-pub(super) fn is_dropped_by_lacp(view: &NodeView<'_>, name: &IfaceName) -> bool {
+pub fn is_dropped_by_lacp(view: &NodeView<'_>, name: &IfaceName) -> bool {
     let Some((bond, port)) = bond_of(view.bonds, name) else {
         return false;
     };
@@ -105,7 +105,7 @@ fn has_lacp_fault(view: &NodeView<'_>, bond: &Bond, port: &BondPort) -> bool {
 }
 
 /// Returns the LACP states of a port and of its partner. Netlink fills in what the bond does not show.
-pub(crate) fn lacp_states(port: &BondPort, link: Option<&Link>) -> [Option<u32>; 2] {
+pub fn lacp_states(port: &BondPort, link: Option<&Link>) -> [Option<u32>; 2] {
     let details = link.and_then(|link| link.bond_port.as_ref());
     [
         port.actor_port_state.or_else(|| details?.actor_port_state),

@@ -7,11 +7,11 @@ use std::fmt;
 use super::PathState;
 use super::signal::{Signal, is_dropped_by_lacp};
 use super::view::NodeView;
-use facts::bond::{Bond, BondMode, LacpRate};
-use facts::bridge::VlanRange;
-use facts::link::{BridgePortState, Link};
-use facts::name::{IfaceName, NodeName, VlanId};
-use facts::ovs::{OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
+use crate::bond::{Bond, BondMode, LacpRate};
+use crate::bridge::VlanRange;
+use crate::link::{BridgePortState, Link};
+use crate::name::{IfaceName, NodeName, VlanId};
+use crate::ovs::{OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
 
 /// The maximum number of interfaces visited for one stack. It also ends cycles.
 const MAX_STEPS: usize = 64;
@@ -154,14 +154,14 @@ impl fmt::Display for Defect {
 }
 
 impl Stack {
-    pub(super) fn defective(defect: Defect) -> Self {
+    pub fn defective(defect: Defect) -> Self {
         Self {
             defect: Some(defect),
             ..Self::default()
         }
     }
 
-    pub(super) fn internal() -> Self {
+    pub fn internal() -> Self {
         Self {
             is_internal: true,
             ..Self::default()
@@ -169,7 +169,7 @@ impl Stack {
     }
 
     /// Follows the traffic that the node itself sends on the interface `top` down to its ports.
-    pub(super) fn below(view: &NodeView<'_>, top: &IfaceName) -> Self {
+    pub fn below(view: &NodeView<'_>, top: &IfaceName) -> Self {
         let Some(link) = view.link(top.as_str()) else {
             return Self::default();
         };
@@ -180,7 +180,7 @@ impl Stack {
     }
 
     /// Traces any interface, also a bond of Open vSwitch, which the kernel does not list.
-    pub(super) fn of_interface(view: &NodeView<'_>, name: &IfaceName) -> Option<Self> {
+    pub fn of_interface(view: &NodeView<'_>, name: &IfaceName) -> Option<Self> {
         if view.link(name.as_str()).is_some() && view.ovs_bond(name).is_none() {
             return Some(Self::below(view, name));
         }
@@ -197,7 +197,7 @@ impl Stack {
 
     /// Follows the traffic of a guest's card, with this bridge and VLAN tag, down to the node's
     /// ports.
-    pub(super) fn of_guest(view: &NodeView<'_>, bridge: &IfaceName, tag: Option<VlanId>) -> Self {
+    pub fn of_guest(view: &NodeView<'_>, bridge: &IfaceName, tag: Option<VlanId>) -> Self {
         let Some(link) = view.link(bridge.as_str()) else {
             return Self::defective(Defect::Missing(bridge.clone()));
         };
@@ -244,7 +244,7 @@ impl Stack {
     }
 
     /// Whether the loss of these interfaces takes the stack's last way out.
-    pub(crate) fn fails_with(&self, lost: &BTreeSet<IfaceName>) -> bool {
+    pub fn fails_with(&self, lost: &BTreeSet<IfaceName>) -> bool {
         if !self.is_bridged() && self.through.iter().any(|name| lost.contains(name)) {
             return true;
         }
@@ -258,7 +258,7 @@ impl Stack {
     }
 
     /// The ports that are not known to be down.
-    pub(super) fn usable_ports(&self) -> impl Iterator<Item = &StackPort> {
+    pub fn usable_ports(&self) -> impl Iterator<Item = &StackPort> {
         self.ports
             .iter()
             .filter(|port| port.state != PathState::Down)
@@ -273,7 +273,7 @@ impl Stack {
     }
 
     /// The largest packet that passes. Below a tunnel, its headers need room too.
-    pub(super) fn usable_bytes(&self) -> Option<u32> {
+    pub fn usable_bytes(&self) -> Option<u32> {
         let below = self.underlay_mtu.unwrap_or(u32::MAX);
         let room = below.saturating_sub(TUNNEL_HEADER_BYTES);
         Some(self.mtu_bytes()?.min(room))
@@ -303,7 +303,7 @@ impl Stack {
     }
 
     /// Whether the ports belong to a bridge, which forwards between them.
-    pub(super) fn is_bridged(&self) -> bool {
+    pub fn is_bridged(&self) -> bool {
         matches!(
             self.grouping,
             PortGrouping::SpanningTree | PortGrouping::Several
@@ -339,20 +339,20 @@ pub fn is_uplink(link: &Link) -> bool {
     is_nic(link) || matches!(link.kind.as_deref(), Some("bond" | "vlan"))
 }
 
-pub(super) fn is_loopback(link: &Link) -> bool {
+pub fn is_loopback(link: &Link) -> bool {
     link.name.as_str() == "lo" || link.kind.as_deref() == Some("dummy")
 }
 
-pub(super) fn is_vlan_unaware_bridge(link: &Link) -> bool {
+pub fn is_vlan_unaware_bridge(link: &Link) -> bool {
     link.kind.as_deref() == Some("bridge") && link.vlan_filtering != Some(true)
 }
 
-pub(super) fn is_veth(link: &Link) -> bool {
+pub fn is_veth(link: &Link) -> bool {
     link.kind.as_deref() == Some("veth")
 }
 
 /// Returns a port's state. A bond knows more about it than the carrier shows.
-pub(super) fn port_state(view: &NodeView<'_>, link: &Link) -> PathState {
+pub fn port_state(view: &NodeView<'_>, link: &Link) -> PathState {
     Signal::combined(link, view.bonds, view.ovs).path_state()
 }
 

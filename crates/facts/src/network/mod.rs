@@ -1,0 +1,21 @@
+//! The network inside one node: how traffic gets through VLANs, bridges and bonds to its ports.
+//!
+//! The agent chooses what to test with it, and `health` builds the cluster's graph on it.
+
+pub mod endpoints;
+pub mod signal;
+pub mod stack;
+pub mod view;
+
+use crate::name::{IfaceName, NodeName};
+
+/// A port of a node: a NIC, or an interface that takes its place.
+pub type PortId = (NodeName, IfaceName);
+
+/// Whether a need, or an element of its path, is working.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PathState {
+    Down,
+    Unknown,
+    Up,
+}
