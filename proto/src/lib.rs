@@ -8,7 +8,7 @@ pub mod broken;
 pub mod codec;
 pub mod dial;
 pub mod fact;
-pub mod failure;
+mod failure;
 pub mod hex;
 mod history;
 pub mod json;
@@ -16,11 +16,10 @@ pub mod link_matrix;
 mod overview;
 pub mod redirect;
 pub mod role;
-mod state;
 mod subject;
 pub mod tls;
 pub mod token;
-pub mod what_if;
+mod what_if;
 mod words;
 
 /// The messages and services, as generated.

@@ -28,10 +28,10 @@ impl LinkRows {
         }
 
         let is_broken_back = self.state(to, from) == State::Broken;
-        let is_usable_back = self
-            .state(to, from)
-            .if_present()
-            .is_some_and(health::state::State::is_usable);
+        let is_usable_back = matches!(
+            self.state(to, from),
+            State::Working | State::Assumed | State::Degraded
+        );
 
         match self.state(from, to) {
             State::Absent => LinkMark::NotConfigured,

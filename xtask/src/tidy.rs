@@ -17,8 +17,8 @@ const LAYERS: &[&[&str]] = &[
         "quorate-config-file",
         "quorate-systemd-service",
     ],
-    &["quorate-health"],
-    &["quorate-proto", "quorate-judge"],
+    &["quorate-health", "quorate-proto"],
+    &["quorate-judge"],
     &["quorate-alerts"],
     &["quorate-views"],
     &["quorate-agent", "quorate-collector", "quorate"],
@@ -36,8 +36,13 @@ const PURE: &[&str] = &[
     "quorate-judge",
     "quorate-alerts",
 ];
-/// The crates that contain or use the rules. Editing a rule must not rebuild the agent.
-const NOT_FOR_AGENT: &[&str] = &["quorate-judge", "quorate-alerts", "quorate-views"];
+/// The crates that judge, or use those. Editing them must not rebuild the agent.
+const NOT_FOR_AGENT: &[&str] = &[
+    "quorate-health",
+    "quorate-judge",
+    "quorate-alerts",
+    "quorate-views",
+];
 /// The only dependencies allowed for the I/O-free crates (`PURE`), besides each other.
 const PURE_DEPENDENCIES: &[&str] = &[
     "glob",

@@ -37,9 +37,9 @@ pub(super) fn check_request(
             Part::Switch(switch) => request.switches.push(switch),
             Part::Network(link) => request.networks.push(link),
             other => {
-                return Err(unsupported_target_error(
-                    &v1::Failure::from(other).to_string(),
-                ));
+                return Err(unsupported_target_error(&views::convert::describe_failure(
+                    &other.into(),
+                )));
             }
         }
     }

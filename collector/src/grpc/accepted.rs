@@ -4,6 +4,7 @@ use judge::gate::AcceptRequest;
 use judge::lease::accepted::Acceptance;
 use proto::v1;
 use tonic::Status;
+use views::convert::IntoMessage as _;
 
 use crate::grpc::lease::parse_single_line;
 use crate::keeper::state::LeaseRequest;
@@ -44,7 +45,7 @@ pub(crate) fn parse_revoke_request(
 pub(crate) fn acceptance_message(acceptance: &Acceptance) -> v1::Acceptance {
     v1::Acceptance {
         kind: acceptance.kind.name().to_owned(),
-        subject: Some((&acceptance.subject).into()),
+        subject: Some((&acceptance.subject).into_message()),
         by: acceptance.by.clone(),
         reason: acceptance.reason.clone(),
         until_unix_ms: acceptance.until_unix_ms,

@@ -10,6 +10,7 @@ use judge::finding::Finding;
 use proto::fact::family_to_wire;
 use proto::v1;
 use views::convert::FromModel;
+use views::convert::IntoMessage as _;
 
 use crate::grpc::alerts::mute_message;
 use crate::keeper::Now;
@@ -55,7 +56,7 @@ pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Inc
     let (text, found) = (fault.text(findings).clone(), fault.finding(findings));
     v1::Incident {
         rule: fault.rule.name.to_owned(),
-        subject: Some((&fault.subject).into()),
+        subject: Some((&fault.subject).into_message()),
         severity: v1::Severity::from_model(fault.said.severity).into(),
         headline: text.title(),
         detail: text.details(),
@@ -100,7 +101,7 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         former_numbers: incident.former_numbers(),
         rule: incident.cause.rule.name.to_owned(),
         nodes: affected_nodes(view, incident),
-        subject: Some((&incident.cause.subject).into()),
+        subject: Some((&incident.cause.subject).into_message()),
         severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
         people: views::convert::people(&text),
         headline: text.title(),
@@ -138,7 +139,10 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
 /// Converts a fault, together with the same fault on other nodes, to one protobuf message.
 fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
     let text = line.text(&view.found);
-    let subjects = line.faults.iter().map(|fault| (&fault.subject).into());
+    let subjects = line
+        .faults
+        .iter()
+        .map(|fault| (&fault.subject).into_message());
     v1::IncidentFinding {
         rule: line.first.rule.name.to_owned(),
         subjects: subjects.collect(),

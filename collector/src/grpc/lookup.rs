@@ -7,6 +7,7 @@ use judge::rollout::RolloutChange;
 use judge::thing::{Kind, NameIndex, NamedItem};
 use proto::v1;
 use tonic::Status;
+use views::convert::FromModel as _;
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;
@@ -148,7 +149,7 @@ fn thing_message(item: &NamedItem) -> v1::Thing {
         name: item.name.clone(),
         label: item.label.clone(),
         spelling: item.spelling(),
-        subject: item.elements.first().map(v1::Subject::from),
+        subject: item.elements.first().map(v1::Subject::from_model),
         incidents: Vec::new(),
     }
 }

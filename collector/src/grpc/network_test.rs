@@ -56,7 +56,7 @@ pub(super) async fn test_response(
 
 fn finding_message(finding: &Finding) -> v1::TestFinding {
     v1::TestFinding {
-        subject: Some((&finding.subject).into()),
+        subject: Some((&finding.subject).into_message()),
         headline: finding.text.headline.clone(),
         detail: finding.text.detail.clone(),
         remedy: finding.remedy.clone(),

@@ -8,10 +8,10 @@ use health::risks::{self, Depth};
 use health::whatif::{Failure, Hypothesis, WhatIf};
 use judge::forecast::Forecaster;
 use judge::scene::Scene;
-use proto::failure::BadFailure;
 use proto::v1;
 use tonic::Status;
 use views::convert::{self, IntoMessage as _};
+use views::convert::{BadFailure, parse_failure, parse_part};
 
 use crate::declarations::Declarations;
 use crate::keeper::Now;
@@ -57,7 +57,7 @@ pub(crate) fn risks(
     };
     let found = risks::risks(&mut present, depth);
     Ok(v1::ListRisksResponse {
-        margin: Some((&risks::failure_margin(&mut present)).into()),
+        margin: Some((&risks::failure_margin(&mut present)).into_message()),
         simulated: u32::try_from(found.singles_simulated + found.pairs_simulated)
             .unwrap_or(u32::MAX),
         risks: convert::risks(&forecaster.ranked(found.risks)),
@@ -75,14 +75,14 @@ fn build_simulation(scene: &Scene<'_>) -> Result<WhatIf, Status> {
 
 /// Parses and sorts the failures, so that their order in the request does not change the answer.
 fn parse_failures(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
-    let sorted: Result<BTreeSet<_>, _> = failures.iter().map(Failure::try_from).collect();
+    let sorted: Result<BTreeSet<_>, _> = failures.iter().map(parse_failure).collect();
     sorted
         .map(Vec::from_iter)
         .map_err(|error| invalid_argument(&error))
 }
 
 pub(crate) fn parse_corosync_link(link: u32) -> Result<Element, Status> {
-    Element::try_from(&v1::failure::Part::Network(link)).map_err(|error| invalid_argument(&error))
+    parse_part(&v1::failure::Part::Network(link)).map_err(|error| invalid_argument(&error))
 }
 
 fn invalid_argument(error: &BadFailure) -> Status {

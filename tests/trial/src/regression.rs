@@ -61,7 +61,7 @@ fn replay(record: &Record) -> Result<BTreeSet<FailureKind>> {
     let is_alarm = |finding: &&Finding| {
         finding.severity > Severity::Info && !site.weak_points.contains(&finding.rule.to_string())
     };
-    let subject = |finding: &Finding| convert(&v1::Subject::from(&finding.subject));
+    let subject = |finding: &Finding| convert(&v1::Subject::from_model(&finding.subject));
     let alarms: Vec<Subject> = basis
         .found
         .iter()

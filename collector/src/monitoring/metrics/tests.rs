@@ -9,6 +9,7 @@ use health::cluster::ConnectionState;
 use health::cluster::HeldFact;
 use health::element::{CollectorPart, Element};
 use judge::lease::Leases;
+use views::convert::IntoMessage as _;
 
 use super::*;
 use crate::authority::Claim;
@@ -121,7 +122,8 @@ pub(super) fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
         collector_incidents: vec![proto::v1::Incident {
             rule: "collector-receiver".to_owned(),
             subject: Some(
-                (&Element::Collector(CollectorPart::Receiver("mail-ops".to_owned()))).into(),
+                (&Element::Collector(CollectorPart::Receiver("mail-ops".to_owned())))
+                    .into_message(),
             ),
             ..proto::v1::Incident::default()
         }],

@@ -1,5 +1,6 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
+use super::IntoMessage as _;
 use judge::advice::Review;
 use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
@@ -134,7 +135,11 @@ fn entry_message(entry: &Entry) -> v1::DiagnosisEntry {
     let effects = merge::group(&entry.effects, |first, other| first.shares_line_with(other));
     v1::DiagnosisEntry {
         severity: v1::Severity::from_model(entry.severity()).into(),
-        other_subjects: entry.other_subjects.iter().map(Into::into).collect(),
+        other_subjects: entry
+            .other_subjects
+            .iter()
+            .map(v1::Subject::from_model)
+            .collect(),
         effects: effects
             .iter()
             .filter_map(|same| merged_effect_message(section, same))
@@ -152,7 +157,9 @@ fn merged_effect_message(
 ) -> Option<v1::DiagnosisEntry> {
     let others = same.iter().skip(1);
     Some(v1::DiagnosisEntry {
-        other_subjects: others.map(|other| (&other.subject).into()).collect(),
+        other_subjects: others
+            .map(|other| (&other.subject).into_message())
+            .collect(),
         ..finding_message(section, &Finding::merged(same)?)
     })
 }
@@ -168,7 +175,7 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
         section: section.into(),
         severity: v1::Severity::from_model(found.severity).into(),
         rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
-        subject: Some((&found.subject).into()),
+        subject: Some((&found.subject).into_message()),
         headline: found.text.title(),
         detail: found.text.details(),
         guests: super::text::guests(&found.text),

@@ -1,5 +1,6 @@
 //! Forecasts as messages.
 
+use super::IntoMessage as _;
 use facts::guests::GuestKind;
 use facts::name_list::listed;
 use health::whatif::{Certainty, Outcome};
@@ -12,7 +13,7 @@ impl FromModel<Forecast> for v1::WhatIfResponse {
     fn from_model(forecast: Forecast) -> Self {
         Self {
             guests: forecast.guests.iter().map(guest_forecast_message).collect(),
-            ..forecast.outcome.into()
+            ..forecast.outcome.into_message()
         }
     }
 }
@@ -30,9 +31,13 @@ pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
         consequences.extend(outcome.consequences.iter().cloned());
 
         risks.push(v1::Risk {
-            failures: outcome.failures.iter().map(v1::Failure::from).collect(),
-            rank: v1::Rank::from(outcome.rank).into(),
-            worst: v1::Rank::from(outcome.worst).into(),
+            failures: outcome
+                .failures
+                .iter()
+                .map(v1::Failure::from_model)
+                .collect(),
+            rank: v1::Rank::from_model(outcome.rank).into(),
+            worst: v1::Rank::from_model(outcome.worst).into(),
             sentence: outcome.sentence(),
             consequences,
             effect_group: saturating_u32(group.unwrap_or_default()),

@@ -1,19 +1,25 @@
 //! Conversions between the types of `health` or `judge` and protobuf messages.
 
 mod diagnosis;
+mod failure;
 mod forecast;
 mod network;
 mod overview;
 mod rollout;
+mod state;
 mod status;
+mod subject;
 mod text;
 mod verdict;
+mod what_if;
 
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, advice, diagnosis};
+pub use failure::{BadFailure, describe_failure, failure_part, parse_failure, parse_part};
 pub use forecast::risks;
 pub use network::{add_missed_frames, broken_networks};
 pub use overview::{overview, pending_reset};
 pub use rollout::{RolloutExt, RolloutNodeExt};
+pub use state::state_if_present;
 pub use status::{cluster_health, node_health};
 pub use text::{HasText, guests, people};
 pub use verdict::{ReasonExt, VerdictExt};

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::IntoMessage;
 use super::{FromModel, saturating_u32};
 use facts::name::NodeName;
 use facts::name_list::listed;
@@ -44,7 +45,11 @@ impl FromModel<&MeasuredNetwork> for v1::MeasuredNetwork {
         Self {
             name: network.name(),
             subnet: network.subnet.map(|subnet| subnet.to_string()),
-            purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
+            purposes: network
+                .purposes
+                .iter()
+                .map(v1::Purpose::from_model)
+                .collect(),
             paths: echoes
                 .map(|(node, echo)| echo_path_message(node, echo))
                 .collect(),
@@ -127,7 +132,7 @@ pub fn broken_networks(scene: &Scene<'_>, found: &[Finding]) -> Vec<v1::TestFind
         let names = listed(nodes.iter().map(|(name, _)| name));
         let command = shell!("quorate status {}", first);
         faults.push(v1::TestFinding {
-            subject: Some((&Element::Need((*first).clone(), purpose.clone())).into()),
+            subject: Some((&Element::Need((*first).clone(), purpose.clone())).into_message()),
             headline: format!("{purpose} is broken on {names}"),
             detail: status.problems().join("; "),
             remedy: vec![format!("`{command}` shows the cause and the fix.")],
@@ -172,7 +177,11 @@ fn network_message(network: &Network) -> v1::Network {
     let attachments = network.attachments.iter();
     v1::Network {
         name: network.name(),
-        purposes: network.purposes.iter().map(v1::Purpose::from).collect(),
+        purposes: network
+            .purposes
+            .iter()
+            .map(v1::Purpose::from_model)
+            .collect(),
         state: state_to_proto(network.state),
         attachments: attachments
             .map(|(node, attached)| attachment_message(node, attached))
@@ -212,14 +221,14 @@ fn path_message(route: &Route) -> v1::NetworkPath {
     let narrowest = route.narrowest.as_ref();
     v1::NetworkPath {
         name: route.name(),
-        purposes: route.purposes.iter().map(v1::Purpose::from).collect(),
+        purposes: route.purposes.iter().map(v1::Purpose::from_model).collect(),
         state: state_to_proto(route.state),
         source,
         via: subject_messages(&route.via),
         destination,
         servers: route.servers.iter().map(ToString::to_string).collect(),
         mtu_bytes: narrowest.map(|(_, mtu)| *mtu),
-        narrowest: narrowest.map(|(element, _)| v1::Subject::from(element)),
+        narrowest: narrowest.map(|(element, _)| v1::Subject::from_model(element)),
         redundant: subject_messages(&route.redundant),
         single_points: subject_messages(&route.single_points),
         unknown_switches: subject_messages(&route.unknown_switches),
@@ -228,7 +237,7 @@ fn path_message(route: &Route) -> v1::NetworkPath {
 }
 
 fn subject_messages(elements: &[Element]) -> Vec<v1::Subject> {
-    elements.iter().map(v1::Subject::from).collect()
+    elements.iter().map(v1::Subject::from_model).collect()
 }
 
 fn attachment_message(node: &NodeName, attached: &Attachment) -> v1::Attachment {
@@ -297,8 +306,8 @@ pub(super) fn port_message(port: &Port) -> v1::NetworkPort {
     }
 }
 
-pub(super) fn state_to_proto(state: impl Into<v1::State>) -> i32 {
-    state.into().into()
+pub(super) fn state_to_proto(state: impl IntoMessage<v1::State>) -> i32 {
+    state.into_message().into()
 }
 
 #[cfg(test)]

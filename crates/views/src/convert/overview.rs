@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::IntoMessage as _;
 use facts::guests::GuestKind;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -208,7 +209,7 @@ impl<'a> Builder<'a> {
 
         let ports = attachment.ports.iter();
         Some(v1::NeedOverview {
-            purpose: Some((&need.purpose).into()),
+            purpose: Some((&need.purpose).into_message()),
             name: need.purpose.to_string(),
             state: state_to_proto(attachment.state?),
             findings: network::finding_messages(&attachment),

@@ -1,5 +1,7 @@
 //! Converts the health of a cluster to the parts of its status that describe it.
 
+use super::FromModel as _;
+use super::IntoMessage as _;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use health::element::Element;
 use health::state::bond::BondSummary;
@@ -31,7 +33,7 @@ pub fn node_health(health: &Health<'_>, name: &NodeName) -> v1::NodeStatus {
 
     v1::NodeStatus {
         node: name.to_string(),
-        membership: v1::State::from(membership.state_if_present()).into(),
+        membership: v1::State::from_model(membership.state_if_present()).into(),
         bonds: Some(bonds_message(health, name)),
         ..v1::NodeStatus::default()
     }
@@ -62,7 +64,7 @@ fn subsystem_messages(health: &Health<'_>) -> Vec<v1::Subsystem> {
         if !status.is_absent {
             subsystems.push(v1::Subsystem {
                 name: name.to_owned(),
-                state: v1::State::from(status.state).into(),
+                state: v1::State::from_model(status.state).into(),
                 sentence: status.to_string(),
             });
         }
@@ -105,9 +107,9 @@ fn link_row(
             v1::State::Absent
         } else if has_agent {
             let status = health.status(&Element::knet(from, to, link));
-            status.state_if_present().into()
+            status.state_if_present().into_message()
         } else {
-            State::Unknown.into()
+            State::Unknown.into_message()
         });
     }
     row
@@ -136,7 +138,7 @@ fn bond_message(health: &Health<'_>, node: &NodeName, bond: &BondSummary) -> v1:
         mode: bond.mode.clone(),
         ports: saturating_u32(bond.ports.len()),
         problems: status.reasons().into_iter().map(str::to_owned).collect(),
-        state: v1::State::from(status.state).into(),
+        state: v1::State::from_model(status.state).into(),
         ..v1::BondStatus::default()
     };
 

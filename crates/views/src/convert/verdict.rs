@@ -1,5 +1,6 @@
 //! Conversions of verdicts and outcomes to messages.
 
+use super::IntoMessage as _;
 use health::element::Element;
 use judge::gate::{
     Action, Answer, OutcomeStatus, Promise, PromiseLine, Reason, ReasonEvidence, ReasonKind,
@@ -68,7 +69,7 @@ fn target_subjects(request: &Request) -> Vec<v1::Subject> {
     });
     nodes
         .chain(others)
-        .map(|element| (&element).into())
+        .map(|element| (&element).into_message())
         .collect()
 }
 
@@ -127,7 +128,7 @@ impl FromModel<Reason> for v1::Reason {
                 .map(|promise| v1::Promise::from_model(promise).into()),
             visibility: visibility.into(),
             kind: reason.kind.name().to_owned(),
-            subject: Some((&reason.subject).into()),
+            subject: Some((&reason.subject).into_message()),
             people: super::text::people(&reason.text),
             guests: super::text::guests(&reason.text),
             headline: reason.text.title(),

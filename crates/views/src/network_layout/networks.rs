@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::convert::IntoMessage as _;
+use crate::convert::state_if_present;
 use facts::name_list::listed;
 use facts::text::counted;
 use health::state::State;
@@ -96,12 +98,12 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
 fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
     let mut counts: BTreeMap<Option<State>, usize> = BTreeMap::new();
     for state in states {
-        *counts.entry(state.if_present()).or_default() += 1;
+        *counts.entry(state_if_present(state)).or_default() += 1;
     }
 
     let total = counted(counts.values().sum::<usize>(), noun);
     let (worst, count) = counts.pop_last()?;
-    let line = table::state_line(worst.into());
+    let line = table::state_line(worst.into_message());
     let mut clauses = vec![if counts.is_empty() {
         format!("{total} {}", line.text)
     } else {
@@ -110,7 +112,10 @@ fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<L
 
     for (state, count) in counts.into_iter().rev() {
         if state != Some(State::Working) || worst == Some(State::Assumed) {
-            clauses.push(format!("{count} {}", table::state_line(state.into()).text));
+            clauses.push(format!(
+                "{count} {}",
+                table::state_line(state.into_message()).text
+            ));
         }
     }
 

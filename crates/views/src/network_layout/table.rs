@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
+use crate::convert::state_if_present;
 use facts::name_list::listed;
 use health::state::State;
 use proto::v1::{self, AttachedBond, NetworkFinding, NetworkPort};
@@ -62,7 +63,7 @@ impl Line {
 }
 
 pub(super) fn state_line(state: v1::State) -> Line {
-    match state.if_present() {
+    match state_if_present(state) {
         Some(state) => Line::new(state.to_string(), state_tone(state)),
         None => Line::plain("absent"),
     }
@@ -81,7 +82,7 @@ pub(super) fn state_tone(state: State) -> Tone {
 /// Names a port, and its state unless it is in use and working: `eno2 broken`.
 pub(super) fn port_line(port: &NetworkPort) -> Line {
     let name = &port.name;
-    match port.state().if_present() {
+    match state_if_present(port.state()) {
         None => Line::plain(format!("{name} no link")),
         Some(State::Working | State::Assumed) if port.is_standby => {
             Line::plain(format!("{name} standby"))

@@ -1,5 +1,6 @@
 //! Selects the measurements that concern an incident, by the elements of its findings.
 
+use crate::convert::FromModel as _;
 use facts::name::{IfaceName, NodeName};
 use health::purpose::Purpose;
 use health::topology::{SwitchOf, Topology};
@@ -85,7 +86,7 @@ fn concerns_port(element: &Kind, node: &NodeName, port: &IfaceName, topology: &T
         },
         Kind::Need(need) => {
             need.node == node.as_str()
-                && purposes.any(|purpose| Some(v1::Purpose::from(purpose)) == need.purpose)
+                && purposes.any(|purpose| Some(v1::Purpose::from_model(purpose)) == need.purpose)
         }
         Kind::Network(link) => purposes.any(
             |purpose| matches!(purpose, Purpose::Corosync(number) if u32::from(*number) == *link),

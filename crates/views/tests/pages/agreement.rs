@@ -18,6 +18,7 @@ use proto::json::word;
 use proto::v1::{self, Answer, subject::Kind};
 use site::{Event, NotSimulated, Simulator, Site};
 use views::cluster::Mode;
+use views::convert::FromModel as _;
 use views::convert::{IntoMessage, ReasonExt, cluster_health, diagnosis, node_health, overview};
 use views::details::Details;
 use views::links::Links;
@@ -83,7 +84,7 @@ fn draw(sites: &[Site], random: &mut fastrand::Rng) -> (ClusterFixture, String) 
 struct Shown(BTreeMap<String, BTreeMap<String, BTreeSet<&'static str>>>);
 
 fn key(element: &Element) -> String {
-    format!("{:?}", v1::Subject::from(element).kind)
+    format!("{:?}", v1::Subject::from_model(element).kind)
 }
 
 fn need_key(node: &str, purpose: &v1::Purpose) -> String {
@@ -304,7 +305,7 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
 
     for guest in status.overview().nodes.iter().flat_map(|node| &node.guests) {
         let state = scene.health().state(&Element::Guest(guest.id));
-        assert_eq!(guest.state(), state.into(), "{guest}");
+        assert_eq!(guest.state(), state.into_message(), "{guest}");
     }
 
     shown
@@ -365,7 +366,7 @@ fn lost_elements(reason: &v1::Reason, found: &[Finding]) -> Vec<Element> {
         }
 
         let is_its_finding = reason.rule.as_deref() == Some(finding.rule.name)
-            && reason.subject == Some((&finding.subject).into());
+            && reason.subject == Some((&finding.subject).into_message());
         if is_its_finding {
             // An interface is also named as a symptom if only a part of its traffic is lost.
             let mut lost = Vec::from_iter(finding.symptoms.iter().cloned());

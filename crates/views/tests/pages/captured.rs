@@ -72,7 +72,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
     v1::Incident {
         number,
         rule: finding.rule.to_string(),
-        subject: Some((&finding.subject).into()),
+        subject: Some((&finding.subject).into_message()),
         severity: severity.into(),
         headline: finding.text.headline.clone(),
         detail: finding.text.detail.clone(),

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use health::element::Element;
 use judge::testing::{ClusterFixture, name};
 use proto::v1;
+use views::convert::IntoMessage as _;
 use views::history::HistoryPage;
 use views::links::Links;
 use views::trends::{TrendRange, narrow_to_incident};
@@ -162,7 +163,7 @@ fn plots_follow_the_elements_of_an_incident() {
         (Element::Ha, ""),
     ] {
         let incident = v1::Incident {
-            subject: Some((&element).into()),
+            subject: Some((&element).into_message()),
             ..v1::Incident::default()
         };
         let mut trends = day(2);

@@ -27,6 +27,7 @@ use health::element::Element;
 use health::whatif::Failure;
 use proto::v1;
 use views::cluster::{ClusterPage, Mode};
+use views::convert::IntoMessage as _;
 use views::details::Details;
 use views::frame::Frame;
 use views::history::HistoryPage;
@@ -373,7 +374,7 @@ fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     let consequence = "quorum is lost everywhere";
     let system = Element::LacpSystem("02:00:00:00:00:01".to_owned());
     let risk = v1::Risk {
-        failures: vec![(&Failure::down(system)).into()],
+        failures: vec![(&Failure::down(system)).into_message()],
         rank: v1::Rank::QuorumLostEverywhere.into(),
         worst: v1::Rank::QuorumLostEverywhere.into(),
         consequences: vec![consequence.to_owned()],

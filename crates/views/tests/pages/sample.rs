@@ -6,6 +6,7 @@ use health::purpose::Purpose;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::failure::Part;
+use views::convert::IntoMessage as _;
 use views::link_measures::{LinkMeasures, PairMeasure};
 use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
@@ -165,7 +166,10 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
     let failure = v1::Failure::from(part);
     v1::Risk {
         guests: 0,
-        sentence: format!("If {failure} fails, {consequence}."),
+        sentence: format!(
+            "If {} fails, {consequence}.",
+            views::convert::describe_failure(&failure)
+        ),
         failures: vec![failure],
         rank: rank.into(),
         worst: rank.into(),
@@ -205,7 +209,7 @@ fn overview(nodes: &[String], switches: &[&str]) -> v1::Overview {
             is_lacp_system: false,
         });
         node.needs.push(v1::NeedOverview {
-            purpose: Some((&purpose).into()),
+            purpose: Some((&purpose).into_message()),
             name: purpose.to_string(),
             state,
             ports: vec![port.clone()],
@@ -417,7 +421,7 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
         all.push(v1::Incident {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
-            subject: Some((&Element::Cluster).into()),
+            subject: Some((&Element::Cluster).into_message()),
             severity: v1::Severity::Info.into(),
             headline,
             detail,
@@ -527,7 +531,7 @@ fn incident(
     v1::Incident {
         number,
         rule: rule.to_owned(),
-        subject: Some(subject.into()),
+        subject: Some(subject.into_message()),
         severity: severity.into(),
         headline,
         detail,
@@ -629,7 +633,7 @@ fn findings_of_switch(cause: &v1::Incident, nodes: &[String]) -> Vec<v1::Inciden
             rule: "bond-degraded".to_owned(),
             subjects: nodes
                 .iter()
-                .map(|name| (&bond_thing(name)).into())
+                .map(|name| (&bond_thing(name)).into_message())
                 .collect(),
             headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
             detail: "eno2 is down".to_owned(),
@@ -704,7 +708,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
 fn doubtful(place: usize, name: &str) -> TakeDownAnswer {
     let one_path = v1::Reason {
         rule: Some("switch-down".to_owned()),
-        subject: Some((&Element::Switch("sw-b".to_owned())).into()),
+        subject: Some((&Element::Switch("sw-b".to_owned())).into_message()),
         ..reason(v1::Answer::Warn, SWITCH_DOWN, "")
     };
     let note = reason(v1::Answer::Go, "7 of 8 votes remain, 5 needed", "");

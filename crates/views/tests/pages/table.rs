@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 use health::risks::{self, Depth};
-use health::whatif::{Failure, Hypothesis};
+use health::whatif::Hypothesis;
 use judge::forecast::Forecaster;
 use judge::rule;
 use judge::testing::ClusterFixture;
@@ -25,7 +25,7 @@ fn marks(site: &str, down: &[&str]) -> String {
     let chosen = failure::from_words(down);
     let failures = chosen
         .iter()
-        .map(|part| Failure::try_from(part).unwrap())
+        .map(|part| views::convert::parse_failure(part).unwrap())
         .collect();
     let outcome = scene.what_if().unwrap().simulate(&Hypothesis { failures });
     let outcome = Forecaster::new(&scene, &nodes)

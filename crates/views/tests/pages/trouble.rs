@@ -3,6 +3,7 @@
 use health::element::Element;
 use proto::v1;
 use proto::v1::failure::Part;
+use views::convert::IntoMessage as _;
 use views::links::Links;
 use views::take_down::TakeDownAnswer;
 
@@ -174,7 +175,7 @@ fn subsystem_with_an_incident_is_not_ok() {
     assert!(words(&sample, "").contains("HA ok"));
 
     for incident in &mut sample.status.incidents {
-        incident.subject = Some((&Element::Ha).into());
+        incident.subject = Some((&Element::Ha).into_message());
     }
     assert!(words(&sample, "").contains("HA runs, with a problem"));
 
