@@ -1,9 +1,12 @@
 //! `quorate-agent`: runs on each node, reads its network and cluster state, and reports to a
 //! collector.
 
+#![cfg_attr(not(feature = "libcorosync"), allow(dead_code))]
+
 mod capture;
 mod clock;
 mod config;
+#[cfg_attr(not(feature = "libcorosync"), path = "corosync/unlinked.rs")]
 mod corosync;
 mod cost;
 mod exit;

@@ -64,7 +64,14 @@ fn rebuild() -> bool {
         return true;
     }
     let mut cargo = xtask::shell::cargo();
-    cargo.args(["build", "--quiet", "--locked", "--workspace", "--bins"]);
+    cargo.args([
+        "build",
+        "--quiet",
+        "--locked",
+        "--workspace",
+        "--all-features",
+        "--bins",
+    ]);
     if !cfg!(debug_assertions) {
         cargo.arg("--release");
     }

@@ -22,11 +22,23 @@ pub(crate) fn run() -> Result<()> {
     shellcheck()?;
 
     let mut clippy = shell::cargo();
-    clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
+    clippy.args([
+        "clippy",
+        "--workspace",
+        "--all-features",
+        "--all-targets",
+        "--locked",
+    ]);
     shell::run(clippy.args(["--", "-D", "warnings"]))?;
 
     let mut doc = shell::cargo();
-    doc.args(["doc", "--workspace", "--no-deps", "--locked"]);
+    doc.args([
+        "doc",
+        "--workspace",
+        "--all-features",
+        "--no-deps",
+        "--locked",
+    ]);
     // Private items are documented too, so links to them resolve.
     let flags = "-D warnings -A rustdoc::private-intra-doc-links";
     doc.arg("--document-private-items")

@@ -41,6 +41,26 @@ pub(crate) fn build_without_agent(profile: &str) -> Result<()> {
 
 fn cargo_build(profile: &str) -> Command {
     let mut build = shell::cargo();
-    build.args(["build", "--locked", "--workspace", "--profile", profile]);
+    build.args([
+        "build",
+        "--locked",
+        "--workspace",
+        "--all-features",
+        "--profile",
+        profile,
+    ]);
     build
+}
+
+/// Returns cargo's arguments for these packages, with the features that they are shipped with.
+pub(crate) fn select(packages: &[&str]) -> Vec<String> {
+    let mut args = Vec::from_iter(
+        packages
+            .iter()
+            .map(|package| format!("--package={package}")),
+    );
+    if packages.contains(&"quorate-agent") {
+        args.push("--features=quorate-agent/libcorosync".to_owned());
+    }
+    args
 }

@@ -1,6 +1,7 @@
 //! Starts all inputs of the agent: the polled sources, the threads that report by themselves, and
 //! the listeners that wake them.
 
+#[cfg(feature = "libcorosync")]
 mod corosync;
 mod journal;
 mod pmxcfs;
@@ -32,8 +33,10 @@ use crate::source::{self, SOURCES, Wake};
 /// Delay before reopening a listener whose socket failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The kinds of data that dedicated threads or tasks deliver, so that they need no polling.
-const PUSHED_FAMILIES: [Family; 5] = [
+const PUSHED_FAMILIES: &[Family] = &[
+    #[cfg(feature = "libcorosync")]
     Family::Corosync,
+    #[cfg(feature = "libcorosync")]
     Family::Cmap,
     Family::Journal,
     Family::Tests,
@@ -99,6 +102,7 @@ impl SourceSet {
         ));
 
         // A single thread delivers both the corosync state and its raw key-value map.
+        #[cfg(feature = "libcorosync")]
         if is_wanted(&Family::Corosync) || is_wanted(&Family::Cmap) {
             corosync::start(timeouts.clone(), &wakes, sender.clone(), disabled.clone())?;
         }

@@ -147,9 +147,7 @@ fn cargo_build(target: &Path, profile: &str, packages: &[&str]) -> Result<Comman
     };
     let mut build = shell::cargo();
     build.args(["build", "--locked", "--profile", profile]);
-    for package in packages {
-        build.args(["-p", package]);
-    }
+    build.args(programs::select(packages));
     build
         .env("CARGO_TARGET_DIR", target)
         .env(

@@ -26,9 +26,7 @@ pub(super) fn write(
     tree.args(["--edges", "normal,no-proc-macro", "--no-dedupe"]);
     tree.args(["--format", "{p}|{l}"]);
     tree.args(target.map(|target| format!("--target={target}")));
-    for package in built_together {
-        tree.args(["--package", package]);
-    }
+    tree.args(crate::programs::select(built_together));
     let trees = shell::output(&mut tree)?;
     std::fs::create_dir_all(dir)?;
     for program in programs {

@@ -29,7 +29,7 @@ pub(super) struct TestBinary {
 
 fn cargo_test(tier: Tier) -> Command {
     let mut cargo = shell::cargo();
-    cargo.args(["test", "--workspace", "--locked"]);
+    cargo.args(["test", "--workspace", "--all-features", "--locked"]);
     if tier == Tier::Quick {
         cargo.args(["--exclude", programs::GENERATOR]);
     }

@@ -10,7 +10,13 @@ use super::Table;
 pub(super) fn run() -> Result<Table> {
     let mut run = shell::cargo();
     // With `--package`, cargo would select other features, and compile the model again.
-    run.args(["bench", "--locked", "--quiet", "--workspace"]);
+    run.args([
+        "bench",
+        "--locked",
+        "--quiet",
+        "--workspace",
+        "--all-features",
+    ]);
     run.args(["--bench", "brain"]);
     let output = run.stderr(Stdio::inherit()).output()?;
 
