@@ -178,7 +178,7 @@ impl<'a> Card<'a> {
     fn parse_netdev_watchdog(line: KernelLine<'a>) -> Option<Self> {
         let what = line.text;
         let (iface, _) = what.strip_prefix("NETDEV WATCHDOG: ")?.split_once(" (")?;
-        line.matches(WARN, "NETDEV WATCHDOG: * (")
+        line.matches(INFO, "NETDEV WATCHDOG: * (")
             .then_some(Self { iface, what })
     }
 

@@ -32,6 +32,7 @@ const PHRASES: &[(Printk, &str, Meaning)] = &[
     (CRIT, "PANIC at ….c:", Meaning::KernelFault),
     (INFO, "BERT: Error records from previous", Meaning::CrashDump),
     (ERR, "INFO: task … blocked for more than ", Meaning::HungTask),
+    (ERR, "INFO: task … blocked in I/O wait for more than ", Meaning::HungTask),
     (ERR, "Out of memory: Killed process ", Meaning::OutOfMemory),
     (ERR, "Memory cgroup out of memory", Meaning::NotOfHost),
     (CRIT, "mce: …Machine Check Exception", Meaning::MachineCheck),

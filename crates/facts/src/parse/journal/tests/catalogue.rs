@@ -117,7 +117,7 @@ fn classifies_messages_of_every_driver() {
         ]),
         ("card_hung", &[
             "e1000e 0000:00:1f.6 eno1: Detected Hardware Unit Hang:",
-            "<4>NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out",
+            "NETDEV WATCHDOG: eno1 (e1000e): transmit queue 0 timed out",
             "e1000e 0000:00:1f.6 eno1: NETDEV WATCHDOG: CPU: 3: transmit queue 1 timed out 5376 ms",
         ]),
     ] {
