@@ -35,6 +35,7 @@ mod healthy;
 mod http;
 mod install;
 mod leases;
+mod logins;
 mod members;
 mod mutes;
 mod network_test;

@@ -67,7 +67,7 @@ fn start_with(script: &str) -> (TestCluster, TempDir) {
     (cluster, shared)
 }
 
-fn restart_agents(cluster: &mut TestCluster) {
+pub(super) fn restart_agents(cluster: &mut TestCluster) {
     for agent in &mut cluster.agents {
         agent.kill().unwrap();
         agent.start(&cluster.rack).unwrap();
