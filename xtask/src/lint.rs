@@ -31,19 +31,6 @@ pub(crate) fn run() -> Result<()> {
     ]);
     shell::run(clippy.args(["--", "-D", "warnings"]))?;
 
-    let mut doc = shell::cargo();
-    doc.args([
-        "doc",
-        "--workspace",
-        "--all-features",
-        "--no-deps",
-        "--locked",
-    ]);
-    // Private items are documented too, so links to them resolve.
-    let flags = "-D warnings -A rustdoc::private-intra-doc-links";
-    doc.arg("--document-private-items")
-        .env("RUSTDOCFLAGS", flags);
-    shell::run(&mut doc)?;
     programs::generate(&["--check"])
 }
 

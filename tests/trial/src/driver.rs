@@ -181,7 +181,9 @@ fn jobs(args: &trial::Trial) -> Result<Vec<Job>> {
     }
     let cases = Case::load_all()?;
     let is_selected = |case: &Case| {
-        let in_set = args.cases.is_some_and(|set| set == CaseSet::All || case.ci);
+        let in_set = args
+            .cases
+            .is_some_and(|set| set == CaseSet::All || case.smoke);
         in_set && args.site.as_ref().is_none_or(|site| *site == case.site)
     };
     let selected = cases

@@ -56,9 +56,9 @@ pub(crate) struct Case {
     /// The failures that Quorate is known to have here. Any other one fails the run.
     #[serde(default)]
     pub(crate) known: BTreeSet<FailureKind>,
-    /// Whether `cargo xtask test --all` runs the case.
+    /// Whether `--cases smoke` includes the case.
     #[serde(default)]
-    pub(crate) ci: bool,
+    pub(crate) smoke: bool,
 }
 
 impl Case {

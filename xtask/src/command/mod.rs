@@ -22,7 +22,7 @@ pub struct Cli {
 pub enum Command {
     Demo(demo::Demo),
     Test(test::Test),
-    /// Run the static checks, such as rustfmt, clippy, rustdoc and shellcheck
+    /// Run the static checks, such as rustfmt, clippy and shellcheck
     Lint,
     Deb(deb::Deb),
     Release(deb::publish::Publish),

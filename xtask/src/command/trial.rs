@@ -69,6 +69,6 @@ pub struct Trial {
 pub enum CaseSet {
     /// Every fixed case
     All,
-    /// The handful that `cargo xtask test --all` runs
-    Ci,
+    /// Three cases, which show that trials work
+    Smoke,
 }

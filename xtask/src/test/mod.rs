@@ -19,12 +19,15 @@ use runner::{Job, Kind};
 /// Runs the tests that need no root, and installs their build dependencies
 #[derive(Debug, clap::Args)]
 pub struct Test {
-    /// Also run the lints, and the tests on real clusters, packages and a virtual machine. Needs root or sudo on Debian
+    /// The merge check: also run the lints, and tests on real clusters and packages. Needs root or sudo on Debian
     #[arg(long)]
     all: bool,
     /// Run everything, which takes hours, or only these parts of it. Needs root or sudo on Debian 12
     #[arg(long, value_name = "PART", num_args = 0.., conflicts_with = "all")]
     long: Option<Vec<LongPart>>,
+    /// Run only the jobs with one of these words in their name, such as agent, members or packages
+    #[arg(long, value_name = "SUBJECT", num_args = 1.., conflicts_with = "plain")]
+    only: Vec<String>,
     /// Run --all in a minimal Debian, to check that it installs everything it needs
     #[arg(long, conflicts_with_all = ["all", "long"])]
     plain: bool,
@@ -66,28 +69,30 @@ pub(crate) fn run(args: &Test) -> Result<()> {
         return shell::run(plain.args([PLAIN, "root", "cargo xtask test --all"]));
     }
     if !args.all && args.long.is_none() {
-        return run_tier(Tier::Quick);
+        return run_tier(Tier::Quick, &args.only);
     }
     if !shell::is_root() {
         return sudo::restart_as_root();
     }
 
     match args.long.as_deref() {
-        None => run_tier(Tier::All),
-        Some([]) => run_long(LongPart::value_variants()),
-        Some(parts) => run_long(parts),
+        None => run_tier(Tier::All, &args.only),
+        Some([]) if args.only.is_empty() => run_long(LongPart::value_variants(), &[]),
+        Some([]) => run_tier(Tier::Long, &args.only),
+        Some(parts) => run_long(parts, &args.only),
     }
 }
 
 /// Runs each part, even after another one has failed.
-fn run_long(parts: &[LongPart]) -> Result<()> {
+fn run_long(parts: &[LongPart], subjects: &[String]) -> Result<()> {
+    let mut phases = Phases::default();
     let mut errors = Vec::new();
     for part in parts {
         let result = match part {
-            LongPart::Tests => run_tier(Tier::Long),
-            LongPart::Release => run_xtask(&["release", "--test"]),
-            LongPart::Undo => section("undo", crate::deb::installed::check_network_undo),
-            LongPart::Trials => run_xtask(&["trial", "--cases", "all"]),
+            LongPart::Tests => run_tier(Tier::Long, subjects),
+            LongPart::Release => phases.run("release", || run_xtask(&["release", "--test"])),
+            LongPart::Undo => phases.run("undo", crate::deb::installed::check_network_undo),
+            LongPart::Trials => phases.run("trials", || run_xtask(&["trial", "--cases", "all"])),
         };
         if let Err(error) = result {
             errors.push(format!("{error:#}"));
@@ -99,32 +104,45 @@ fn run_long(parts: &[LongPart]) -> Result<()> {
 }
 
 fn run_xtask(args: &[&str]) -> Result<()> {
-    section(&args.join(" "), || {
-        shell::run(shell::cargo().arg("xtask").args(args))
-    })
+    shell::run(shell::cargo().arg("xtask").args(args))
 }
 
-fn run_tier(tier: Tier) -> Result<()> {
-    let started = Instant::now();
-    needs::install(tier)?;
-    section("layers, cycles and links", lint::quick)?;
+fn run_tier(tier: Tier, subjects: &[String]) -> Result<()> {
+    let mut phases = Phases::default();
+    phases.run("Debian packages", || needs::install(tier))?;
+    phases.run("layers, cycles and links", lint::quick)?;
 
-    let tests = section("build", || binaries::build(tier))?;
+    let tests = phases.run("build", || binaries::build(tier))?;
     // The quick tests run few of the programs, but the demo then starts without a build.
-    section("build of the programs", || programs::build_all("dev"))?;
+    phases.run("build of the programs", || programs::build_all("dev"))?;
 
-    println!("\n== tests");
-    let outcomes = runner::run(jobs(tier, &tests)?, Path::new(LOGS))?;
+    let jobs = select(jobs(tier, &tests)?, subjects)?;
+    let outcomes = phases.run("jobs", || runner::run(jobs, Path::new(LOGS)))?;
+    phases.print();
     runner::summarize(outcomes)?;
 
     if tier == Tier::Quick {
-        println!("not run: lints, doctests and tests that need root (cargo xtask test --all)");
+        println!("not run: lints, and tests that need root (cargo xtask test --all)");
     }
     if tier != Tier::Long {
         println!("not run: long tests (cargo xtask test --long)");
     }
-    println!("finished in {:.0} s", started.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Keeps the jobs about these subjects, or all if there is none.
+fn select(mut jobs: Vec<Job>, subjects: &[String]) -> Result<Vec<Job>> {
+    for subject in subjects {
+        ensure!(
+            jobs.iter().any(|job| job.name.contains(subject)),
+            "no job of this tier has {subject:?} in its name; docs/development/testing.md lists subjects"
+        );
+    }
+
+    if !subjects.is_empty() {
+        jobs.retain(|job| subjects.iter().any(|subject| job.name.contains(subject)));
+    }
+    Ok(jobs)
 }
 
 /// Returns the jobs of a tier, the longest first.
@@ -137,15 +155,10 @@ fn jobs(tier: Tier, tests: &[TestBinary]) -> Result<Vec<Job>> {
         }
     }
     jobs.extend(tests.iter().map(TestBinary::default_tests));
-    if tier != Tier::Quick {
-        // This job comes late, because it waits for the lints' build lock.
-        jobs.push(binaries::doctests());
-    }
-    if tier == Tier::All {
-        jobs.push(trials());
-    }
 
     if tier == Tier::Long {
+        // These jobs come late, because they wait for the lints' build lock.
+        jobs.extend([binaries::doctests(), rustdoc()]);
         for job in &mut jobs {
             job.command.env(MANY_CASES, "1");
         }
@@ -155,22 +168,26 @@ fn jobs(tier: Tier, tests: &[TestBinary]) -> Result<Vec<Job>> {
 
 /// Returns the jobs that are commands instead of test functions.
 fn commands(tier: Tier) -> Vec<Job> {
-    let (packages, oracle) = match tier {
-        Tier::Long => ("deb --debug --install", "oracle --cases 500"),
-        _ => ("deb --debug --install --debian 13", "oracle --cases 50"),
+    let packages = match tier {
+        Tier::Long => "deb --debug --install",
+        _ => "deb --debug --install --debian 13",
     };
     let mut jobs = vec![
         // This job calls cargo once, at its start. Later, it would wait for the lints' build lock.
         lab("packages", Kind::CpuBound, packages),
         lints(),
-        lab("agent in the lab machine", Kind::CpuBound, "lab agent"),
-        lab("units", Kind::Idle, "lab units"),
-        lab("oracle", Kind::Idle, oracle),
         lab("demo", Kind::Idle, "demo --pause 0"),
     ];
     if tier == Tier::Long {
         jobs.extend([
-            lab("power cuts", Kind::CpuBound, "lab power --cuts 5"),
+            lab("agent in the lab machine", Kind::CpuBound, "lab agent"),
+            lab("units of agent and collector", Kind::Idle, "lab units"),
+            lab("quorum oracle", Kind::Idle, "oracle --cases 500"),
+            lab(
+                "power cuts of the collector",
+                Kind::CpuBound,
+                "lab power --cuts 5",
+            ),
             lab("fuzzers", Kind::CpuBound, "fuzz --debug --seconds 10"),
             lab("demo of real nodes", Kind::Idle, "demo --pause 0 --real"),
         ]);
@@ -189,18 +206,23 @@ fn lab(name: &str, kind: Kind, args: &str) -> Job {
     }
 }
 
-/// Creates the job for the fixed trials with `ci = true`.
-fn trials() -> Job {
-    let mut command = Command::new("target/debug/quorate-trial");
-    command.args(["trial", "--cases", "ci", "--jobs", "3"]);
+fn rustdoc() -> Job {
+    let mut command = shell::cargo();
+    command.args(["doc", "--workspace", "--all-features", "--locked"]);
+    // Private items are documented too, so links to them resolve.
+    command.args(["--no-deps", "--document-private-items"]);
+    command.env(
+        "RUSTDOCFLAGS",
+        "-D warnings -A rustdoc::private-intra-doc-links",
+    );
     Job {
-        name: "trials".to_owned(),
+        name: "rustdoc".to_owned(),
         command,
-        kind: Kind::Alone,
+        kind: Kind::CpuBound,
     }
 }
 
-/// Creates the lint job. It runs beside the tests, because clippy and rustdoc leave a processor
+/// Creates the lint job. It runs beside the tests, because clippy leaves a processor
 /// free most of the time.
 fn lints() -> Job {
     // Run xtask by its path in `target`, because the build has replaced the running executable.
@@ -213,10 +235,29 @@ fn lints() -> Job {
     }
 }
 
-fn section<T>(name: &str, check: impl FnOnce() -> Result<T>) -> Result<T> {
-    println!("\n== {name}");
-    let started = Instant::now();
-    let result = check().with_context(|| format!("the check {name:?} failed"))?;
-    println!("== {name}: {:.0} s", started.elapsed().as_secs_f64());
-    Ok(result)
+/// The phases that have ended, with their seconds.
+#[derive(Default)]
+struct Phases(Vec<(&'static str, u64)>);
+
+impl Phases {
+    fn run<T>(&mut self, name: &'static str, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        println!("\n== {name}");
+        let started = Instant::now();
+        let result = work().with_context(|| format!("the phase {name:?} failed"))?;
+
+        let seconds = started.elapsed().as_secs();
+        println!("== {name}: {seconds} s");
+        self.0.push((name, seconds));
+        Ok(result)
+    }
+
+    fn print(&self) {
+        println!("\nphases:");
+        for (name, seconds) in &self.0 {
+            println!("  {seconds:>5} s  {name}");
+        }
+
+        let total: u64 = self.0.iter().map(|(_, seconds)| seconds).sum();
+        println!("  {total:>5} s  in total");
+    }
 }

@@ -1,6 +1,8 @@
 //! Runs many commands in parallel.
 //!
-//! Most of them spend their time waiting for a test cluster. CPU-bound ones run at a lower
+//! cargo-nextest could do this, but Debian 12 and 13 do not have it, and its build is a long one.
+//!
+//! Most commands spend their time waiting for a test cluster. CPU-bound ones run at a lower
 //! priority, so that they cannot cause timeouts in such a cluster.
 
 use std::fs::{self, File};
@@ -196,12 +198,13 @@ impl Running {
 
 impl Outcome {
     fn print(&self, number: usize, all: usize) {
-        let (name, seconds) = (&self.name, self.seconds);
+        let name = &self.name;
+        let times = format!("{:>5.0} s {:>5.0} s CPU", self.seconds, self.busy_seconds);
         if self.has_passed {
-            println!("{number:>4} of {all}  ok     {seconds:>5.0} s  {name}");
+            println!("{number:>4} of {all}  ok     {times}  {name}");
         } else {
             let log = self.log.display();
-            println!("{number:>4} of {all}  FAILED {seconds:>5.0} s  {name}: {log}");
+            println!("{number:>4} of {all}  FAILED {times}  {name}: {log}");
         }
     }
 
