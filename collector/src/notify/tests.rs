@@ -299,7 +299,7 @@ fn cut(body: &str) -> String {
 }
 
 #[test]
-#[ignore = "slow"]
+#[ignore = "long: slow"]
 fn requests_respect_service_limits() {
     for (name, _, first) in ROWS {
         let chat = open(name);

@@ -195,7 +195,7 @@ async fn operator_can_break_a_lease_but_cannot_open_an_agent_stream() {
 }
 
 #[tokio::test]
-#[ignore = "slow: makes 6,000 calls"]
+#[ignore = "long: makes 6,000 calls"]
 async fn quota_limits_only_the_busy_viewer() {
     let fixture = Fixture::whole().await;
     let (viewer, other) = (

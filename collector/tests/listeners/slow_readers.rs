@@ -105,7 +105,7 @@ async fn next_event(live: &mut Response) {
 }
 
 #[tokio::test]
-#[ignore = "slow: floods the collector"]
+#[ignore = "long: floods the collector"]
 async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
     let page = PageServer::start("");
     let host = page.address.split('/').nth(2).unwrap();

@@ -303,7 +303,7 @@ fn check_mail(security: &str) -> String {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn mail_uses_starttls_and_rejects_untrusted_servers() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid
@@ -311,7 +311,7 @@ fn mail_uses_starttls_and_rejects_untrusted_servers() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn mail_uses_implicit_tls() {
     expect![[r#"
         not delivered; it would be tried again after 300 s: answered 535: 5.7.8 Authentication credentials invalid

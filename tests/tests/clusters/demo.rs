@@ -18,7 +18,7 @@ fn read(cluster: &SimulatedCluster, browser: &Browser, page: &str, region: &str,
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "long: needs Chromium"]
 fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
     let mut cluster = SimulatedCluster::start().unwrap();
     let browser = cluster.browser().unwrap();
@@ -106,7 +106,7 @@ fn network_test_and_rollout_work_in_the_demo() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "long: needs Chromium"]
 fn past_month_is_shown_and_plots_can_be_read() {
     let cluster = SimulatedCluster::start_with_past().unwrap();
     let browser = cluster.browser().unwrap();

@@ -119,7 +119,7 @@ fn collector_alerts_on_any_broken_store() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     const OFFSET: &str = "/var/lib/quorate/clock-offset";
     const NODE_LEFT: &str = "corosync-node-left";

@@ -25,7 +25,7 @@ fn wait_for_marks(browser: &Browser, nodes: &[&str]) {
 const HAS_PROBLEM: &str = "!!document.querySelector('.problem:is(.warn, .bad)')";
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "long: needs Chromium"]
 fn each_fault_marks_its_nodes_and_names_its_guests() {
     let mut cluster = SimulatedCluster::start().unwrap();
     let browser = cluster.browser().unwrap();

@@ -36,7 +36,7 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn healthy_cluster_always_gets_a_go_verdict() {
     let cluster = TestCluster::of_eight().unwrap();
     let names: Vec<String> = cluster.rack.running().map(str::to_owned).collect();

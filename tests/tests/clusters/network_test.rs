@@ -132,7 +132,7 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn echo_tests_measure_loss_behind_a_firewall() {
     let (cluster, _shared) = start_with(FIREWALL);
     let all_pass = |results: &Value| results["echo_paths_passed"] == 12;

@@ -11,7 +11,7 @@ use quorate_tests::{Plan, TIMEOUT, TestCluster};
 const DELIVERED: &str = "INFO: notified via target `hook`\nquorate: finished\n";
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn exactly_one_agent_notifies_on_collector_outage_and_recovery() {
     let mut cluster = TestCluster::start(Plan::new(3, 1)).unwrap();
     let pmxcfs = tempfile::tempdir().unwrap();

@@ -126,7 +126,7 @@ fn rolling_restart_stops_at_a_node_that_does_not_return() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn guard_waits_again_if_the_node_is_unhealthy_at_the_end() {
     let plan = Plan::new(3, 2).token_ms(2_000).simulating_boot();
     let mut cluster = TestCluster::start(plan).unwrap();

@@ -48,7 +48,7 @@ fn write_journal(rack: &Rack, node: &str, story: &str, start: i64) {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn why_reads_all_journals_over_ssh() {
     let mut rack = Rack::build(Plan::new(3, 1).simulating_boot()).unwrap();
     let _sshd = start_sshd(&rack);

@@ -354,13 +354,13 @@ fn stories_of_small_clusters() {
 }
 
 #[test]
-#[ignore = "needs Chromium"]
+#[ignore = "long: needs Chromium"]
 fn stories_of_small_clusters_in_a_browser() {
     check_stories(..=3, Some(&Browser::open_locally().unwrap()));
 }
 
 #[test]
-#[ignore = "takes minutes, and needs Chromium"]
+#[ignore = "long: takes minutes, and needs Chromium"]
 fn stories_of_large_clusters() {
     check_stories(4.., Some(&Browser::open_locally().unwrap()));
 }

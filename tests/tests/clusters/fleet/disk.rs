@@ -104,7 +104,7 @@ fn check_exactly_once(harness: &FleetHarness, fleet: &Program, before: &BTreeMap
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn full_disk_loses_no_acknowledged_event() {
     let (harness, disk) = FleetHarness::on_disk(DISK_MIB);
     harness.enrol(AGENTS + 1);

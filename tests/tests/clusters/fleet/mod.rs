@@ -18,7 +18,7 @@ use harness::{FleetHarness, is, of, spool};
 const MANY: usize = 200;
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn agents_enrol_and_acknowledged_events_are_stored() {
     let harness = FleetHarness::new();
     let first = harness.enrol(40);

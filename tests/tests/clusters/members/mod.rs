@@ -115,7 +115,7 @@ fn alerts_are_true_while_members_and_store_fail() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn members_share_identities_and_reject_forged_ones() {
     let mut site = MemberSite::build(2);
     let (rack, first, second) = (&site.cluster.rack, site.member(0), site.member(1));
@@ -181,7 +181,7 @@ fn members_share_identities_and_reject_forged_ones() {
 }
 
 #[test]
-#[ignore = "needs root"]
+#[ignore = "long: needs root"]
 fn forged_change_does_not_hide_the_revocation_before_it() {
     let mut site = MemberSite::build(2);
     site.kill(1);
