@@ -40,6 +40,8 @@ pub(super) struct TestResults {
     pub(super) frame_paths_passed: usize,
     pub(super) faults: Vec<Value>,
     pub(super) stops: Vec<Value>,
+    is_unfinished: bool,
+    progress: Vec<String>,
     ports: Vec<TestPort>,
     error: Option<String>,
 }
@@ -155,7 +157,13 @@ impl Quorate {
     /// Runs the frame tests if the site has them, as an admin would after work on the network.
     pub(crate) fn test_frames(&self, rig: &mut Rig) -> Result<()> {
         if rig.site.frame_tests {
-            test_network(rig)?;
+            let results = test_network(rig)?;
+            if results.is_unfinished {
+                println!(
+                    "the frame tests did not finish: {:?}",
+                    results.progress.last()
+                );
+            }
         }
         Ok(())
     }
