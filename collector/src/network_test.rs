@@ -149,7 +149,10 @@ impl Runner {
         if ports.iter().all(|port| ready.contains(port)) {
             return Ok(());
         }
-        Err("a port or a node failed during the test; see `quorate status`".to_owned())
+        Err(
+            "a port or a node failed during the test; see `quorate status`, then test again"
+                .to_owned(),
+        )
     }
 
     /// Lets each port announce its address, then send to the others, and has the arrivals reported.

@@ -156,14 +156,21 @@ impl Quorate {
 
     /// Runs the frame tests if the site has them, as an admin would after work on the network.
     pub(crate) fn test_frames(&self, rig: &mut Rig) -> Result<()> {
-        if rig.site.frame_tests {
+        if !rig.site.frame_tests {
+            return Ok(());
+        }
+
+        // Heavy loss makes LACP drop a member now and then, which ends a run without a result.
+        for _ in 0..MAX_ATTEMPTS {
             let results = test_network(rig)?;
-            if results.is_unfinished {
-                println!(
-                    "the frame tests did not finish: {:?}",
-                    results.progress.last()
-                );
+            if !results.is_unfinished {
+                break;
             }
+            println!(
+                "the frame tests did not finish: {:?}",
+                results.progress.last()
+            );
+            rig.idle(Duration::from_secs(10))?;
         }
         Ok(())
     }
