@@ -34,6 +34,15 @@ pub(crate) struct Record {
 /// The time from one event until the next, or until the action.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Phase {
+    /// When it began, by the collector's clock.
+    #[serde(default)]
+    pub(crate) began_unix_ms: i64,
+    /// For how long messages counted.
+    #[serde(default)]
+    pub(crate) window_ms: i64,
+    /// When the incidents had been listed.
+    #[serde(default)]
+    pub(crate) ended_unix_ms: i64,
     /// The prediction of `quorate what-if` for the event.
     pub(crate) forecast: Option<Forecast>,
     /// The messages that reached the receiver in this phase.

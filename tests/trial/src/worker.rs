@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::Result;
 use site::Event;
@@ -141,8 +141,15 @@ fn listen(rig: &mut Rig, quorate: &Quorate, start: Instant, window: Duration) ->
         forecast: None,
         messages: quorate.messages(start, window)?,
         incidents: quorate.incidents(rig)?,
+        began_unix_ms: unix_ms(SystemTime::now() - start.elapsed())?,
+        window_ms: window.as_millis().try_into()?,
+        ended_unix_ms: unix_ms(SystemTime::now())?,
         truth: rig.measure()?,
     })
+}
+
+fn unix_ms(time: SystemTime) -> Result<i64> {
+    Ok(time.duration_since(UNIX_EPOCH)?.as_millis().try_into()?)
 }
 
 /// Measures for at least `duration`, and until everything that worked `before` has been working for
