@@ -7,6 +7,7 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::{Problem, Reading};
 use facts::report::{BadValue, Fact, Family};
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::v1;
 use crate::v1::read_error::Kind;
@@ -27,7 +28,7 @@ pub enum BadFact {
 }
 
 /// A fact, and when it was read on its node.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ReadFact {
     /// The fact, in an `Arc` because it can hold megabytes.
     pub fact: Arc<Fact>,

@@ -239,6 +239,31 @@ impl<'de> Deserialize<'de> for Family {
     }
 }
 
+/// Serializes as a pair of the family and the reading.
+impl Serialize for Fact {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        (self.family(), self.to_json()).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Fact {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (family, reading) = <(Family, Reading<Value>)>::deserialize(deserializer)?;
+        match reading {
+            Reading::Known {
+                value,
+                at,
+                problems,
+            } => family
+                .known(&value.to_string(), at, problems)
+                .map_err(|error| D::Error::custom(format!("{}: {error}", family.key()))),
+            Reading::Failed(error) => Ok(family.failed(error)),
+            Reading::Absent => Ok(family.absent()),
+            Reading::NeverHeard => Ok(family.never_heard()),
+        }
+    }
+}
+
 fn as_json<T: Serialize>(reading: &Reading<T>) -> Reading<Value> {
     // This fails only for maps with non-string keys, which no fact contains.
     let value = |value| serde_json::to_value(value).unwrap_or(Value::Null);

@@ -231,14 +231,15 @@ impl Alerts {
 }
 
 /// A request to begin or end a mute.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum MuteRequest {
     Begin(NewMute),
     End { incident: Number },
 }
 
 /// The part of a [`Mute`] that a person chooses.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewMute {
     pub incident: Number,
     pub until_unix_ms: i64,

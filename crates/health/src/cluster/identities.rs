@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
+use serde::{Deserialize, Serialize};
 
 /// The time in which a revoked node can still get a lease, until its connection is closed.
 const REVOCATION_DELAY_MS: i64 = 10_000;
 
 /// Revocations, and signs that two machines have the key of one node.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeIdentities {
     pub records: IdentityRecords,
     /// The nodes whose stream keeps switching between running agents.
@@ -16,7 +17,7 @@ pub struct NodeIdentities {
 }
 
 /// The part of [`NodeIdentities`] that the collector stores.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdentityRecords {
     /// The time of each node's last revocation, even if it has joined again since.
     pub revoked_unix_ms: BTreeMap<NodeName, i64>,

@@ -66,7 +66,8 @@ impl Now {
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Cluster {
     /// The cluster's name, as the nodes report it. Empty until the first one does.
     pub name: String,
@@ -74,15 +75,16 @@ pub struct Cluster {
     pub nodes: BTreeMap<NodeName, Arc<Node>>,
     /// Nodes that were explicitly removed from the cluster, as opposed to not known yet.
     pub gone: BTreeSet<NodeName>,
-    /// Only rules read this, so a saved verdict has their findings instead.
     pub identities: NodeIdentities,
-    /// No verdict depends on this, so a saved one lacks it.
+    /// The collector derives this from its connections, so a recording lacks it.
+    #[serde(skip)]
     pub monitoring: Monitoring,
     /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
     pub nodes_not_kept: u64,
     /// Historical values, such as a port's best speed, that were restored from open incidents for
     /// nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
+    #[serde(skip)]
     pub cache: Cache,
 }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
+
 use super::{GoingDown, NodePast, Now};
 use crate::cluster::ConnectionState;
 use facts::bond::BondMode;
@@ -10,7 +12,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// A fact that a node reported, with the time at which it was read.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HeldFact {
     pub fact: Arc<Fact>,
     /// The latest time at which the fact can have been read, on the collector's monotonic clock.
@@ -26,7 +28,7 @@ impl HeldFact {
 }
 
 /// The facts of one node that the collector has at one moment.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct NodeFacts {
     pub connection: ConnectionState,
     /// When the agent last sent a message, on the collector's monotonic clock.
@@ -102,7 +104,7 @@ impl NodeFacts {
 /// every two seconds, so the node may be off by then.
 const REPORTS_WITHIN_MS: u64 = 8_000;
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Node {
     pub name: NodeName,
     pub seen: NodeFacts,

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use super::case::Case;
 use super::ceph::acceptable_checks;
 use super::outcome::RequestOutcome;
@@ -51,7 +53,7 @@ pub(super) fn apply(acceptance: &Acceptance, reason: &mut Reason) {
 }
 
 /// A request to accept a problem, as the person typed it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AcceptRequest {
     /// The kind of problem to accept, as named in the verdict's JSON.
     pub kind: String,

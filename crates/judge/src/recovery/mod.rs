@@ -7,6 +7,8 @@ mod guests;
 mod inventory;
 mod switch;
 
+use serde::{Deserialize, Serialize};
+
 use crate::lease::{HealthBefore, Lease, LeaseState};
 use crate::request::Action;
 use crate::scene::Scene;
@@ -89,7 +91,8 @@ pub(crate) fn is_unused(scene: &Scene<'_>, lease: &Lease) -> bool {
 }
 
 /// Whether ending the lease requires a reboot.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Reboot {
     AsPlanned,
     /// No reboot is required, because the owner decided against it.

@@ -1,5 +1,7 @@
 //! Decides an operator's request to start or cancel a rollout, or to skip nodes.
 
+use serde::{Deserialize, Serialize};
+
 use super::progress::{Progress, Status};
 use crate::finding::Finding;
 use crate::gate::RequestOutcome;
@@ -10,14 +12,15 @@ use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::name_list::listed;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum RolloutChange {
     Start,
     Skip,
     Cancel,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutRequest {
     pub change: RolloutChange,
     /// The nodes to skip, or to start with. A start without any takes those that need it.
