@@ -15,14 +15,16 @@ body:
   - type: textarea
     id: evidence
     attributes:
-      label: Saved verdict or capture
+      label: Recording
       description: |
-        With one of these we can reproduce the problem without your cluster.
+        With a recording we can reproduce the problem without your cluster. Names and addresses in it are replaced.
 
-        - For a wrong answer of `quorate check`: run `quorate check --replay ID --save verdict.json` with the verdict's id.
-        - For a false or missing alert, or a node that is read incorrectly: run `quorate-agent capture --out DIR` on the affected nodes, and pack DIR as a .tar.gz file.
+        - A wrong alert: `quorate export 12`, with the number of the incident.
+        - A wrong answer of `quorate check`: run the `quorate export` command in its last line.
+        - A missing alert: `quorate export`, within ten minutes.
 
-        Both contain the names and addresses of your nodes. Look through them before you attach them.
+        For a node that is read incorrectly, run `quorate-agent capture --out DIR` there, and pack DIR as a .tar.gz file. That has the real names.
+        Look through any file before you attach it.
   - type: input
     id: versions
     attributes:

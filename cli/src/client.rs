@@ -52,6 +52,8 @@ const OTHERS: u32 = 0o077;
 const MAX_BYTES: u64 = 1 << 20;
 /// The timeout for the collector's response, counted after the connection is made.
 const DEADLINE: Duration = Duration::from_secs(10);
+/// The same for an export, which can anonymise hours of a large cluster.
+const EXPORT_DEADLINE: Duration = Duration::from_secs(300);
 /// The size limit for a response. The status of 2,000 nodes takes about 1 MiB.
 const MAX_ANSWER_BYTES: usize = 64 << 20;
 
@@ -188,8 +190,8 @@ impl ClientError {
 pub(crate) enum AddressError {
     #[error(transparent)]
     Dial(#[from] DialError),
-    #[error("{address} did not answer within {} s", DEADLINE.as_secs())]
-    Late { address: String },
+    #[error("{address} did not answer within {} s", deadline.as_secs())]
+    Late { address: String, deadline: Duration },
     #[error("the connection to {address} broke")]
     Broken { address: String, source: Status },
     #[error("{address} closed the stream")]
@@ -248,6 +250,7 @@ pub(crate) struct Client {
     servers: Vec<Server>,
     /// The operator's file, if the servers come from it.
     file: Option<PathBuf>,
+    deadline: Duration,
 }
 
 impl Client {
@@ -276,7 +279,11 @@ impl Client {
             servers.push(Server::Collector { address, tls });
         }
         let file = (is_saved && client_args.collector.is_none()).then_some(path);
-        Ok(Self { servers, file })
+        Ok(Self {
+            servers,
+            file,
+            deadline: DEADLINE,
+        })
     }
 
     /// Creates a client that sends its requests through this node's agent.
@@ -286,6 +293,7 @@ impl Client {
         Self {
             servers,
             file: None,
+            deadline: DEADLINE,
         }
     }
 
@@ -376,27 +384,12 @@ impl Client {
         self.call(&async |channel| PageClient::new(channel).create_login(request).await)
     }
 
-    pub(crate) fn get_verdict(
-        &self,
-        cluster: &str,
-        id: &str,
-    ) -> Result<v1::GetVerdictResponse, ClientError> {
-        let request = v1::GetVerdictRequest {
-            cluster: cluster.to_owned(),
-            id: id.to_owned(),
-        };
-        self.call(&async |channel| query_client(channel).get_verdict(request.clone()).await)
-    }
-
-    pub(crate) fn list_verdicts(
-        &self,
-        cluster: &str,
-    ) -> Result<v1::ListVerdictsResponse, ClientError> {
-        let request = v1::ListVerdictsRequest {
-            cluster: cluster.to_owned(),
-            limit: 0,
-        };
-        self.call(&async |channel| query_client(channel).list_verdicts(request.clone()).await)
+    pub(crate) fn export(
+        mut self,
+        request: &v1::ExportRequest,
+    ) -> Result<v1::ExportResponse, ClientError> {
+        self.deadline = EXPORT_DEADLINE;
+        self.call(&async |channel| query_client(channel).export(request.clone()).await)
     }
 
     /// Sends a request and returns the first response. A gRPC error status becomes a `ClientError`.
@@ -445,11 +438,12 @@ fn fall_back_to_agent(
 /// trying.
 async fn call_server<T>(
     server: &Server,
+    deadline: Duration,
     question: &impl AsyncFn(GrpcChannel) -> Result<Response<T>, Status>,
 ) -> Result<(String, Result<T, Status>), AddressError> {
     let server::ServerConnection { address, channel } = server.connect().await?;
-    match tokio::time::timeout(DEADLINE, question(channel)).await {
-        Err(_) => Err(AddressError::Late { address }),
+    match tokio::time::timeout(deadline, question(channel)).await {
+        Err(_) => Err(AddressError::Late { address, deadline }),
         Ok(Ok(answer)) => Ok((address, Ok(answer.into_inner()))),
         Ok(Err(source)) if is_transport_error(&source) => {
             Err(AddressError::Broken { address, source })

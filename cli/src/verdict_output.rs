@@ -30,20 +30,20 @@ pub(crate) fn allows_action(verdict: &v1::Verdict) -> bool {
     matches!(verdict.answer(), v1::Answer::Go | v1::Answer::Warn)
 }
 
-/// Formats a current verdict, without its background notes.
+/// Formats a verdict, without its background notes.
 pub(crate) fn render(verdict: &v1::Verdict, width: Option<usize>) -> String {
     render_verdict(verdict, false, width)
 }
 
-/// Formats a past verdict, with its background notes and the evidence of all notes.
-pub(crate) fn render_replayed(verdict: &v1::Verdict, width: Option<usize>) -> String {
+/// Formats a verdict, with its background notes and the evidence of all notes.
+pub(crate) fn render_verbose(verdict: &v1::Verdict, width: Option<usize>) -> String {
     render_verdict(verdict, true, width)
 }
 
-fn render_verdict(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>) -> String {
+fn render_verdict(verdict: &v1::Verdict, is_verbose: bool, width: Option<usize>) -> String {
     let mut text = render_headline(verdict, width);
     for section in verdict.sections() {
-        text += &render_section(verdict, &section, is_replayed, width);
+        text += &render_section(verdict, &section, is_verbose, width);
     }
 
     if !verdict.not_checked.is_empty() {
@@ -51,7 +51,7 @@ fn render_verdict(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>
         text += &styled(PLAIN, &line, 4, width);
     }
 
-    if is_replayed {
+    if is_verbose {
         text += &render_section(verdict, &verdict.details(), true, width);
     } else if verdict.answer() == v1::Answer::Warn {
         let meaning =
@@ -59,7 +59,7 @@ fn render_verdict(verdict: &v1::Verdict, is_replayed: bool, width: Option<usize>
         text += &terminal::wrap(meaning, 4, width);
     }
 
-    text + &render_footer(verdict, is_replayed)
+    text + &render_footer(verdict)
 }
 
 /// Formats the first line: `GO - safe to reboot pve-02`.
@@ -78,18 +78,18 @@ fn render_headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
     styled(style, &line, 2, width)
 }
 
-/// Formats the last line: how long the verdict is valid, and how to replay it.
-fn render_footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
+/// Formats the last line: how long the verdict is valid, and how to report it.
+fn render_footer(verdict: &v1::Verdict) -> String {
     let mut parts = Vec::new();
-    if allows_action(verdict) && !is_replayed && verdict.valid_ms > 0 {
+    if allows_action(verdict) && verdict.valid_ms > 0 {
         parts.push(format!(
             "this answer is valid for {} s",
             verdict.valid_ms / 1_000
         ));
     }
     if verdict.id.is_some() {
-        let command = shell!("quorate check --replay {}", verdict.id());
-        parts.push(format!("to see it again: `{command}`"));
+        let command = shell!("quorate export {}", verdict.id());
+        parts.push(format!("to report it: `{command}`"));
     }
 
     if parts.is_empty() {
@@ -102,19 +102,19 @@ fn render_footer(verdict: &v1::Verdict, is_replayed: bool) -> String {
 fn render_section(
     verdict: &v1::Verdict,
     section: &Section<'_>,
-    is_replayed: bool,
+    is_verbose: bool,
     width: Option<usize>,
 ) -> String {
     let Some(name) = section.name else {
-        return render_section_body(verdict, section, is_replayed, width);
+        return render_section_body(verdict, section, is_verbose, width);
     };
     if width.is_some_and(|width| width < NARROW) {
-        let body = render_section_body(verdict, section, is_replayed, width);
+        let body = render_section_body(verdict, section, is_verbose, width);
         return format!("  {name}\n{body}");
     }
 
     let body_width = width.map(|width| width.saturating_sub(NAME_COLUMN));
-    let body = render_section_body(verdict, section, is_replayed, body_width);
+    let body = render_section_body(verdict, section, is_verbose, body_width);
 
     let mut text = String::new();
     let mut label = format!("  {name}");
@@ -130,7 +130,7 @@ fn render_section(
 fn render_section_body(
     verdict: &v1::Verdict,
     section: &Section<'_>,
-    is_replayed: bool,
+    is_verbose: bool,
     width: Option<usize>,
 ) -> String {
     let mut text = String::new();
@@ -144,7 +144,7 @@ fn render_section_body(
         if !body.is_empty() {
             text += &styled(PLAIN, &format!("    {body}"), 4, width);
         }
-        if is_replayed || reason.answer() != v1::Answer::Go {
+        if is_verbose || reason.answer() != v1::Answer::Go {
             text += &render_evidence(reason, width);
         }
         if row.shows_remedy {
@@ -192,18 +192,17 @@ fn render_evidence(reason: &v1::Reason, width: Option<usize>) -> String {
 mod tests {
     use expect_test::expect;
     use facts::name::NodeName;
-    use judge::gate::{Action, Basis, ReasonKind, Request, Unavailable, Verdict};
+    use judge::gate::{Action, ReasonKind, Request, Unavailable, Verdict};
     use views::convert::IntoMessage;
 
     use super::*;
 
     const HEALTHY: &str =
-        include_str!("../../crates/judge/testdata/verdicts/healthy-without-boot-facts.json");
-    const MIGRATING: &str = include_str!("../../crates/judge/testdata/verdicts/migrating.json");
+        include_str!("../../crates/judge/testdata/verdicts/healthy-without-boot-facts.jsonl");
+    const MIGRATING: &str = include_str!("../../crates/judge/testdata/verdicts/migrating.jsonl");
 
     fn judged(saved: &str) -> v1::Verdict {
-        let mut saved: serde_json::Value = serde_json::from_str(saved).unwrap();
-        Basis::from_json(saved["basis"].take())
+        judge::recorded::basis(saved)
             .unwrap()
             .judge()
             .into_message()
@@ -221,24 +220,24 @@ mod tests {
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clock of pve-01..03 is not synchronised
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+              note: the clocks of pve-01..03 are not synchronised
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
     }
 
     #[test]
-    fn replay_adds_the_background_notes() {
+    fn verbose_adds_the_background_notes() {
         expect![[r#"
             GO - safe to reboot pve-02
               quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clock of pve-01..03 is not synchronised
+              note: the clocks of pve-01..03 are not synchronised
                 seen on pve-01..03: the kernel's clock state: not synchronised (14 s ago)
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows who keeps the clock.
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               note: not checked
                 whether quorate-collector runs on pve-02
@@ -246,7 +245,8 @@ mod tests {
               note: 1 stays down until its node is back (vm:100)
                 seen on pve-02: vm:100 (12 s ago)
                 What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
-        "#]].assert_eq(&plain(&render_replayed(&judged(HEALTHY), None)));
+              this answer is valid for 30 s
+        "#]].assert_eq(&plain(&render_verbose(&judged(HEALTHY), None)));
     }
 
     #[test]
@@ -272,9 +272,9 @@ mod tests {
               return    not checked: too little is known about the kernel and corosync
                           files; nothing is wrong with the network files, packages and disk
                           space
-              note: the clock of pve-01..03 is not synchronised
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP
-                  123)? `timedatectl` shows who keeps the clock.
+              note: the clocks of pve-01..03 are not synchronised
+                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)?
+                  `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom
                 options; whether quorate-collector runs on pve-02; services that guests
                 provide to other guests
@@ -304,7 +304,7 @@ mod tests {
     fn no_line_is_wider_than_the_terminal() {
         let verdict = judged(MIGRATING);
         for width in 20..100 {
-            let text = plain(&render_replayed(&verdict, Some(width)));
+            let text = plain(&render_verbose(&verdict, Some(width)));
             assert!(text.lines().all(|it| it.chars().count() <= width), "{text}");
         }
     }

@@ -140,17 +140,10 @@ impl Query for Collector {
         Err(Status::unimplemented("not asked here"))
     }
 
-    async fn get_verdict(
+    async fn export(
         &self,
-        _: Request<v1::GetVerdictRequest>,
-    ) -> Result<Response<v1::GetVerdictResponse>, Status> {
-        Err(Status::unimplemented("not by this one"))
-    }
-
-    async fn list_verdicts(
-        &self,
-        _: Request<v1::ListVerdictsRequest>,
-    ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
+        _: Request<v1::ExportRequest>,
+    ) -> Result<Response<v1::ExportResponse>, Status> {
         Err(Status::unimplemented("not by this one"))
     }
 

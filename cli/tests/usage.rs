@@ -27,7 +27,7 @@ fn help_exits_0_except_on_commands_where_0_permits_a_reboot() {
         ("what-if --help", 0),
         ("what-if -h", 0),
         ("--help what-if", 0),
-        ("check --replay --help", 3),
+        ("export --help", 0),
         ("maintenance --help", 0),
         ("maintenance end --help", 0),
         ("maintenance --cluster begin list --help", 0),
@@ -55,11 +55,8 @@ fn usage_error_exits_64() {
         "--json check",
         "--json check pve-03",
         "chek pve-03",
-        "check pve-03 --replay",
-        "check --replay a pve-03",
-        "check --replay --local",
-        "check --replay --save x",
-        "check pve-03 --save x",
+        "export pve-03",
+        "export 7 --last 1h",
         "check --local pve-03",
         "what-if --hang",
         "what-if pve-03 --all",
@@ -89,7 +86,6 @@ fn no_collector_exits_3_with_json() {
         "",
         "status 7",
         "check sw-a",
-        "check --replay",
         "maintenance begin sw-a --reason x",
         "mute",
         "mute 7 --for 2h",
@@ -99,17 +95,6 @@ fn no_collector_exits_3_with_json() {
         let answer: serde_json::Value = serde_json::from_str(&out(&output)).unwrap();
         assert!(answer["error"].as_str().unwrap().contains("/no/such/file"));
     }
-}
-
-#[test]
-fn replayed_go_does_not_exit_0() {
-    let output = quorate(&[
-        "check",
-        "--replay",
-        "../crates/judge/testdata/verdicts/healthy.json",
-    ]);
-    assert!(out(&output).contains("GO - safe"), "{}", out(&output));
-    assert!(matches!(output.status.code(), Some(4 | 5)));
 }
 
 #[test]

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use health::cluster::{Cluster, Now};
 use health::topology::Site;
-use judge::gate::{Basis, Request};
 use judge::scene::{Scene, Thresholds};
+use serde::{Deserialize, Serialize};
 
 /// The configured network layout and rule thresholds. Clones share the data.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Declarations {
     pub site: Arc<Site>,
     pub thresholds: Arc<Thresholds>,
@@ -21,20 +21,5 @@ impl Declarations {
     /// rules.
     pub(crate) fn scene<'a>(&'a self, cluster: &'a Cluster, now: Now) -> Scene<'a> {
         Scene::new(cluster, now, &self.thresholds, &self.site)
-    }
-
-    /// Returns the input for judging a maintenance request at `now`, without any cluster data yet.
-    pub(crate) fn basis(&self, request: Request, now: Now) -> Basis {
-        Basis {
-            cluster: Cluster::default(),
-            now,
-            thresholds: Arc::clone(&self.thresholds),
-            site: Arc::clone(&self.site),
-            leases: None,
-            ceph_answers: Vec::new(),
-            found: Arc::default(),
-            request,
-            is_holder: false,
-        }
     }
 }

@@ -21,6 +21,8 @@ mod monitoring;
 mod network_test;
 mod notify;
 mod process;
+pub mod recording;
+mod replay;
 #[cfg(feature = "testing")]
 pub mod send_sample;
 pub mod serve;
@@ -29,7 +31,6 @@ mod simulation;
 pub mod sql_backend;
 pub mod tls_listener;
 mod trends;
-pub mod verdicts;
 mod wall_clock;
 mod web;
 
@@ -80,6 +81,7 @@ enum CollectorCommand {
     #[command(subcommand)]
     Member(command::member::MemberCommand),
     CheckConfig(check_config::Args),
+    Replay(command::replay::Args),
     /// Receivers of alerts; `quorate alerts` runs this itself
     #[command(subcommand)]
     Receiver(receiver::ReceiverCommand),
@@ -114,6 +116,7 @@ pub fn main() -> ExitCode {
         CollectorCommand::Move(args) => command::move_store::run(args),
         CollectorCommand::Member(command) => command::member::run(command),
         CollectorCommand::CheckConfig(args) => check_config::run(args),
+        CollectorCommand::Replay(args) => command::replay::run(args),
         CollectorCommand::Receiver(command) => receiver::run(command),
     });
     match done {

@@ -127,6 +127,7 @@ async fn read_stream(
                 Ok(part) => part,
                 Err(_) => {
                     return HistoryEnd::Lost(AddressError::Late {
+                        deadline: DEADLINE,
                         address: address.to_owned(),
                     });
                 }

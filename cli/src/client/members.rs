@@ -25,6 +25,7 @@ impl Client {
         Self {
             servers,
             file: None,
+            deadline: self.deadline,
         }
     }
 
@@ -44,7 +45,7 @@ impl Client {
 
         let (mut tried, mut followed) = (Vec::new(), Vec::new());
         for server in &self.servers {
-            let error = match call_server(server, question).await {
+            let error = match call_server(server, self.deadline, question).await {
                 Ok(answered) => return Ok(answered),
                 Err(error) => error,
             };
@@ -57,7 +58,7 @@ impl Client {
 
             redirects.retain(|address| !followed.contains(address));
             for server in &self.with_addresses(&redirects).servers {
-                match call_server(server, question).await {
+                match call_server(server, self.deadline, question).await {
                     Ok(answered) => return Ok(answered),
                     Err(error) => tried.push(error),
                 }

@@ -1,6 +1,5 @@
 //! `quorate check`: asks whether an action is safe.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use judge::gate;
@@ -9,7 +8,7 @@ use proto::v1::{self, ThingKind};
 use views::convert::IntoMessage;
 
 use super::action::ActionArg;
-use super::{replay, targets};
+use super::targets;
 use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::direct::{DirectError, Survey};
@@ -31,7 +30,6 @@ Examples:
   quorate check sw-a
   quorate check pve-03 && ssh pve-03 reboot
   quorate check --local
-  quorate check --replay 019aa8e5c40f3a2b --save verdict.json
 
 The first line is the answer. Below it is a line each for quorum, network and storage, guests, and the
 node's return, the most serious first.
@@ -41,8 +39,6 @@ Exit codes (like Nagios plugins):
    1  WARN
    2  NO-GO
    3  UNKNOWN: no collector answers, a name is unknown or ambiguous, or facts are missing
-   4  --replay: listed, or this version judges the same. An old GO is no GO, so never 0
-   5  --replay: this version judges otherwise
   64  wrong usage")]
 pub(crate) struct Args {
     /// Nodes, switches or corosync links (link1) [default: this node]
@@ -54,24 +50,18 @@ pub(crate) struct Args {
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// Judge a saved verdict again: its id, or a file with a / in its name. Without ID, list the latest
-    #[arg(long, value_name = "ID", num_args = 0..=1, default_missing_value = "", conflicts_with_all = ["targets", "local", "action"])]
-    replay: Option<String>,
-    /// Also write that verdict and its data to a new FILE. It holds guest names, addresses and journal lines
-    #[arg(long, value_name = "FILE", requires = "replay", conflicts_with_all = ["targets", "local", "action"])]
-    pub(super) save: Option<PathBuf>,
+    /// Also show the background notes, and the evidence of all notes
+    #[arg(short, long)]
+    verbose: bool,
     #[command(flatten)]
-    pub(super) cluster: ClusterArg,
+    cluster: ClusterArg,
     #[command(flatten)]
-    pub(super) client_args: ClientArgs,
+    client_args: ClientArgs,
     #[command(flatten)]
-    pub(super) output: OutputArgs,
+    output: OutputArgs,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    if let Some(id) = &args.replay {
-        return replay::run(args, id);
-    }
     if !args.local && args.targets.is_empty() && own_node::name_if_agent_runs().is_none() {
         terminal::print_error("this machine is not a node: name one, as in `quorate check pve-03`");
         return ExitCode::from(exit::USAGE);
@@ -103,7 +93,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn exit_code_and_output(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
     let text = args.output.format(verdict, || {
-        verdict_output::render(verdict, terminal::width())
+        if args.verbose {
+            verdict_output::render_verbose(verdict, terminal::width())
+        } else {
+            verdict_output::render(verdict, terminal::width())
+        }
     });
     (verdict_output::exit_code(verdict), text)
 }

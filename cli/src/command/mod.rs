@@ -6,6 +6,7 @@ mod check;
 mod doctor;
 mod events;
 mod explain;
+mod export;
 mod grid;
 mod guard;
 mod incidents;
@@ -17,7 +18,6 @@ mod network;
 mod network_table;
 mod node_table;
 mod rank;
-mod replay;
 mod risks;
 mod rollout;
 mod severity;
@@ -80,6 +80,7 @@ commands! {
         Network(network),
         Doctor(doctor),
         Explain(explain),
+        Export(export),
     }
     "Plan" {
         Check(check),

@@ -147,11 +147,7 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     (
-        "quorate.v1.Query/GetVerdict",
-        [No, OwnCluster, OwnCluster, OwnCluster],
-    ),
-    (
-        "quorate.v1.Query/ListVerdicts",
+        "quorate.v1.Query/Export",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Delivery/ListReceivers", [No, Yes, Yes, Yes]),

@@ -26,8 +26,8 @@ use crate::keeper::last_heard::LastHeardFiles;
 use crate::keeper::view::ClusterView;
 use crate::keeper::{CollectorRole, LEDGER_SLOW_MS};
 use crate::ledger::{Ledger, Snapshot};
+use crate::recording::Recordings;
 use crate::trends::{FIRST_SAMPLE_AFTER, SAMPLE_EVERY, TrendRecorder};
-use crate::verdicts::Verdicts;
 
 /// How many clusters run their rules before other tasks get a turn. Without a limit, an overloaded
 /// collector reads heartbeats late, takes nodes for silent, and so runs the rules even more often.
@@ -76,7 +76,7 @@ pub struct Keepers {
     placement: Option<watch::Sender<Arc<ClusterPlacement>>>,
     writer: u64,
     declared: Declarations,
-    verdicts: Verdicts,
+    recordings: Option<Recordings>,
     trends: TrendRecorder,
     policy: Mutex<Arc<Policy>>,
     /// Signals that a cluster's pending alerts changed.
@@ -122,7 +122,7 @@ impl Keepers {
             placement: None,
             writer,
             declared: Declarations::default(),
-            verdicts: Verdicts::default(),
+            recordings: None,
             trends: TrendRecorder::default(),
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
@@ -143,10 +143,13 @@ impl Keepers {
         Self { declared, ..self }
     }
 
-    /// Sets the store for verdicts.
+    /// Makes the keepers record their inputs.
     #[must_use]
-    pub fn with_verdicts(self, verdicts: Verdicts) -> Self {
-        Self { verdicts, ..self }
+    pub fn with_recordings(self, recordings: Recordings) -> Self {
+        Self {
+            recordings: Some(recordings),
+            ..self
+        }
     }
 
     /// Sets the recorder for trends.
@@ -170,8 +173,8 @@ impl Keepers {
         }
     }
 
-    pub fn verdicts(&self) -> &Verdicts {
-        &self.verdicts
+    pub(crate) fn recordings(&self) -> Option<&Recordings> {
+        self.recordings.as_ref()
     }
 
     pub(crate) fn trends(&self) -> &TrendRecorder {
@@ -259,6 +262,7 @@ impl Keepers {
             version: self.version,
             ledger: Arc::clone(&self.ledger),
             last_heard: self.last_heard.clone(),
+            recordings: self.recordings.clone(),
             clock: CollectorClock::start(),
             // A cluster that returns to this member restarts its decision counter.
             writer: member_epoch.map_or(self.writer, |_| RandomState::new().hash_one(self.writer)),

@@ -11,6 +11,7 @@ pub(crate) mod node;
 pub(crate) mod operator;
 pub(crate) mod receiver;
 pub(crate) mod replace_ca;
+pub(crate) mod replay;
 pub(crate) mod reset_ledger;
 pub(crate) mod run;
 pub(crate) mod table;

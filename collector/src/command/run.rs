@@ -44,9 +44,9 @@ use crate::process::log;
 use crate::process::machine;
 use crate::process::running;
 use crate::process::systemd::SystemdWatchdog;
+use crate::recording::{RECORDINGS, Recordings};
 use crate::serve::{Collector, ServeError};
 use crate::trends::TrendRecorder;
-use crate::verdicts::{VERDICTS, Verdicts};
 use crate::web::Web;
 
 /// The message logged after a configuration reload. Public because tests wait for it.
@@ -327,7 +327,7 @@ fn build_keepers(config: &Config, collector: &Collector, ledger: Arc<LedgerStore
         .with_trend_recorder(trends)
         .with_member_mode(is_member)
         .declaring(declarations(config))
-        .with_verdicts(Verdicts::open(&config.state_dir.join(VERDICTS)))
+        .with_recordings(Recordings::open(config.state_dir.join(RECORDINGS)))
 }
 
 /// Returns the network layout and thresholds from the configuration, plus the identity of this

@@ -88,11 +88,7 @@ impl Config {
             .map(|row| row.to_route(&receivers))
             .collect();
         if routes.is_empty() {
-            let to_all = RouteRow::default().to_route(&receivers);
-            routes.push(Route {
-                to: receivers.clone(),
-                ..to_all
-            });
+            routes.push(default_route(&receivers));
         }
         Policy {
             receivers,
@@ -108,6 +104,14 @@ impl Config {
             url: self.heartbeat_url.clone(),
             every: Duration::from_secs(u64::from(self.heartbeat_every_s)),
         })
+    }
+}
+
+/// Returns the route of a configuration that has none.
+pub(crate) fn default_route(receivers: &BTreeSet<String>) -> Route {
+    Route {
+        to: receivers.clone(),
+        ..RouteRow::default().to_route(receivers)
     }
 }
 

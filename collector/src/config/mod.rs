@@ -4,7 +4,7 @@
 //! allowed values. `packaging/collector.toml` is the documented example; a test compares it with
 //! the keys defined here.
 
-mod alerts;
+pub(crate) mod alerts;
 pub(crate) mod edit;
 mod http;
 mod site;

@@ -22,7 +22,8 @@ use crate::clusters::keepers::Keepers;
 use crate::grpc::accepted;
 use crate::grpc::ceph::Reuse;
 use crate::grpc::enrol::{check_name_length, parse_node_name};
-use crate::grpc::judged_verdict::{self, JudgedVerdict, basis};
+use crate::grpc::export::verdict_id;
+use crate::grpc::judged_verdict::{self, basis};
 use crate::grpc::lease::{self, LeaseView};
 use crate::grpc::preview::Preview;
 use crate::grpc::query::run_blocking;
@@ -33,8 +34,7 @@ use crate::identity::Identities;
 use crate::identity::node::{KnownCluster, NodeError};
 use crate::identity::nodelist::MAX_NODES;
 use crate::keeper::handle::Keeper;
-use crate::keeper::state::{LeaseAnswer, LeaseRequest};
-use crate::verdicts::VerdictRequest;
+use crate::keeper::state::{Input, LeaseAnswer, LeaseRequest};
 
 /// The request size limit. Ample for all node names of a cluster and a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -188,8 +188,8 @@ impl GateService {
         })
     }
 
-    /// Asks the nodes for fresh data, and judges whether the requested work is safe. Stores the
-    /// verdict unless the client is only watching.
+    /// Asks the nodes for fresh data, and judges whether the requested work is safe. Records the
+    /// request unless the client is only watching.
     async fn judge_check(
         &self,
         cluster: &KnownCluster,
@@ -215,29 +215,22 @@ impl GateService {
             Err(why) => return Ok(Verdict::unknown(&wanted, why)),
         };
 
-        let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
+        let mut id = None;
+        if !check.is_watch {
+            id = verdict_id(&self.keepers, keeper.now());
+            let input = Input::Check {
+                request: wanted.clone(),
+                asker: asker.clone(),
+                fresh_answers: fresh_answers.clone(),
+            };
+            keeper.apply(input).await;
+        }
+
+        let declared = declared.clone();
         let judge = move || {
             let (view, now) = (keeper.view(), keeper.now());
-            let basis = basis(
-                &view,
-                keepers.declared(),
-                wanted,
-                &asker,
-                now,
-                fresh_answers,
-            );
-            let verdict = basis.judge();
-            if check.is_watch {
-                return Ok(verdict);
-            }
-
-            let judged = JudgedVerdict {
-                asker,
-                asked: VerdictRequest::Check,
-                verdict,
-                basis,
-            };
-            Ok(judged.store(&keepers, id, &view))
+            let verdict = basis(&view, &declared, wanted, &asker, now, fresh_answers).judge();
+            Ok(Verdict { id, ..verdict })
         };
         run_blocking(judge).await
     }
@@ -270,7 +263,7 @@ impl GateService {
         ask: LeaseRequest,
     ) -> Result<v1::LeaseResponse, Status> {
         let response = match self.judging_keeper(cluster).await {
-            Ok(keeper) => self.decide_lease(keeper, cluster, ask).await?,
+            Ok(keeper) => self.decide_lease(keeper, ask).await?,
             Err(why) => lease::lease_response(LeaseAnswer::unknown(ask.to_judge(), why), None),
         };
         if let Some(verdict) = &response.verdict {
@@ -281,11 +274,10 @@ impl GateService {
         Ok(response)
     }
 
-    /// Validates a lease request, has the keeper decide it, and stores the verdict if there is one.
+    /// Validates a lease request, and has the keeper decide it.
     async fn decide_lease(
         &self,
         keeper: Keeper,
-        cluster: &KnownCluster,
         mut ask: LeaseRequest,
     ) -> Result<v1::LeaseResponse, Status> {
         let declared = self.keepers.declared();
@@ -302,27 +294,19 @@ impl GateService {
             .await;
         }
 
-        let (asker, to_judge) = (ask.asker().to_owned(), ask.to_judge().cloned());
+        let to_judge = ask.to_judge().cloned();
+        let id = verdict_id(&self.keepers, keeper.now());
         let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
             let sentence = "the change might not be saved".to_owned();
             let remedy = "check with `quorate maintenance list`".to_owned();
             let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
             LeaseAnswer::unknown(to_judge.as_ref(), why)
         });
+        if let Some(verdict) = &mut answer.verdict {
+            verdict.id = id;
+        }
 
-        let (keepers, id) = (Arc::clone(&self.keepers), cluster.id.clone());
         let respond = move |leases: &LeaseView<'_>| {
-            if let Some(basis) = answer.basis.take()
-                && let Some(verdict) = answer.verdict.take()
-            {
-                let judged = JudgedVerdict {
-                    asker,
-                    asked: VerdictRequest::Begin,
-                    verdict,
-                    basis: *basis,
-                };
-                answer.verdict = Some(judged.store(&keepers, id, leases.view));
-            }
             // The record of a lease that has just ended is saved a moment later.
             if let Some(ended) = &mut answer.lease
                 && ended.state.is_over()

@@ -1,22 +1,19 @@
-//! Parses a check request, collects the data that its verdict is based on, and stores the verdict.
+//! Parses a check request, and collects the data that its verdict is based on.
 
 use std::sync::Arc;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::Cluster;
 use health::element::Element;
-use judge::gate::{Action, Basis, Request, Verdict};
+use judge::gate::{Action, Basis, Request};
 use proto::v1;
 use tonic::Status;
 
-use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
 use crate::grpc::what_if::parse_corosync_link;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
 use crate::keeper::view::ClusterView;
-use crate::verdicts::{GivenVerdict, VerdictRequest};
 
 /// Parses a check request. An action that this version does not know is an error.
 pub(crate) fn parse_check_request(
@@ -65,37 +62,9 @@ pub(crate) fn basis(
         found: fresh_answers.add_to_findings(Arc::clone(&view.found)),
         ceph_answers: fresh_answers.ceph,
         is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
-        ..declared.basis(request, now)
-    }
-}
-
-/// A new verdict that is not stored yet.
-pub(crate) struct JudgedVerdict {
-    pub(crate) asker: String,
-    pub(crate) asked: VerdictRequest,
-    pub(crate) verdict: Verdict,
-    pub(crate) basis: Basis,
-}
-
-impl JudgedVerdict {
-    /// Stores the verdict and returns it with its id.
-    pub(crate) fn store(
-        self,
-        keepers: &Keepers,
-        cluster: ClusterId,
-        view: &ClusterView,
-    ) -> Verdict {
-        let id = keepers.verdicts().keep(GivenVerdict {
-            cluster,
-            asker: self.asker,
-            asked: self.asked,
-            version: keepers.version(),
-            revision: view.revision,
-            epoch: view.own.epoch,
-            basis: self.basis,
-            verdict: self.verdict.clone(),
-        });
-        let id = Some(id).filter(|id| !id.is_empty());
-        Verdict { id, ..self.verdict }
+        now,
+        request,
+        thresholds: Arc::clone(&declared.thresholds),
+        site: Arc::clone(&declared.site),
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod accepted;
 pub mod alerts;
 pub(crate) mod ceph;
 pub mod enrol;
+mod export;
 mod find_cluster;
 pub mod fleet;
 pub mod gate;

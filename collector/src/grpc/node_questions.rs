@@ -9,22 +9,18 @@ use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use judge::gate::Request;
-use judge::rule::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 use proto::v1::{CheckGuests, EtcPve, TestLogins, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::declarations::Declarations;
 use crate::grpc::ceph::{self, Reuse};
-use crate::keeper::fresh_answers::{EtcPveAnswers, FreshAnswers, GuestCheck};
+use crate::keeper::fresh_answers::{ETC_PVE_WITHIN, EtcPveAnswers, FreshAnswers, GuestCheck, Hang};
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
 use crate::network_test;
 
-/// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
-/// 1.5 s more to report the changes there.
-const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
-/// The timeout for that and the check of guests together. The agent answers the second after 5.5 s,
+/// The timeout for the checks of `/etc/pve` and guests together. The agent answers the second after 5.5 s,
 /// and the client waits 10 s.
 const GUESTS_WITHIN: Duration = Duration::from_secs(8);
 /// A node that has to wait longer for its turn checks its guests, but logs in nowhere.
@@ -49,9 +45,7 @@ pub(crate) async fn collect_fresh_answers(
 
     let mut hanging = etc_pve.hanging;
     for node in late {
-        if !hanging.iter().any(|found| found.nodes.contains(&node)) {
-            hanging.push(late_guests_on(&node));
-        }
+        hanging.entry(node).or_insert(Hang::Guests);
     }
     FreshAnswers { ceph, hanging }
 }
@@ -175,13 +169,12 @@ async fn check_etc_pve(keeper: &Keeper) -> EtcPveAnswers {
         match answer {
             Ok(Ok(_)) => answers.working.push(node),
             Err(_) | Ok(Err(QuestionError::Late { .. })) => {
-                let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
-                answers.hanging.push(no_answer_from(&node, &why));
+                answers.hanging.insert(node, Hang::Node);
             }
             Ok(Err(QuestionError::Failed { error, .. }))
                 if error.kind == ReadErrorKind::Timeout =>
             {
-                answers.hanging.push(pmxcfs_hangs_on(&node, &error));
+                answers.hanging.insert(node, Hang::EtcPve(error));
             }
             // Other errors need no finding here: they show in the node's regular reports.
             Ok(Err(_)) => {}

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
-use facts::text::error_chain;
 use health::cluster::ConnectionState;
 use health::state::votes::VoteCount;
 use health::state::{Health, knet};
@@ -26,24 +25,23 @@ use crate::authorization::quota::permit_of;
 use crate::authorization::role::authorized_caller;
 use crate::clusters::keepers::Keepers;
 use crate::declarations::Declarations;
+use crate::grpc::export::export;
 use crate::grpc::history;
 use crate::grpc::incidents::{incidents, pending_reset};
 use crate::grpc::lookup::find_things;
 use crate::grpc::network::{network, trace_path};
 use crate::grpc::receivers::{self, ReceiverHealth, Receivers};
 use crate::grpc::trends::trends_response;
-use crate::grpc::what_if::{risks, what_if};
+use crate::grpc::what_if::{parse_failures, risks, what_if};
 use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
+use crate::keeper::state::Input;
 use crate::keeper::view::{ClusterView, NodeView};
 use crate::ledger::decision::KeptEvent;
 use crate::ledger::{EventsWanted, Ledger, MAX_EVENTS_READ, MAX_NEWEST};
-use crate::verdicts::{VerdictLine, VerdictsError};
 
 /// The request size limit. Queries are small.
 const MESSAGE_BYTES: usize = 64 << 10;
-/// The default number of verdicts in a list.
-const VERDICTS_LISTED: u32 = 20;
 /// The most messages buffered for one caller.
 const MAX_UNSENT: usize = 64;
 
@@ -192,51 +190,27 @@ impl Query for QueryService {
         let (caller, permit) = (authorized_caller(&request)?, permit_of(&request));
         let wanted = request.into_inner();
         let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
+        let failures = parse_failures(&wanted.failures)?;
+        keeper.apply(Input::WhatIf(failures.clone())).await;
+
         let declared = self.keepers.declared().clone();
         let simulate = move || {
             let _permit = permit;
-            what_if(&keeper.view(), &declared, &wanted.failures, keeper.now())
+            what_if(&keeper.view(), &declared, failures, keeper.now())
         };
         run_blocking(simulate).await.map(Response::new)
     }
 
-    async fn get_verdict(
+    async fn export(
         &self,
-        request: Request<v1::GetVerdictRequest>,
-    ) -> Result<Response<v1::GetVerdictResponse>, Status> {
+        request: Request<v1::ExportRequest>,
+    ) -> Result<Response<v1::ExportResponse>, Status> {
         let caller = authorized_caller(&request)?;
-        let v1::GetVerdictRequest { cluster, id } = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &cluster).await?;
-        let cluster = keeper.view().cluster.clone();
-        let read = self.keepers.verdicts().read(cluster, id.clone()).await;
-        let json = read.map_err(|error| verdicts_unavailable(&error))?;
-        let Some(record_json) = json else {
-            let why = format!("there is no verdict {id:?}; verdicts are kept for 30 days");
-            return Err(Status::not_found(why));
-        };
-        Ok(Response::new(v1::GetVerdictResponse { record_json }))
-    }
-
-    async fn list_verdicts(
-        &self,
-        request: Request<v1::ListVerdictsRequest>,
-    ) -> Result<Response<v1::ListVerdictsResponse>, Status> {
-        let caller = authorized_caller(&request)?;
-        let v1::ListVerdictsRequest { cluster, limit } = request.into_inner();
-        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &cluster).await?;
-        let cluster = keeper.view().cluster.clone();
-
-        let limit = if limit == 0 { VERDICTS_LISTED } else { limit };
-        let listed = self.keepers.verdicts().list(cluster, limit).await;
-        let lines = listed.map_err(|error| verdicts_unavailable(&error))?;
-        let summary = |line: VerdictLine| v1::VerdictSummary {
-            id: line.id,
-            at_unix_ms: line.at_unix_ms,
-            requested_by: line.asker,
-            sentence: line.sentence,
-        };
-        let verdicts = lines.into_iter().map(summary).collect();
-        Ok(Response::new(v1::ListVerdictsResponse { verdicts }))
+        let wanted = request.into_inner();
+        let keeper = find_cluster::single_keeper(&self.keepers, &caller, &wanted.cluster).await?;
+        export(&self.keepers, &keeper, wanted)
+            .await
+            .map(Response::new)
     }
 
     async fn list_risks(
@@ -504,10 +478,6 @@ fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) 
         dropped: node.dropped,
         ..node_health(health, name)
     }
-}
-
-fn verdicts_unavailable(error: &VerdictsError) -> Status {
-    Status::unavailable(error_chain(error))
 }
 
 /// Returns the links for which corosync lists the individual peers. A peer in an unknown state does

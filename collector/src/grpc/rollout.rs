@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use judge::finding::Finding;
 use judge::gate::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
@@ -21,7 +20,7 @@ use crate::grpc::enrol::parse_node_name;
 use crate::grpc::judged_verdict::basis;
 use crate::grpc::lease::{LeaseView, parse_required_reason};
 use crate::grpc::node_questions;
-use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::fresh_answers::{FreshAnswers, Hang};
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::LeaseRequest;
 
@@ -57,8 +56,7 @@ pub(crate) fn parse_change_request(
 /// The answers that the nodes gave for the verdicts of one plan.
 #[derive(Debug, Default)]
 pub(crate) struct PlanAnswers {
-    /// The findings for the nodes whose `/etc/pve` hangs.
-    hanging: Vec<Finding>,
+    hanging: BTreeMap<NodeName, Hang>,
     /// Ceph's answers about each node. It has no entry for the nodes that there was no time for.
     ceph: BTreeMap<NodeName, Vec<CephAnswer>>,
 }

@@ -21,12 +21,10 @@ use crate::keeper::view::ClusterView;
 pub(crate) fn what_if(
     view: &ClusterView,
     declared: &Declarations,
-    failures: &[v1::Failure],
+    failures: Vec<Failure>,
     now: Now,
 ) -> Result<v1::WhatIfResponse, Status> {
-    let hypothesis = Hypothesis {
-        failures: parse_failures(failures)?,
-    };
+    let hypothesis = Hypothesis { failures };
     let scene = declared.scene(&view.seen, now);
     let nodes = Vec::from_iter(scene.nodes());
 
@@ -74,7 +72,7 @@ fn build_simulation(scene: &Scene<'_>) -> Result<WhatIf, Status> {
 }
 
 /// Parses and sorts the failures, so that their order in the request does not change the answer.
-fn parse_failures(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
+pub(crate) fn parse_failures(failures: &[v1::Failure]) -> Result<Vec<Failure>, Status> {
     let sorted: Result<BTreeSet<_>, _> = failures.iter().map(parse_failure).collect();
     sorted
         .map(Vec::from_iter)

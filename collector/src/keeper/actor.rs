@@ -22,15 +22,18 @@ use super::hello::Greeting;
 use super::intake::DecodedMessage;
 use super::last_heard::{LastHeardFiles, WRITE_EVERY};
 use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
+use super::recorder::Recorder;
 use super::refusal::StreamRefusal;
 use super::state::{
-    AlertAnswer, KeeperState, LeaseAnswer, LeaseRequest, LedgerRequest, Output, QuestionError,
+    AlertAnswer, Input, KeeperState, LeaseAnswer, LeaseRequest, LedgerRequest, Output,
+    QuestionError,
 };
 use super::view::ClusterView;
 use super::{Now, StreamId};
 use crate::keeper::handle::ClustersWithPendingAlerts;
 use crate::ledger::decision::{LedgerRecord, Revision};
 use crate::ledger::{AppendOutcome, Ledger, LedgerError, Snapshot};
+use crate::recording::Occasion;
 
 // Log lines that tests look for.
 pub const LEDGER_FAILS: &str = "the ledger cannot be written";
@@ -64,6 +67,9 @@ pub(super) fn begin(
     let (answers, ledger_answers) = mpsc::channel(1);
     let actor = Actor {
         state,
+        recorder: options
+            .recordings
+            .map(|store| Recorder::new(store, options.cluster)),
         clock: options.clock,
         ledger: options.ledger,
         last_heard: options.last_heard,
@@ -127,6 +133,7 @@ impl TickQueue {
 
 struct Actor {
     state: KeeperState,
+    recorder: Option<Recorder>,
     clock: CollectorClock,
     ledger: Arc<dyn Ledger>,
     last_heard: Option<LastHeardFiles>,
@@ -216,6 +223,9 @@ impl Actor {
             self.resume_paused_streams();
             self.log_ledger_state();
             self.publish_view_if_due(now, is_routine);
+            if let Some(recorder) = &mut self.recorder {
+                recorder.write_if_due(now);
+            }
 
             // An agent that never pauses must not starve other tasks. The permit is held until they
             // have had their turn.
@@ -225,6 +235,9 @@ impl Actor {
             drop(permit);
         }
 
+        if let Some(mut recorder) = self.recorder.take() {
+            recorder.write_what_is_wanted(self.clock.now());
+        }
         let streams: Vec<StreamId> = self.streams.keys().copied().collect();
         for stream in streams {
             self.end_stream(stream, &StreamRefusal::Ends);
@@ -273,7 +286,7 @@ impl Actor {
                 greeting,
                 to_agent,
                 opened,
-            } => self.open_stream(&greeting, to_agent, opened, now),
+            } => self.open_stream(greeting, to_agent, opened, now),
             KeeperCommand::Ask {
                 node,
                 question,
@@ -287,21 +300,34 @@ impl Actor {
             KeeperCommand::Alerts { ask, answer } => self.handle_mute_request(&ask, answer, now),
             KeeperCommand::Settled(step) => self.state.settled(*step, now),
             KeeperCommand::SetPolicy(policy) => self.state.set_policy(policy),
-            KeeperCommand::SetName(name) => self.state.set_name(&name),
-            KeeperCommand::Enrolled(node) => self.state.enrolled(&node),
-            KeeperCommand::Left(node) => self.state.left(&node),
-            KeeperCommand::Revoked(node) => self.state.revoked(&node),
-            KeeperCommand::Forgotten(node) => self.state.forgotten(&node),
-            KeeperCommand::IdentityRecords(records) => self.state.set_identity_records(records),
-            KeeperCommand::EndsSoon(sentences) => self.state.set_expiry_reminders(sentences),
+            KeeperCommand::Apply(input) => self.apply(input, now),
+            KeeperCommand::SaveRecording(done) => {
+                // This also marks the present, in case all nodes are silent.
+                self.apply(Input::Refresh, now);
+                if let Some(recorder) = &mut self.recorder {
+                    recorder.write(Occasion::Export, now);
+                }
+                let _ = done.send(());
+            }
             // Sending fails only if the caller has stopped waiting.
             KeeperCommand::Ping(taken) => drop(taken.send(())),
             KeeperCommand::Refresh(done) => {
-                self.state.refresh(now);
+                self.apply(Input::Refresh, now);
                 self.publish_view();
                 let _ = done.send(());
             }
             KeeperCommand::Stop(_) => {}
+        }
+    }
+
+    fn apply(&mut self, input: Input, now: Now) {
+        self.record(input.clone(), now);
+        self.state.apply(input, now);
+    }
+
+    fn record(&mut self, input: Input, now: Now) {
+        if let Some(recorder) = &mut self.recorder {
+            recorder.record(input, &mut self.state, now);
         }
     }
 
@@ -312,6 +338,7 @@ impl Actor {
         now: Now,
     ) {
         self.questions = self.questions.wrapping_add(1);
+        self.record(Input::Lease(Box::new(ask.clone())), now);
         match self.state.lease(self.questions, ask, now) {
             Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
             // Sending fails only if the caller has stopped waiting.
@@ -326,6 +353,7 @@ impl Actor {
         now: Now,
     ) {
         self.questions = self.questions.wrapping_add(1);
+        self.record(Input::Mute(Box::new(ask.clone())), now);
         match self.state.request_mute_change(self.questions, ask, now) {
             None => drop(self.alerts_asked.insert(self.questions, answer)),
             // Sending fails only if the caller has stopped waiting.
@@ -335,7 +363,7 @@ impl Actor {
 
     fn open_stream(
         &mut self,
-        greeting: &Greeting,
+        greeting: Box<Greeting>,
         to_agent: mpsc::Sender<ToAgent>,
         opened: oneshot::Sender<MailboxSender>,
         now: Now,
@@ -357,7 +385,7 @@ impl Actor {
             stream = stream.0,
             "stream opened"
         );
-        self.state.opened(stream, greeting, now);
+        self.apply(Input::Opened { stream, greeting }, now);
         // If the caller has gone, the sender is dropped here, which closes the stream.
         drop(opened.send(sender));
     }
@@ -380,7 +408,13 @@ impl Actor {
                     let _ = self.ready.send(stream);
                 }
                 let is_heartbeat = matches!(arrived.decoded, DecodedMessage::Heartbeat(_));
-                self.state.message(stream, *arrived, now);
+                self.apply(
+                    Input::Message {
+                        stream,
+                        message: arrived,
+                    },
+                    now,
+                );
                 self.carry_out_outputs();
                 return is_heartbeat;
             }
@@ -389,7 +423,7 @@ impl Actor {
                 if let Some(handle) = self.streams.remove(&stream) {
                     handle.final_status.send(Err(why));
                 }
-                self.state.closed(stream);
+                self.apply(Input::Closed(stream), self.clock.now());
             }
             MailboxItem::Closed => self.close_stream(stream),
         }
@@ -399,7 +433,7 @@ impl Actor {
     fn close_stream(&mut self, stream: StreamId) {
         self.streams.remove(&stream);
         self.paused.remove(&stream);
-        self.state.closed(stream);
+        self.apply(Input::Closed(stream), self.clock.now());
     }
 
     fn handle_ledger_answer(&mut self, answer: LedgerAnswer) {
@@ -448,7 +482,6 @@ impl Actor {
             Ok(()) => {}
             Err(mpsc::error::TrySendError::Full(_)) => {
                 self.end_stream(stream, &StreamRefusal::DoesNotRead);
-                self.state.closed(stream);
             }
             Err(mpsc::error::TrySendError::Closed(_)) => self.close_stream(stream),
         }
@@ -461,6 +494,7 @@ impl Actor {
             tracing::warn!(stream = stream.0, "stream ended: {refusal}");
             handle.final_status.send(Err(Status::from(refusal)));
         }
+        self.apply(Input::Closed(stream), self.clock.now());
     }
 
     /// Sends a request to the ledger from a separate task. The response arrives as a message.
@@ -537,6 +571,11 @@ impl Actor {
         };
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
+        if let Some(recorder) = &mut self.recorder
+            && !Arc::ptr_eq(&before.incidents, &view.incidents)
+        {
+            recorder.watch(&view.incidents, self.clock.now());
+        }
 
         // A previous actor for this cluster may have removed it from the list of clusters with
         // pending alerts.

@@ -5,10 +5,12 @@
 //! subtracted too, to cover the transit time of an undelayed message. So a message that sat in a
 //! socket for a minute does not look fresh. Clocks drift, so an offset expires after some minutes.
 
+use serde::{Deserialize, Serialize};
+
 /// The length of one measuring interval. A clock offset stays in use for one to two intervals.
 const BUCKET_MS: u64 = 300_000;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BootClock {
     bucket_began_ms: u64,
     smallest_ms: i64,

@@ -228,6 +228,16 @@ impl Events {
         Ok(are_all_kept.then_some(kept_up_to))
     }
 
+    /// Returns the last accepted event number of each spool.
+    pub(super) fn accepted_numbers(&self) -> Vec<(NodeName, SpoolId, u64)> {
+        let mut rows = BTreeSet::from_iter(self.kept.spools.keys());
+        rows.extend(self.queues.values().map(|queue| &queue.row));
+
+        rows.into_iter()
+            .map(|row| (row.0.clone(), row.1, self.last_accepted_number(row)))
+            .collect()
+    }
+
     /// Returns the last event number that is persisted, in flight or queued.
     fn last_accepted_number(&self, row: &Row) -> u64 {
         let (node, spool) = row;

@@ -2,19 +2,48 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use facts::name::NodeName;
+use facts::read_error::ReadError;
 use judge::finding::Finding;
 use judge::gate::{CephAnswer, CephDaemons, CephQuestion};
+use judge::rule::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
+use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, Semaphore};
 
+/// The timeout for a node's `/etc/pve` check. The agent waits up to 2 s for `/etc/pve`, and up to
+/// 1.5 s more to report the changes there.
+pub(crate) const ETC_PVE_WITHIN: Duration = Duration::from_secs(4);
+
 /// The answers that nodes gave for one verdict.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreshAnswers {
     pub ceph: Vec<CephAnswer>,
-    /// Nodes whose `/etc/pve` hangs. Those with HA reset themselves if another node reboots
-    /// meanwhile.
-    pub hanging: Vec<Finding>,
+    pub hanging: BTreeMap<NodeName, Hang>,
+}
+
+/// What did not answer in time on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Hang {
+    Node,
+    /// With HA, such a node resets itself if another one reboots meanwhile.
+    EtcPve(ReadError),
+    Guests,
+}
+
+impl Hang {
+    pub(crate) fn finding(&self, node: &NodeName) -> Finding {
+        match self {
+            Self::Node => {
+                let why = format!("no report for {} s", ETC_PVE_WITHIN.as_secs());
+                no_answer_from(node, &why)
+            }
+            Self::EtcPve(error) => pmxcfs_hangs_on(node, error),
+            Self::Guests => late_guests_on(node),
+        }
+    }
 }
 
 impl FreshAnswers {
@@ -26,12 +55,13 @@ impl FreshAnswers {
         }
 
         let mut all = found.to_vec();
-        for hanging in &self.hanging {
+        for (node, hang) in &self.hanging {
+            let hanging = hang.finding(node);
             let is_known = found
                 .iter()
                 .any(|known| known.rule == hanging.rule && known.subject == hanging.subject);
             if !is_known {
-                all.push(hanging.clone());
+                all.push(hanging);
             }
         }
         Arc::new(all)
@@ -53,7 +83,7 @@ pub(crate) struct CachedAnswers {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EtcPveAnswers {
     pub(crate) working: Vec<NodeName>,
-    pub(crate) hanging: Vec<Finding>,
+    pub(crate) hanging: BTreeMap<NodeName, Hang>,
 }
 
 /// The latest check of one node's guests.

@@ -19,11 +19,12 @@ use super::fresh_answers::AnswerCache;
 use super::hello::Greeting;
 use super::last_heard::LastHeardFiles;
 use super::mailbox::MailboxSender;
-use super::state::{AlertAnswer, KeeperState, LeaseAnswer, LeaseRequest, QuestionError};
+use super::state::{AlertAnswer, Input, KeeperState, LeaseAnswer, LeaseRequest, QuestionError};
 use super::view::ClusterView;
 use super::{CollectorRole, Now};
 use crate::declarations::Declarations;
 use crate::ledger::{Ledger, Snapshot};
+use crate::recording::Recordings;
 use crate::wall_clock;
 
 /// The limit of unsent messages per agent. Exceeding it ends the stream.
@@ -82,13 +83,9 @@ pub(super) enum KeeperCommand {
     /// Reports that an alert was delivered or given up.
     Settled(Box<AlertStep>),
     SetPolicy(Arc<Policy>),
-    SetName(String),
-    Enrolled(NodeName),
-    Left(NodeName),
-    Revoked(NodeName),
-    Forgotten(NodeName),
-    IdentityRecords(IdentityRecords),
-    EndsSoon(Vec<String>),
+    Apply(Input),
+    /// Hands the latest inputs to the store of recordings.
+    SaveRecording(oneshot::Sender<()>),
     /// A liveness check.
     Ping(oneshot::Sender<()>),
     /// A liveness check that first runs the rules if their findings are outdated.
@@ -126,6 +123,7 @@ pub struct ActorOptions {
     pub version: &'static str,
     pub ledger: Arc<dyn Ledger>,
     pub last_heard: Option<LastHeardFiles>,
+    pub recordings: Option<Recordings>,
     pub clock: CollectorClock,
     /// The random id of this run of the collector.
     pub writer: u64,
@@ -292,38 +290,52 @@ impl Keeper {
 
     /// Sets the cluster's name.
     pub async fn set_name(&self, name: String) {
-        self.send(KeeperCommand::SetName(name)).await;
+        self.apply(Input::Named(name)).await;
     }
 
     /// Reports that a node got a certificate, or had one when the collector started.
     pub async fn enrolled(&self, node: NodeName) {
-        self.send(KeeperCommand::Enrolled(node)).await;
+        self.apply(Input::Enrolled(node)).await;
     }
 
     /// Reports that a node has left the nodelist, although its certificate is still valid.
     pub async fn left(&self, node: NodeName) {
-        self.send(KeeperCommand::Left(node)).await;
+        self.apply(Input::Left(node)).await;
     }
 
     /// Reports that a node was revoked, which ends its stream.
     pub async fn revoked(&self, node: NodeName) {
-        self.send(KeeperCommand::Revoked(node)).await;
+        self.apply(Input::Revoked(node)).await;
     }
 
     /// Removes a node from the cluster.
     pub async fn forgotten(&self, node: NodeName) {
-        self.send(KeeperCommand::Forgotten(node)).await;
+        self.apply(Input::Forgotten(node)).await;
     }
 
     /// Sets the revocations.
     pub async fn set_identity_records(&self, records: IdentityRecords) {
-        self.send(KeeperCommand::IdentityRecords(records)).await;
+        self.apply(Input::Identities(records)).await;
     }
 
     /// Sets the warnings about items, such as certificates, that expire within a month and do not
     /// renew automatically.
     pub async fn set_expiry_reminders(&self, sentences: Vec<String>) {
-        self.send(KeeperCommand::EndsSoon(sentences)).await;
+        self.apply(Input::Reminders(sentences)).await;
+    }
+
+    /// Passes on an input that needs no answer. A request that the caller answers itself is only
+    /// recorded.
+    pub(crate) async fn apply(&self, input: Input) {
+        self.send(KeeperCommand::Apply(input)).await;
+    }
+
+    /// Waits until the store of recordings has been given the latest inputs.
+    pub(crate) async fn save_recording(&self) {
+        let (done, wait) = oneshot::channel();
+        self.send(KeeperCommand::SaveRecording(done)).await;
+        // If the actor has stopped, there is nothing more to save.
+        let _ = wait.await;
     }
 
     /// Waits until the actor responds. Returns `false` if it has stopped.

@@ -4,6 +4,7 @@ use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
 use facts::text::is_unprintable;
 use proto::v1;
+use serde::{Deserialize, Serialize};
 
 use super::refusal::StreamRefusal;
 use crate::ledger::decision::SpoolId;
@@ -19,7 +20,7 @@ pub(super) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
 pub(super) const MAX_NUMBER: u64 = i64::MAX.unsigned_abs() - 1;
 
 /// The contents of an agent's `Hello` message, validated against its certificate.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Greeting {
     pub node: NodeName,
     pub cluster_name: String,
@@ -28,9 +29,11 @@ pub struct Greeting {
     pub spool: SpoolId,
     pub spool_first: u64,
     pub spool_next: u64,
+    #[serde(with = "super::recorded::authority")]
     pub authority: Option<v1::Authority>,
     pub instance: Vec<u8>,
     /// The collector addresses to send to the agent, set by the stream's handler.
+    #[serde(skip)]
     pub addresses: Vec<String>,
     /// The node's uptime when it sent the Hello.
     pub boottime_ms: u64,

@@ -15,6 +15,7 @@ use facts::text::is_unprintable;
 use prost::Message as _;
 use proto::fact::{BadFact, ReadFact};
 use proto::v1;
+use serde::{Deserialize, Serialize};
 use v1::agent_message::Message;
 use v1::event::Event;
 
@@ -23,12 +24,13 @@ use super::compact::compact;
 use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
 use super::hello::{MAX_NUMBER, check_uptime, quoted};
 use super::late_events::LateEventKind;
+use super::recorded::RecordedEvent;
 use super::refusal::StreamRefusal;
 use super::{MAX_EVENT_BYTES, MAX_EVENTS};
 use crate::ledger::decision::SpoolId;
 
 /// A decoded message from an agent, ready to be applied to the cluster's state.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct ArrivedMessage {
     /// The arrival time, before any queueing.
     pub at: Now,
@@ -36,10 +38,12 @@ pub struct ArrivedMessage {
     pub boottime_ms: u64,
     pub decoded: DecodedMessage,
     /// The reason to request a full report, if any.
+    #[serde(skip)]
     pub ask_report: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum DecodedMessage {
     Facts(FactsMessage),
     Heartbeat(HeartbeatMessage),
@@ -52,7 +56,7 @@ pub enum DecodedMessage {
     Nothing,
 }
 
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct FactsMessage {
     /// Whether this is a full report, which replaces all earlier facts.
     pub is_whole: bool,
@@ -64,15 +68,16 @@ pub struct FactsMessage {
     pub too_large: u64,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct DecodedFact {
+    #[serde(flatten)]
     pub fact: ReadFact,
     pub is_understood: bool,
     /// The fact's estimated memory use.
     pub bytes: usize,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct HeartbeatMessage {
     pub number: u64,
     pub unix_ms: i64,
@@ -81,10 +86,12 @@ pub struct HeartbeatMessage {
     /// The age of each kind of fact, in seconds. Empty unless the collector has the same revision
     /// of the facts as the agent.
     pub ages_s: Vec<(Family, u32)>,
+    #[serde(default, deserialize_with = "super::recorded::dropped")]
     pub dropped: Option<v1::Dropped>,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(into = "RecordedEvent", try_from = "RecordedEvent")]
 pub struct NewEvent {
     pub number: u64,
     pub last: u64,
@@ -93,6 +100,20 @@ pub struct NewEvent {
     pub worth: Option<LateEventKind>,
     /// Whether the event exceeds the size limit. If so, only a "missing event" marker is stored.
     pub is_too_large: bool,
+}
+
+impl From<NewEvent> for RecordedEvent {
+    fn from(new: NewEvent) -> Self {
+        Self::new(new.event, new.last)
+    }
+}
+
+impl TryFrom<RecordedEvent> for NewEvent {
+    type Error = StreamRefusal;
+
+    fn try_from(recorded: RecordedEvent) -> Result<Self, StreamRefusal> {
+        check_event(recorded.into_wire())
+    }
 }
 
 /// The state of one stream's decoding.

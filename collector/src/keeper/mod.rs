@@ -27,20 +27,24 @@ mod node;
 pub(crate) mod pending_steps;
 mod questions;
 mod queue;
+mod recorded;
+mod recorder;
 pub(crate) mod rule_engine;
 mod rule_schedule;
 #[cfg(test)]
 pub(crate) mod tests;
 
+use serde::{Deserialize, Serialize};
+
 pub use actor::{LEDGER_FAILS, LEDGER_IS_BACK};
 pub use health::cluster::Now;
 
 /// A unique stream id. Later streams have higher ids.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
 /// This collector's identity and epochs for a cluster.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectorRole {
     /// The collector's id, a UUID.
     pub collector: String,

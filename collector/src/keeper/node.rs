@@ -7,6 +7,7 @@ use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, HeldFact, RivalCollector};
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use proto::v1;
 
@@ -28,7 +29,7 @@ const MAX_OPENINGS: usize = 1_024;
 const SLOW_ROUND_TRIP_MS: i64 = 200;
 const SILENT_AFTER_MS: u64 = MISSED_HEARTBEATS * HEARTBEAT_MS as u64;
 
-#[derive(Debug)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct OpenStream {
     pub(super) id: StreamId,
     pub(super) spool: SpoolId,
@@ -36,7 +37,7 @@ pub(super) struct OpenStream {
     pub(super) answered_ms: Option<u64>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct StoredFact {
     fact: Arc<Fact>,
     /// The node's uptime at the last reading. Later than the fact's own time if the value was
@@ -45,7 +46,8 @@ struct StoredFact {
     bytes: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct NodeState {
     pub(super) is_revoked: bool,
     pub(super) stream: Option<OpenStream>,
@@ -55,9 +57,12 @@ pub(super) struct NodeState {
     /// The cluster's name as this node's agent reports it.
     cluster_name: String,
     boot: Option<(String, BootClock)>,
+    /// A recording has these as the rules saw them.
+    #[serde(skip)]
     facts: BTreeMap<Family, StoredFact>,
     /// A cache of `facts` for views, with the boot time that their ages are based on. `None` after
     /// a change.
+    #[serde(skip)]
     published: Option<(i64, Arc<BTreeMap<Family, HeldFact>>)>,
     not_understood: BTreeSet<Family>,
     unknown_families: u32,
@@ -66,6 +71,7 @@ pub(super) struct NodeState {
     pub(super) cloned_ms: Option<u64>,
     /// The number of the agent's next event, if an event with that number is already stored.
     reused_event: Option<u64>,
+    #[serde(with = "super::recorded::authority")]
     pub(super) contests: Option<v1::Authority>,
     /// Whether this node names a rival collector that no other node confirms. This collector then
     /// stays in charge.
@@ -76,6 +82,7 @@ pub(super) struct NodeState {
     /// The clock skew measured at the last fast round trip since the node booted; 0 until then.
     exact_skew_ms: i64,
     is_unanswered: bool,
+    #[serde(deserialize_with = "super::recorded::dropped")]
     dropped: Option<v1::Dropped>,
     pub(super) before: Option<Timestamp>,
 }
@@ -208,6 +215,23 @@ impl NodeState {
             self.facts.insert(family, held);
         }
         left_out
+    }
+
+    /// Takes over the facts of a recording's start.
+    pub(super) fn restore_facts(&mut self, facts: &BTreeMap<Family, HeldFact>) {
+        let Some((_, clock)) = &self.boot else {
+            return;
+        };
+
+        for (family, held) in facts {
+            let since_boot_ms = held.read_at_ms.saturating_sub(clock.to_collector_ms(0));
+            let stored = StoredFact {
+                fact: Arc::clone(&held.fact),
+                read_boottime_ms: since_boot_ms.try_into().unwrap_or_default(),
+                bytes: 0,
+            };
+            self.facts.insert(*family, stored);
+        }
     }
 
     /// Returns how far the node's clock is ahead of the collector's, if known.

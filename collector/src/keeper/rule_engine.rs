@@ -33,7 +33,7 @@ pub(super) struct RuleDecisions {
 
 #[derive(Debug)]
 pub(super) struct RuleEngine {
-    cluster: Cluster,
+    pub(super) cluster: Cluster,
     declared: Declarations,
     watch: IncidentWatch,
     lease_watch: maintenance::LeaseWatch,

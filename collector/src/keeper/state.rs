@@ -2,6 +2,7 @@
 
 mod agents;
 mod alerts;
+mod input;
 mod lease;
 mod ledger;
 mod messages;
@@ -34,6 +35,7 @@ use crate::authority::Claim;
 use crate::declarations::Declarations;
 use crate::ledger::Snapshot;
 pub use alerts::AlertAnswer;
+pub(crate) use input::{Entry, Input, Start};
 use lease::PendingLease;
 pub use lease::{BeginLease, LeaseAnswer, LeaseRequest};
 

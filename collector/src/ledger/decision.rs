@@ -10,6 +10,7 @@ use alerts::alert::{self, Alerts};
 use alerts::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use facts::name::NodeName;
 use judge::lease::{self, Leases};
+use serde::{Deserialize, Serialize};
 
 /// A ledger's version: the number of batches (`Decision`) appended so far.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -39,7 +40,7 @@ pub struct DecisionId {
 
 /// The id of a spool, the file in which an agent buffers its events. Chosen at random when the file
 /// is created.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SpoolId(pub [u8; 16]);
 
 impl fmt::Display for SpoolId {

@@ -1,6 +1,6 @@
 //! Tests of what a restore brings back, and what it loses.
 
-use quorate_collector::verdicts::VERDICTS;
+use quorate_collector::recording::RECORDINGS;
 use serde_json::Value;
 
 use crate::fixture::Fixture;
@@ -15,7 +15,7 @@ async fn restore_undoes_revocations_and_loses_keys_and_newer_files() {
     done(&config, &["operator", "add", "anna"]);
     done(&config, &["key", "add", "lobby"]);
     done(&config, &["reset-ledger"]);
-    std::fs::write(fixture.state.path().join(VERDICTS), "").unwrap();
+    std::fs::write(fixture.state.path().join(RECORDINGS), "").unwrap();
     let backup = dir.path().join("backup.tar");
     done(&config, &["backup", backup.to_str().unwrap()]);
     done(&config, &["operator", "revoke", "anna"]);
@@ -33,5 +33,5 @@ async fn restore_undoes_revocations_and_loses_keys_and_newer_files() {
     assert_eq!(people[0]["standing"], "good");
     assert_eq!(list("node")[0]["standing"], "enrolled");
     assert!(list("key").is_empty());
-    assert!(!other.path().join("state").join(VERDICTS).exists());
+    assert!(!other.path().join("state").join(RECORDINGS).exists());
 }

@@ -92,9 +92,6 @@ pub struct Finding {
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
-    /// Whether a question to the node found this, which its reported facts may not show yet.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_from_probe: bool,
     /// Replaces the rule's policy for actions on other nodes, if its kinds of evidence differ in weight.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_elsewhere: Option<GatePolicy>,
@@ -120,7 +117,6 @@ impl Finding {
             nodes: BTreeSet::new(),
             values: Vec::new(),
             is_settling: false,
-            is_from_probe: false,
             policy_elsewhere: None,
             severity,
             symptoms: BTreeSet::from([subject.clone()]),

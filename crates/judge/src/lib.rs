@@ -50,4 +50,6 @@ pub mod why;
 #[cfg(any(test, feature = "testing"))]
 pub mod network_testing;
 #[cfg(any(test, feature = "testing"))]
+pub mod recorded;
+#[cfg(any(test, feature = "testing"))]
 pub mod testing;

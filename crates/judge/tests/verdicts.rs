@@ -1,9 +1,9 @@
 //! Verdicts for a real Proxmox VE cluster in states that are hard to judge.
 //!
-//! `crates/judge/testdata/verdicts/STATE.json` holds the nodes' facts at the time of a `quorate check`, as
-//! saved by `quorate check --replay ID --save`. `expect.txt` holds the findings and the verdict.
+//! `crates/judge/testdata/verdicts/STATE.jsonl` is a recording of one moment: the nodes' facts, and a
+//! `quorate check`. `expect.txt` holds the findings and the verdict.
 //!
-//! Only `healthy.json` is from the simulated site: the real cluster ran in containers, with an agent
+//! Only `healthy.jsonl` is from the simulated site: the real cluster ran in containers, with an agent
 //! that reported less than today's.
 #![allow(
     clippy::unwrap_used,
@@ -14,24 +14,16 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use facts::report::Family;
-use judge::gate::{Answer, Basis};
-use judge::rule;
-use serde_json::Value;
-
-#[derive(serde::Deserialize)]
-struct Kept {
-    basis: Value,
-}
+use judge::gate::Basis;
 
 #[test]
 fn real_clusters_are_judged_as_expected() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
     let entries = fs::read_dir(&folder).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
-    let is_state = |path: &PathBuf| path.extension().is_some_and(|end| end == "json");
+    let is_state = |path: &PathBuf| path.extension().is_some_and(|end| end == "jsonl");
     let mut states: Vec<PathBuf> = paths.filter(is_state).collect();
     states.sort();
     let out: String = states.iter().map(|state| judged(state)).collect();
@@ -41,7 +33,7 @@ fn real_clusters_are_judged_as_expected() {
 #[test]
 fn healthy_cluster_has_every_fact() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
-    let basis = load(&folder.join("healthy.json"));
+    let basis = load(&folder.join("healthy.jsonl"));
     for (name, node) in &basis.cluster.nodes {
         for family in Family::ALL {
             let state = node
@@ -58,39 +50,15 @@ fn healthy_cluster_has_every_fact() {
     }
 }
 
-#[test]
-fn replay_finds_again_what_the_facts_show() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
-    let mut hanging = load(&folder.join("pmxcfs-of-another-hangs.json")).with_current_rules();
-    let mut healthy = load(&folder.join("healthy.json"));
-    std::mem::swap(&mut hanging.found, &mut healthy.found);
-
-    assert_eq!(hanging.with_current_rules().judge().answer, Answer::NoGo);
-    assert_eq!(healthy.with_current_rules().judge().answer, Answer::Go);
-}
-
-#[test]
-fn replay_keeps_the_result_of_a_probe() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/verdicts");
-    let mut basis = load(&folder.join("healthy.json"));
-    let node = basis.cluster.nodes.keys().next().unwrap();
-    basis.found = Arc::new(vec![rule::no_answer_from(node, "timeout")]);
-
-    let saved = basis.to_json(|piece| piece.to_json()).unwrap();
-    let replayed = Basis::from_json(saved).unwrap().with_current_rules();
-    assert_eq!(replayed.judge().answer, Answer::NoGo);
-}
-
 fn load(state: &Path) -> Basis {
     let text = fs::read_to_string(state).unwrap();
-    let kept: Kept = serde_json::from_str(&text).unwrap();
-    Basis::from_json(kept.basis).unwrap()
+    judge::recorded::basis(&text).unwrap()
 }
 
 /// Loads a saved cluster state, and returns the findings and the verdict of the current code as
 /// text.
 fn judged(state: &Path) -> String {
-    let basis = load(state).with_current_rules();
+    let basis = load(state);
     let state = state.file_stem().unwrap().to_string_lossy();
     let mut out = format!("== {state}\n");
     for finding in basis.found.iter() {

@@ -1249,7 +1249,7 @@ pub struct Verdict {
     /// How long the verdict is valid after it arrives.
     #[prost(uint32, tag = "8")]
     pub valid_ms: u32,
-    /// The id for `quorate check --replay` and Query.GetVerdict. Not set if the verdict was not saved.
+    /// The id for `quorate export`. Not set if the request was not recorded.
     #[prost(string, optional, tag = "9")]
     pub id: ::core::option::Option<::prost::alloc::string::String>,
     /// One line for each promise, in the order of `Promise`.
@@ -6128,52 +6128,38 @@ pub struct Risk {
     pub guests: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetVerdictRequest {
+pub struct ExportRequest {
     /// The id or name of the cluster. Can be empty if there is only one.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// The `id` of a verdict.
-    #[prost(string, tag = "2")]
-    pub id: ::prost::alloc::string::String,
+    /// Leave names, addresses and free text as they are.
+    #[prost(bool, tag = "5")]
+    pub keeps_names: bool,
+    #[prost(oneof = "export_request::Around", tags = "2, 3, 4")]
+    pub around: ::core::option::Option<export_request::Around>,
+}
+/// Nested message and enum types in `ExportRequest`.
+pub mod export_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Around {
+        /// The number of an incident.
+        #[prost(uint64, tag = "2")]
+        Incident(u64),
+        /// The `id` of a verdict.
+        #[prost(string, tag = "3")]
+        Verdict(::prost::alloc::string::String),
+        /// This many seconds up to now.
+        #[prost(uint32, tag = "4")]
+        LastS(u32),
+    }
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetVerdictResponse {
-    /// The verdict with all data behind it, as `quorate check --replay --save` writes it. An older version may have written it.
-    #[prost(string, tag = "1")]
-    #[serde(rename = "record", serialize_with = "crate::json::field::embedded")]
-    pub record_json: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListVerdictsRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// The largest number of verdicts to return, up to 1,000. 0 means 20.
-    #[prost(uint32, tag = "2")]
-    pub limit: u32,
-}
-/// The latest saved verdicts.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListVerdictsResponse {
-    /// The newest first.
-    #[prost(message, repeated, tag = "1")]
-    pub verdicts: ::prost::alloc::vec::Vec<VerdictSummary>,
-}
-/// One saved verdict, without its reasons and data.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct VerdictSummary {
-    #[prost(string, tag = "1")]
-    pub id: ::prost::alloc::string::String,
-    #[prost(int64, tag = "2")]
-    #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
-    pub at_unix_ms: i64,
-    #[prost(string, tag = "3")]
-    pub requested_by: ::prost::alloc::string::String,
-    /// The verdict, for people.
-    #[prost(string, tag = "4")]
-    pub sentence: ::prost::alloc::string::String,
+pub struct ExportResponse {
+    /// The file for `quorate-collector replay`.
+    #[prost(bytes = "vec", tag = "1")]
+    #[serde(rename = "recording", serialize_with = "crate::json::field::hex")]
+    pub recording: ::prost::alloc::vec::Vec<u8>,
 }
 /// The reason for an alert.
 #[derive(serde::Serialize)]
@@ -6797,14 +6783,11 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListRisks"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns a saved verdict with the data behind it. Fails with NOT_FOUND if it was not saved or has expired.
-        pub async fn get_verdict(
+        /// Returns the recording around an incident or a verdict. Fails with NOT_FOUND if none is kept.
+        pub async fn export(
             &mut self,
-            request: impl tonic::IntoRequest<super::GetVerdictRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetVerdictResponse>,
-            tonic::Status,
-        > {
+            request: impl tonic::IntoRequest<super::ExportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExportResponse>, tonic::Status> {
             self.inner
                 .ready()
                 .await
@@ -6814,37 +6797,9 @@ pub mod query_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Query/GetVerdict",
-            );
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Query/Export");
             let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Query", "GetVerdict"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Lists the latest saved verdicts.
-        pub async fn list_verdicts(
-            &mut self,
-            request: impl tonic::IntoRequest<super::ListVerdictsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListVerdictsResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Query/ListVerdicts",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Query", "ListVerdicts"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Query", "Export"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -6946,22 +6901,11 @@ pub mod query_server {
             tonic::Response<super::ListRisksResponse>,
             tonic::Status,
         >;
-        /// Returns a saved verdict with the data behind it. Fails with NOT_FOUND if it was not saved or has expired.
-        async fn get_verdict(
+        /// Returns the recording around an incident or a verdict. Fails with NOT_FOUND if none is kept.
+        async fn export(
             &self,
-            request: tonic::Request<super::GetVerdictRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetVerdictResponse>,
-            tonic::Status,
-        >;
-        /// Lists the latest saved verdicts.
-        async fn list_verdicts(
-            &self,
-            request: tonic::Request<super::ListVerdictsRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::ListVerdictsResponse>,
-            tonic::Status,
-        >;
+            request: tonic::Request<super::ExportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ExportResponse>, tonic::Status>;
     }
     #[derive(Debug)]
     pub struct QueryServer<T> {
@@ -7475,23 +7419,23 @@ pub mod query_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Query/GetVerdict" => {
+                "/quorate.v1.Query/Export" => {
                     #[allow(non_camel_case_types)]
-                    struct GetVerdictSvc<T: Query>(pub Arc<T>);
-                    impl<T: Query> tonic::server::UnaryService<super::GetVerdictRequest>
-                    for GetVerdictSvc<T> {
-                        type Response = super::GetVerdictResponse;
+                    struct ExportSvc<T: Query>(pub Arc<T>);
+                    impl<T: Query> tonic::server::UnaryService<super::ExportRequest>
+                    for ExportSvc<T> {
+                        type Response = super::ExportResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::GetVerdictRequest>,
+                            request: tonic::Request<super::ExportRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Query>::get_verdict(&inner, request).await
+                                <T as Query>::export(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -7502,52 +7446,7 @@ pub mod query_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = GetVerdictSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Query/ListVerdicts" => {
-                    #[allow(non_camel_case_types)]
-                    struct ListVerdictsSvc<T: Query>(pub Arc<T>);
-                    impl<
-                        T: Query,
-                    > tonic::server::UnaryService<super::ListVerdictsRequest>
-                    for ListVerdictsSvc<T> {
-                        type Response = super::ListVerdictsResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::ListVerdictsRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Query>::list_verdicts(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = ListVerdictsSvc(inner);
+                        let method = ExportSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

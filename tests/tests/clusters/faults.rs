@@ -87,7 +87,9 @@ fn collector_alerts_on_any_broken_store() {
     collector.end().unwrap();
     disk.make_room(&rack).unwrap();
 
-    for file in [LEDGER, "verdicts.db", "checks.db"] {
+    // The directory exists only if something was recorded.
+    let _ = fs::remove_dir_all(state.join("recordings"));
+    for file in [LEDGER, "recordings"] {
         fs::write(state.join(file), [b'x'; 8_192]).unwrap();
     }
     start_without_ledger(&rack, &mut collector, &hook, "damaged files");

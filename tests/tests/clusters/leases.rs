@@ -380,19 +380,9 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
 
     // The verdict can be replayed later, with the same result.
     let verdict = json(&ask(&cluster, &["check", "pve-02", "--json"]));
-    let id = verdict["id"].as_str().unwrap();
-    let replayed = ask(&cluster, &["check", "--replay", id, "--json"]);
-    assert_eq!(replayed.status.code(), Some(4), "{}", text(&replayed));
-    assert_eq!(json(&replayed)["again"]["sentence"], verdict["sentence"]);
-    assert_eq!(json(&replayed)["again"], json(&replayed)["verdict"]);
-    let listed = json(&ask(&cluster, &["check", "--replay", "--json"]));
-    assert_eq!(listed["verdicts"][0]["id"], id);
+    assert_replays_to(&cluster, &verdict);
     let taken = json(&ask(&cluster, &begin("pve-02", "disk")));
-    let id = taken["verdict"]["id"].as_str().unwrap();
-    let replayed = ask(&cluster, &["check", "--replay", id]);
-    assert_eq!(replayed.status.code(), Some(4), "{}", text(&replayed));
-    let replayed = json(&ask(&cluster, &["check", "--replay", id, "--json"]));
-    assert_eq!(replayed["again"], replayed["verdict"]);
+    assert_replays_to(&cluster, &taken["verdict"]);
     give_up(&cluster, &held(&cluster).unwrap());
 
     cluster.rack.start_node("pve-03").unwrap();
@@ -400,4 +390,42 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
         Ok(list(&cluster).as_array().unwrap().is_empty().then_some(()))
     })
     .unwrap();
+}
+
+/// Exports the latest verdict with and without its names, and judges it again.
+fn assert_replays_to(cluster: &TestCluster, verdict: &Value) {
+    let id = verdict["id"].as_str().unwrap();
+    let replayed = |options: &[&str]| {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("recording.jsonl.gz");
+        let file = file.to_str().unwrap();
+        let exported = ask(cluster, &[&["export", id, "--out", file], options].concat());
+        assert!(exported.status.success(), "{}", text(&exported));
+
+        let output = std::process::Command::new(quorate_tests::collector_binary().unwrap())
+            .args(["replay", "--json", file])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{}", text(&output));
+        let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter::<Value>();
+        lines
+            .filter_map(|line| line.unwrap().get("verdict").cloned())
+            .last()
+            .unwrap()
+    };
+    let reasons = |verdict: &Value| {
+        let reasons = verdict["reasons"].as_array().unwrap().iter();
+        Vec::from_iter(reasons.map(|reason| (reason["kind"].clone(), reason["answer"].clone())))
+    };
+
+    let again = replayed(&["--keep-names"]);
+    assert_eq!(again["sentence"], verdict["sentence"]);
+    assert_eq!(reasons(&again), reasons(verdict));
+
+    let anonymous = replayed(&[]);
+    assert_eq!(anonymous["answer"], verdict["answer"]);
+    assert_eq!(reasons(&anonymous), reasons(verdict));
+    for private in ["pve-0", "sold"] {
+        assert!(!anonymous.to_string().contains(private), "{anonymous}");
+    }
 }

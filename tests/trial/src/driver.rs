@@ -17,7 +17,7 @@ use crate::plan::{Case, FailureKind, Trial};
 use crate::record::{Need, Record, Truth};
 use crate::run::{Entry, Outcome, Run, Score};
 use crate::score::{Detection, broken_by_action};
-use crate::{ceph_cost, network_tests, regression, rollout, sandbox, scoreboard};
+use crate::{ceph_cost, compare, network_tests, recordings, rollout, sandbox, scoreboard};
 
 const OUTPUT: &str = "target/trial";
 /// The pause between the starts of the first trials. Building a site is what needs the processor.
@@ -57,6 +57,9 @@ impl Job {
 pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     if args.list {
         return list(args.site.as_deref());
+    }
+    if args.replay {
+        return compare::run(&args.named_cases, args.against.as_deref());
     }
     if args.measure_ceph {
         return ceph_cost::run(&Path::new(OUTPUT).join("ceph-cost"));
@@ -312,7 +315,7 @@ impl Report<'_> {
         if self.args.save
             && let Ok(record) = result
         {
-            let (path, known) = regression::save(&record)?;
+            let (path, known) = recordings::save(&record, &job.output())?;
             let known = Vec::from_iter(known.iter().map(variant_name));
             println!(
                 "saved as {}, with the known failures {known:?}",

@@ -12,12 +12,14 @@
 
 mod action;
 mod ceph_cost;
+mod compare;
 mod driver;
 mod figures;
 mod network_tests;
 mod plan;
 mod record;
-mod regression;
+mod recordings;
+mod replay;
 mod rig;
 mod rollout;
 mod run;

@@ -27,21 +27,16 @@ pub(crate) struct Record {
     pub(crate) during: Truth,
     /// The state after a rebooted node had started again.
     pub(crate) after: Option<Truth>,
-    /// The inputs of the verdict, as `quorate check --replay --save` writes them.
-    pub(crate) saved_verdict: Option<Value>,
 }
 
 /// The time from one event until the next, or until the action.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Phase {
     /// When it began, by the collector's clock.
-    #[serde(default)]
     pub(crate) began_unix_ms: i64,
     /// For how long messages counted.
-    #[serde(default)]
     pub(crate) window_ms: i64,
     /// When the incidents had been listed.
-    #[serde(default)]
     pub(crate) ended_unix_ms: i64,
     /// The prediction of `quorate what-if` for the event.
     pub(crate) forecast: Option<Forecast>,
@@ -317,6 +312,9 @@ pub(crate) struct Incident {
     pub(crate) former_numbers: Vec<u64>,
     #[serde(default)]
     pub(crate) findings: Vec<IncidentFinding>,
+    /// The hurt guests.
+    #[serde(default, skip_serializing)]
+    pub(crate) guests: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

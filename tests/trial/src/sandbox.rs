@@ -29,6 +29,8 @@ pub(crate) const OUTPUT: &str = "/trial/output";
 /// The worker's input: the trial, and its [`Task`].
 pub(crate) const TRIAL_FILE: &str = "trial.json";
 pub(crate) const RECORD_FILE: &str = "record.json";
+/// What the collector received, as `quorate export` wrote it.
+pub(crate) const RECORDING_FILE: &str = "recording.jsonl.gz";
 const WORKER_LOG: &str = "worker.log";
 /// The limit for one trial, which takes about five minutes. A rollout takes twenty.
 const TIMEOUT: Duration = Duration::from_secs(60 * 60);

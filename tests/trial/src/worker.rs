@@ -86,7 +86,7 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     rig.prepare(action)?;
     rig.idle(PREPARATION)?;
     let forecast = quorate.forecast_action(rig, action)?;
-    let (verdict, saved_verdict) = quorate.check(rig, action)?;
+    let verdict = quorate.check(rig, action)?;
     progress(&verdict.sentence);
     rig.ensure_on_time()?;
     let before = &phases.last().unwrap_or(&healthy).truth;
@@ -103,6 +103,7 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
         after = Some(settle(rig, before, STABLE, limit)?);
         progress("the node has started again");
     }
+    quorate.export(rig)?;
     Ok(Record {
         trial,
         version,
@@ -113,7 +114,6 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
         forecast,
         during,
         after,
-        saved_verdict,
     })
 }
 

@@ -58,11 +58,17 @@ pub struct Trial {
     #[arg(long)]
     pub resume: bool,
     /// Add the trials to docs/scoreboard.md; each replaces its result of an earlier commit
-    #[arg(long, conflicts_with = "save")]
+    #[arg(long)]
     pub record: bool,
-    /// Save each trial as a regression test that needs no root
+    /// Save each trial's recording and truth in tests/trial/recordings
     #[arg(long)]
     pub save: bool,
+    /// Replay the saved trials, all or those of --case, and compare with their live scores
+    #[arg(long)]
+    pub replay: bool,
+    /// Also replay with this quorate-collector of another build, and list what differs
+    #[arg(long, value_name = "FILE", requires = "replay")]
+    pub against: Option<std::path::PathBuf>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]

@@ -13,6 +13,7 @@ const PROGRAMS: &[(&str, &str)] = &[
     ("ovs-vswitchd", "openvswitch-switch"),
     ("shellcheck", "shellcheck"),
     ("git", "git"),
+    ("xzcat", "xz-utils"),
     ("ps", "procps"),
     ("systemd-analyze", "systemd"),
     ("corosync", "corosync"),

@@ -320,7 +320,7 @@ async fn begin_does_not_share_a_query_that_is_already_running() {
 async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> LeaseAnswer {
     let ask = LeaseRequest::Begin(actor::begin(FreshAnswers {
         ceph,
-        hanging: Vec::new(),
+        hanging: [].into(),
     }));
     cluster.keeper.lease(ask).await.unwrap()
 }

@@ -89,10 +89,12 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
         failed(ReadError::other("it did not answer")),
     )
     .await;
-    assert_eq!(check_etc_pve(&keeper).await.hanging, []);
+    assert_eq!(check_etc_pve(&keeper).await.hanging, [].into());
     agent(&keeper, "pve-03", failed(ReadError::timeout("any wording"))).await;
     agent(&keeper, "pve-04", None).await;
-    let found = check_etc_pve(&keeper).await.hanging;
+    let found = ask_without_ceph(&keeper)
+        .await
+        .add_to_findings(Arc::default());
     let mut sentences: Vec<String> = found.iter().map(|one| one.text.to_string()).collect();
     sentences.sort_unstable();
     expect![[r#"

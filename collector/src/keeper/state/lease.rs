@@ -4,15 +4,14 @@
 //! lease. If persistence is uncertain, the answer is UNKNOWN and no lease is confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::element::Element;
 use judge::gate::{
-    self, AcceptRequest, Basis, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request,
-    RequestOutcome, Unavailable, Verdict,
+    self, AcceptRequest, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome,
+    Unavailable, Verdict,
 };
 use judge::lease::{
     Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
@@ -20,6 +19,7 @@ use judge::lease::{
 use judge::recovery::{Reboot, before};
 use judge::rollout::{self, RolloutRequest};
 use judge::scene::Scene;
+use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, Output};
 use crate::authority::Claim;
@@ -31,7 +31,7 @@ use crate::keeper::fresh_answers::FreshAnswers;
 const MAX_PENDING_REQUESTS: usize = 100;
 
 /// A request to begin a maintenance.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BeginLease {
     /// Nodes, or one switch.
     pub request: Request,
@@ -48,7 +48,8 @@ pub struct BeginLease {
 }
 
 /// A request to change a cluster's maintenance lease.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum LeaseRequest {
     Begin(BeginLease),
     End {
@@ -76,18 +77,6 @@ pub enum LeaseRequest {
 }
 
 impl LeaseRequest {
-    pub fn asker(&self) -> &str {
-        match self {
-            Self::Begin(begin) => &begin.owner,
-            Self::End { by, .. }
-            | Self::Break { by, .. }
-            | Self::AddNote { by, .. }
-            | Self::RevokeAcceptance { by, .. } => by,
-            Self::Accept(asked) => &asked.by,
-            Self::Rollout(asked) => &asked.decision.by,
-        }
-    }
-
     /// Returns the request that needs a verdict, or `None` unless this begins a maintenance.
     pub fn to_judge(&self) -> Option<&Request> {
         match self {
@@ -103,8 +92,6 @@ pub struct LeaseAnswer {
     pub outcome: RequestOutcome,
     /// The verdict, set only for a request to begin a maintenance.
     pub verdict: Option<Verdict>,
-    /// The data behind a new verdict.
-    pub basis: Option<Box<Basis>>,
     /// The lease that was changed, or the one that blocks the request.
     pub lease: Option<Lease>,
 }
@@ -125,7 +112,6 @@ impl LeaseAnswer {
         Self {
             outcome,
             verdict: None,
-            basis: None,
             lease: None,
         }
     }
@@ -320,15 +306,10 @@ impl KeeperState {
         now: Now,
     ) -> (LeaseAnswer, Option<LeaseStep>) {
         let request = &begin.request;
-        let scene = &self.rules.scene(leases, now);
-        let basis = Basis {
-            cluster: scene.cluster.clone(),
-            leases: Some(Arc::new(leases.clone())),
-            ceph_answers: begin.fresh_answers.ceph.clone(),
-            found: begin.fresh_answers.add_to_findings(self.rules.findings()),
-            ..self.rules.declared().basis(request.clone(), now)
-        };
-        let verdict = basis.judge();
+        let scene = self.rules.scene(leases, now);
+        let scene = &scene.with_ceph_answers(&begin.fresh_answers.ceph);
+        let found = begin.fresh_answers.add_to_findings(self.rules.findings());
+        let verdict = gate::check(scene, &found, request);
 
         let mut step = None;
         if leases.current().is_none() && (verdict.answer.allows_work() || begin.overrides) {
@@ -339,11 +320,7 @@ impl KeeperState {
             Some(_) => OutcomeStatus::Done,
             None => OutcomeStatus::Refused,
         };
-        let answer = LeaseAnswer {
-            basis: Some(Box::new(basis)),
-            ..LeaseAnswer::with_verdict(verdict, status)
-        };
-        (answer, step)
+        (LeaseAnswer::with_verdict(verdict, status), step)
     }
 
     /// Answers the lease requests whose change was persisted or lost.

@@ -73,6 +73,7 @@ fn keeper_with_permits(
         last_heard,
         clock: CollectorClock::start(),
         writer: 1,
+        recordings: None,
         snapshot: Ok(snapshot),
     };
     Keeper::start(beginning, &[]).unwrap()

@@ -52,7 +52,7 @@ pub use crate::kind::ReasonKind;
 pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 pub use accepting::{AcceptRequest, accept, acceptable, covered_by, revoke_acceptance};
-pub use basis::{Basis, BasisPiece};
+pub use basis::Basis;
 pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;

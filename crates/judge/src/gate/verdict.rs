@@ -188,7 +188,7 @@ impl WarnProof {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// The id for `quorate check --replay`. `None` if the verdict is not saved.
+    /// The id for `quorate export`. `None` if the request is not recorded.
     pub id: Option<String>,
     pub answer: Answer,
     pub request: Request,

@@ -184,7 +184,7 @@ fn longest_name_prefix<'a, 'b>(
 
 /// Matches `aa:bb:cc:dd:ee:ff`, the same with hyphens, longer ones as in the firewall's log, and
 /// the interface name `enxaabbccddeeff`. Returns the length and the digits.
-fn match_mac_address(text: &str) -> Option<(usize, String)> {
+pub fn match_mac_address(text: &str) -> Option<(usize, String)> {
     if let Some(rest) = text.strip_prefix("enx") {
         let digits = prefix_while(rest, |letter| letter.is_ascii_hexdigit());
         if digits.len() != 12 {
@@ -211,7 +211,7 @@ fn match_mac_address(text: &str) -> Option<(usize, String)> {
 }
 
 /// Returns the length and the usual spelling of an address.
-fn match_ip_address(text: &str) -> Option<(usize, String)> {
+pub fn match_ip_address(text: &str) -> Option<(usize, String)> {
     let run = prefix_while(text, |letter| letter.is_ascii_digit() || letter == '.');
     let numbers = Vec::from_iter(run.split('.').take(4)).join(".");
     if numbers.parse::<Ipv4Addr>().is_ok() {
@@ -233,7 +233,7 @@ fn match_ip_address(text: &str) -> Option<(usize, String)> {
 }
 
 /// Matches the user of `anna@pam` or of a mail address, but not systemd's `ceph-osd@3.service`.
-fn match_user_name(text: &str) -> Option<&str> {
+pub fn match_user_name(text: &str) -> Option<&str> {
     let user = prefix_while(text, |letter| is_host_name_char(letter) || letter == '_');
     let realm = prefix_while(
         text.get(user.len()..)?.strip_prefix('@')?,
@@ -245,7 +245,7 @@ fn match_user_name(text: &str) -> Option<&str> {
 
 /// Returns the domain name that `text` begins with, unless it looks like the name of a file or a
 /// systemd unit.
-fn match_domain_name(text: &str) -> Option<&str> {
+pub fn match_domain_name(text: &str) -> Option<&str> {
     let word = prefix_while(text, is_host_name_char).trim_end_matches(['.', '-']);
     let (name, ending) = word.rsplit_once('.')?;
     let is_domain = word.starts_with(char::is_alphanumeric)

@@ -1,6 +1,6 @@
 //! The report of `quorate why --html`: one file that loads nothing else and runs no script.
 
-mod anonymize;
+pub mod anonymize;
 
 use askama::Template;
 use askama::filters::Safe;

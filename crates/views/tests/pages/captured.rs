@@ -20,11 +20,6 @@ use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::sample::{self, Sample};
 
-#[derive(serde::Deserialize)]
-struct Kept {
-    basis: serde_json::Value,
-}
-
 pub(crate) fn all() -> Vec<Sample> {
     ["healthy", "after-a-power-cut-of-all"].map(captured).into()
 }
@@ -32,9 +27,8 @@ pub(crate) fn all() -> Vec<Sample> {
 /// Loads a captured cluster state from `crates/judge/testdata/verdicts`.
 fn captured(state: &'static str) -> Sample {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../judge/testdata/verdicts");
-    let text = std::fs::read_to_string(folder.join(format!("{state}.json"))).unwrap();
-    let kept: Kept = serde_json::from_str(&text).unwrap();
-    let basis = Basis::from_json(kept.basis).unwrap();
+    let text = std::fs::read_to_string(folder.join(format!("{state}.jsonl"))).unwrap();
+    let basis = judge::recorded::basis(&text).unwrap();
     let (cluster, now) = (&basis.cluster, basis.now);
     let names: Vec<String> = cluster.nodes.keys().map(NodeName::to_string).collect();
     let mut sample = sample::healthy(state, &names);

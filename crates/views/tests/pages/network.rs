@@ -4,7 +4,6 @@
 use std::fs;
 use std::path::Path;
 
-use judge::gate::Basis;
 use judge::network::Overview;
 use judge::scene::Scene;
 use proto::v1::{self, State};
@@ -19,10 +18,9 @@ use crate::{checks, sample};
 const BASE: &str = "/healthy";
 
 fn captured() -> v1::GetNetworkResponse {
-    let file = "../judge/testdata/verdicts/healthy-without-boot-facts.json";
+    let file = "../judge/testdata/verdicts/healthy-without-boot-facts.jsonl";
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap();
-    let mut record: serde_json::Value = serde_json::from_str(&text).unwrap();
-    let basis = Basis::from_json(record["basis"].take()).unwrap();
+    let basis = judge::recorded::basis(&text).unwrap();
     let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
     (&Overview::new(&scene, &[])).into_message()
 }

@@ -1,5 +1,7 @@
 //! Installs Quorate on a site as the README describes, and asks it through the command line.
 
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
@@ -13,6 +15,7 @@ use super::Rig;
 use super::machine::{Machine, output_of};
 use crate::action::Action;
 use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Verdict};
+use crate::sandbox::{OUTPUT, RECORDING_FILE};
 
 pub(super) const OPERATOR: &str = "/var/lib/quorate/operator.json";
 /// Exists on a node once its agent has joined.
@@ -209,8 +212,8 @@ impl Quorate {
         field(&ask(rig, "why --incidents")?, "/clusters/0/incidents")
     }
 
-    /// Runs `quorate check`. Returns the verdict, and its saved inputs if it has any.
-    pub(crate) fn check(&self, rig: &Rig, action: &Action) -> Result<(Verdict, Option<Value>)> {
+    /// Runs `quorate check`.
+    pub(crate) fn check(&self, rig: &Rig, action: &Action) -> Result<Verdict> {
         let arguments = match action {
             Action::Reboot(node) | Action::RebootInto(node, _) => node.to_string(),
             Action::Apply(node, _) => format!("{node} --action network"),
@@ -228,22 +231,25 @@ impl Quorate {
                 sentence: format!("UNKNOWN - {error}"),
                 reasons: Vec::new(),
             };
-            return Ok((verdict, None));
+            return Ok(verdict);
         }
-        let mut saved = None;
-        if let Some(id) = answer.get("id").and_then(Value::as_str) {
-            let save = format!(
-                "quorate check --replay {id} --save /run/verdict.json --identity {OPERATOR} >&2 || true"
-            );
-            let text = rig
-                .host("collector")?
-                .output(&format!("{save}\ncat /run/verdict.json"))?;
-            saved = serde_json::from_str(&text).ok();
-        }
-        Ok((Verdict::deserialize(&answer)?, saved))
+        Ok(Verdict::deserialize(&answer)?)
     }
 
-    /// Runs `quorate check` once, and saves nothing.
+    /// Copies the recording of the whole trial to the output directory.
+    pub(crate) fn export(&self, rig: &Rig) -> Result<()> {
+        let (collector, file) = (rig.host("collector")?, format!("/run/{RECORDING_FILE}"));
+        collector.run(&format!(
+            "quorate export --last 1h --keep-names --out {file} --identity {OPERATOR}"
+        ))?;
+        fs::write(
+            Path::new(OUTPUT).join(RECORDING_FILE),
+            fs::read(collector.path(&file))?,
+        )?;
+        Ok(())
+    }
+
+    /// Runs `quorate check` once, without retries.
     pub(crate) fn check_once(&self, rig: &Rig, node: Node) -> Result<Value> {
         let command = format!("quorate check {node} --json --identity {OPERATOR}");
         Ok(serde_json::from_str(

@@ -52,7 +52,6 @@ fn record(site: &str, events: &[&str], action: &str) -> Record {
         forecast: None,
         during: phase.truth.clone(),
         after: None,
-        saved_verdict: None,
         healthy: phase,
     }
 }
@@ -74,6 +73,7 @@ fn alert(phase: &mut Phase, subject: Subject, severity: Severity) {
         subject,
         severity,
         headline: String::new(),
+        guests: Vec::new(),
         former_numbers: Vec::new(),
         findings: Vec::new(),
     });

@@ -381,8 +381,23 @@ fn stored_inputs_reproduce_the_verdict() {
         };
         let given = question.ask(&fixture);
         assert_eq!(basis.judge(), given, "{question:?}; {situation:?}");
-        let text = basis.to_json(|piece| piece.to_json()).unwrap().to_string();
-        let again = Basis::from_json(serde_json::from_str(&text).unwrap()).unwrap();
+        let inputs = (
+            &basis.cluster,
+            &basis.thresholds,
+            &basis.site,
+            &basis.leases,
+            &basis.ceph_answers,
+        );
+        let json = serde_json::to_value(inputs).unwrap();
+        let mut again = basis.clone();
+        (
+            again.cluster,
+            again.thresholds,
+            again.site,
+            again.leases,
+            again.ceph_answers,
+        ) = serde_json::from_value(json).unwrap();
+        again.found = Arc::new(rule::findings(&again.scene()));
         assert_eq!(again.judge(), given, "{question:?}; {situation:?}");
         *answers.entry(given.answer).or_default() += 1;
     }

@@ -53,7 +53,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
 /// reported the hang yet.
 pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
-    mark_as_from_probe(hang_finding(node, error))
+    crate::rule::with_rule_defaults(RULE, hang_finding(node, error))
 }
 
 /// Builds the finding for a caller that just probed the node and got no answer at all.
@@ -67,7 +67,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
         ));
-    mark_as_from_probe(found)
+    crate::rule::with_rule_defaults(RULE, found)
 }
 
 /// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
@@ -79,11 +79,6 @@ pub fn late_guests_on(node: &NodeName) -> Finding {
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)
         .with_evidence(node, Family::Guests, "read before the question")
         .remedy("Ask again in a few seconds.");
-    mark_as_from_probe(found)
-}
-
-fn mark_as_from_probe(mut found: Finding) -> Finding {
-    found.is_from_probe = true;
     crate::rule::with_rule_defaults(RULE, found)
 }
 

@@ -1,0 +1,112 @@
+//! `quorate-collector replay`: prints what this version makes of a recording.
+
+use std::fs::File;
+use std::io::BufReader;
+use std::path::PathBuf;
+
+use anyhow::{Context as _, anyhow};
+use facts::text::{counted, error_chain, escape_unprintable};
+use jiff::Timestamp;
+use proto::v1;
+use serde::Serialize;
+
+use super::OutputArg;
+use crate::exit::print;
+use crate::replay::{Outcome, replay};
+
+/// Judges a file of `quorate export` again, and prints its messages, verdicts and incidents
+///
+/// It needs no configuration, and sends nothing.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    /// The recording, compressed with gzip or not
+    file: PathBuf,
+    #[command(flatten)]
+    output: OutputArg,
+}
+
+#[derive(Serialize)]
+struct JsonLine {
+    at_unix_ms: i64,
+    #[serde(flatten)]
+    outcome: Outcome,
+}
+
+pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
+    let path = args.file.display();
+    let file = File::open(&args.file).with_context(|| format!("cannot open {path}"))?;
+
+    let mut incidents = Vec::new();
+    let mut printed = Ok(());
+    let replayed = replay(&mut BufReader::new(file), &mut |now, outcome| {
+        if printed.is_err() {
+            return;
+        }
+        printed = if args.output.json {
+            let line = JsonLine {
+                at_unix_ms: now.unix_ms,
+                outcome,
+            };
+            print(proto::json::to_line(&line).trim_end())
+        } else {
+            print_outcome(now.unix_ms, outcome, &mut incidents)
+        };
+    });
+
+    // An error can quote the file, which comes from a stranger.
+    replayed.map_err(|error| {
+        anyhow!(
+            "cannot replay {path}: {}",
+            escape_unprintable(&error_chain(&error))
+        )
+    })?;
+    printed
+}
+
+/// Prints an outcome. The `incidents` are only listed at the end.
+fn print_outcome(
+    unix_ms: i64,
+    outcome: Outcome,
+    incidents: &mut Vec<v1::Incident>,
+) -> anyhow::Result<()> {
+    let mut details = Vec::new();
+    let headline = match outcome {
+        Outcome::Incidents(all) => {
+            *incidents = all;
+            return Ok(());
+        }
+        Outcome::Start { version } => format!("recorded from here, by version {version}"),
+        Outcome::Message { summary, message } => {
+            format!("#{} {}: {summary}", message.incident, message.kind.name())
+        }
+        Outcome::Verdict(verdict) => {
+            for reason in &verdict.reasons {
+                details.push(format!("{}: {}", reason.answer().word(), reason.headline));
+            }
+            format!("verdict: {}", verdict.sentence)
+        }
+        Outcome::Forecast(Some(forecast)) => format!("what-if: {}", forecast.sentence),
+        Outcome::Forecast(None) => "what-if: declined".to_owned(),
+        Outcome::End { unanswered } => {
+            for incident in &*incidents {
+                let state = incident.closed_unix_ms.map_or("open", |_| "closed");
+                details.push(format!(
+                    "#{} {state}, {}: {}",
+                    incident.number, incident.rule, incident.headline
+                ));
+            }
+            format!(
+                "end: {}; {} without a recorded answer",
+                counted(incidents.len(), "incident"),
+                counted(unanswered, "question")
+            )
+        }
+    };
+
+    let time = Timestamp::from_millisecond(unix_ms)?.strftime("%F %T UTC");
+    print(format!("{time}  {}", escape_unprintable(&headline)))?;
+    for detail in details {
+        print(format!("    {}", escape_unprintable(&detail)))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,238 @@
+//! Makes a recording fit for a public bug report, so that it still replays to the same result.
+//!
+//! Each word that is not in `anonymize/vocabulary.txt` gets an alias, in values and in keys. A field
+//! that is added later is therefore private by default. The vocabulary holds the words of our own
+//! types and those that rules look for, so a storage called `backup` keeps its name.
+
+mod aliases;
+#[cfg(test)]
+pub(crate) mod tests;
+
+use std::collections::BTreeSet;
+use std::{io, mem};
+
+use serde_json::{Map, Value};
+use views::why::anonymize::match_mac_address;
+
+use aliases::{Aliases, Words};
+
+/// Fields that describe software. They stay as they are.
+const SOFTWARE: &str = "version manager_version on_hold package \
+    unbooted driver module cpu_generation state_name ring_id";
+/// Fields that a person wrote, or that can quote a file or a command.
+const FREE_TEXT: &str = "args blind_spots comment cursor description detail error errors failed \
+    fingerprint headline line message not_written note quote reason rejection reminders request_id \
+    sentence serial text unknown uuid value why withdrawn_because words";
+/// The endings of corosync's keys whose values are names, addresses or keywords.
+const COROSYNC_KEYS: &str = "name addr .ip host status provider model mode version transport \
+    algorithm tie_breaker tie_breaker_node cipher hash keyfile type tls";
+/// The programs whose journal lines are kept. The API's daemons are missing: they quote commands.
+const DAEMONS: &str = "kernel corosync corosync-qdevice pmxcfs watchdog-mux pve-ha-lrm pve-ha-crm \
+    pvestatd ovs-vswitchd";
+/// A daemon's line is cut off at the first of these.
+const SECRET_MARKERS: [&str; 7] = [
+    "passw",
+    "secret",
+    "token=",
+    "key=",
+    "://",
+    "command '",
+    "command line",
+];
+/// A string with more words is free text, whatever its field is called.
+const MAX_NAME_WORDS: usize = 6;
+
+/// Replaces names and addresses with aliases that differ in each export, and leaves out free text.
+pub(crate) struct Anonymizer {
+    nodes: BTreeSet<String>,
+    aliases: Aliases,
+}
+
+impl Anonymizer {
+    /// Learns the names. `read` visits all entries, so that only one is in memory at a time.
+    pub(crate) fn new(read: impl Fn(&mut dyn FnMut(Value)) -> io::Result<()>) -> io::Result<Self> {
+        let mut nodes = BTreeSet::new();
+        read(&mut |entry| collect_nodes(&entry, "", &mut nodes))?;
+
+        // A journal line can mention a name that only a later entry defines.
+        let aliases = Aliases::new(&nodes);
+        let mut anonymizer = Self { nodes, aliases };
+        read(&mut |mut entry| anonymizer.apply(&mut entry))?;
+        Ok(anonymizer)
+    }
+
+    pub(crate) fn apply(&mut self, entry: &mut Value) {
+        // Most entries are heartbeats, which have only numbers.
+        if entry
+            .pointer("/input/message/message/decoded/heartbeat")
+            .is_none()
+        {
+            expand_port_patterns(entry, &self.nodes);
+            rewrite(entry, Place::default(), &mut self.aliases);
+        }
+    }
+}
+
+fn is_listed(list: &str, word: &str) -> bool {
+    list.split(' ').any(|listed| listed == word)
+}
+
+fn collect_nodes(value: &Value, field: &str, nodes: &mut BTreeSet<String>) {
+    match value {
+        Value::String(name)
+            if is_listed(
+                "node nodes node_name enrolled left revoked forgotten gone",
+                field,
+            ) =>
+        {
+            nodes.insert(name.clone());
+        }
+        Value::Array(items) => {
+            for item in items {
+                let name = item.get("name").filter(|_| field == "nodes");
+                collect_nodes(name.unwrap_or(item), field, nodes);
+            }
+        }
+        Value::Object(object) => {
+            if is_listed("nodes node_status lrm revoked_unix_ms", field) {
+                nodes.extend(object.keys().cloned());
+            }
+            for (key, child) in object {
+                collect_nodes(child, key, nodes);
+            }
+        }
+        _ => {}
+    }
+}
+
+/// Spells out the nodes of a declared switch, because `rack1-*` matches no alias.
+fn expand_port_patterns(entry: &mut Value, nodes: &BTreeSet<String>) {
+    let Some(Value::Array(switches)) = entry.pointer_mut("/input/start/declared/site/switch")
+    else {
+        return;
+    };
+    for switch in switches {
+        if let Some(Value::Array(ports)) = switch.get_mut("ports") {
+            for port in mem::take(ports) {
+                ports.extend(matching_ports(&port, nodes).unwrap_or_else(|| vec![port]));
+            }
+        }
+    }
+}
+
+fn matching_ports(port: &Value, nodes: &BTreeSet<String>) -> Option<Vec<Value>> {
+    let port = port.as_str()?;
+    let (pattern, interface) = port.split_at_checked(port.find([':', '/'])?)?;
+    let pattern = health::pattern::Pattern::try_from(pattern.to_owned()).ok()?;
+
+    let matching = nodes.iter().filter(|node| pattern.matches(node));
+    let ports = Vec::from_iter(matching.map(|node| format!("{node}{interface}").into()));
+    (!ports.is_empty()).then_some(ports)
+}
+
+/// Where a value stands in an entry.
+#[derive(Clone, Copy, Default)]
+struct Place<'a> {
+    field: &'a str,
+    parent: &'a str,
+    is_in_cmap: bool,
+    is_from_daemon: bool,
+}
+
+fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
+    if (is_listed(SOFTWARE, place.field) && !value.is_object()) || place.holds_packages() {
+        return;
+    }
+
+    match value {
+        Value::String(text) => *text = rewrite_string(text, place, aliases),
+        // A short password could be guessed from the checksum of its command.
+        Value::Number(number) if place.field == "checksum" => {
+            *value = aliases.digest(number.to_string()).into();
+        }
+        Value::Array(items) => {
+            place.is_in_cmap |= items.first().is_some_and(|family| family == "cmap");
+            for item in items {
+                rewrite(item, place, aliases);
+            }
+        }
+        // A change quotes values without their fields, and a replay does not read it.
+        Value::Object(event) if place.field == "event" && event.contains_key("change") => {
+            *value = "missing".into();
+        }
+        Value::Object(object) => {
+            let is_from_daemon = place.field == "summary" || is_from_daemon(object);
+            for (key, mut child) in mem::take(object) {
+                let inner = Place {
+                    field: &key,
+                    parent: place.field,
+                    is_from_daemon,
+                    ..place
+                };
+                rewrite(&mut child, inner, aliases);
+
+                // The keys of `checks` are Ceph's own codes.
+                match place.field {
+                    "checks" => object.insert(key, child),
+                    _ => object.insert(aliases.replace(&key, Words::All), child),
+                };
+            }
+        }
+        _ => {}
+    }
+}
+
+impl Place<'_> {
+    fn holds_packages(self) -> bool {
+        is_listed("versions updates installed_at", self.field)
+            || (self.parent, self.field) == ("regressions", "packages")
+    }
+
+    fn is_corosync_setting(self) -> bool {
+        self.parent == "other" || (self.is_in_cmap && self.parent == "known")
+    }
+}
+
+/// Whether `object` is a journal line of the kernel or a cluster daemon, or a symptom that quotes one.
+fn is_from_daemon(object: &Map<String, Value>) -> bool {
+    let text = |field| object.get(field).and_then(Value::as_str).unwrap_or("");
+    let kernel_symptoms = "machine_check storage_failure storage_errors kernel_fault \
+        corrected_errors out_of_memory hung_tasks card_errors";
+    is_listed(DAEMONS, text("identifier")) || is_listed(kernel_symptoms, text("kind"))
+}
+
+fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String {
+    if text.is_empty() || place.parent == "drivers" || text.parse::<jiff::Timestamp>().is_ok() {
+        return text.to_owned();
+    }
+    if place.is_from_daemon && is_listed("message quote", place.field) {
+        return aliases.replace(before_secret(text), Words::KnownNames);
+    }
+
+    let is_free_text = if place.is_corosync_setting() {
+        let is_known = COROSYNC_KEYS
+            .split(' ')
+            .any(|end| place.field.ends_with(end));
+        let is_number = text.parse::<i32>().is_ok() && aliases.is_public(place.field);
+        !(is_known || is_number || is_listed("on off yes no none", text))
+    } else if (place.parent, place.field) == ("unjudged", "value") {
+        // A rule reads the value of `hwaddress`.
+        let address = text.trim_start_matches("ether ");
+        match_mac_address(address).is_none_or(|(length, _)| length != address.len())
+    } else {
+        is_listed(FREE_TEXT, place.field) || text.split_whitespace().count() > MAX_NAME_WORDS
+    };
+    if is_free_text {
+        // Rules compare such text between nodes and over time, so different texts stay different.
+        return format!("omitted-{:08x}", aliases.digest(text));
+    }
+    aliases.replace(text, Words::All)
+}
+
+fn before_secret(line: &str) -> &str {
+    let lower = line.to_ascii_lowercase();
+    let starts = SECRET_MARKERS
+        .iter()
+        .filter_map(|marker| lower.find(marker));
+    starts.min().and_then(|end| line.get(..end)).unwrap_or(line)
+}

@@ -1,0 +1,218 @@
+//! Replays whole, cut, anonymised and damaged recordings. `tests/trial` scores the replays.
+
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+
+use super::*;
+use crate::recording::anonymize::tests::anonymize;
+
+const HEALTHY: &str = include_str!("../../../crates/judge/testdata/verdicts/healthy.jsonl");
+const HANGING: &str =
+    include_str!("../../../crates/judge/testdata/verdicts/pmxcfs-of-another-hangs.jsonl");
+
+fn answers(file: impl AsRef<[u8]>) -> Result<Vec<v1::Answer>, ReplayError> {
+    let mut answers = Vec::new();
+    replay(&mut file.as_ref(), &mut |_, outcome| {
+        if let Outcome::Verdict(verdict) = outcome {
+            answers.push(verdict.answer());
+        }
+    })?;
+    Ok(answers)
+}
+
+fn without_end(recording: &str) -> String {
+    recording.split_inclusive('\n').take(2).collect()
+}
+
+#[test]
+fn finds_again_what_the_facts_show() {
+    assert_eq!(answers(HEALTHY).unwrap(), [v1::Answer::Go]);
+    assert_eq!(answers(HANGING).unwrap(), [v1::Answer::NoGo]);
+}
+
+#[test]
+fn keeps_the_result_of_a_probe() {
+    let silent = HEALTHY.replace(r#""hanging":{}"#, r#""hanging":{"pve-01":"node"}"#);
+    assert_eq!(answers(silent).unwrap(), [v1::Answer::NoGo]);
+}
+
+#[test]
+fn continues_after_a_gap() {
+    let both = without_end(HEALTHY) + HANGING;
+    assert_eq!(answers(both).unwrap(), [v1::Answer::Go, v1::Answer::NoGo]);
+}
+
+#[test]
+fn truncated_file_is_an_error() {
+    let mut file = GzEncoder::new(Vec::new(), Compression::fast());
+    file.write_all(HEALTHY.as_bytes()).unwrap();
+    let file = file.finish().unwrap();
+    assert_eq!(answers(&file).unwrap(), [v1::Answer::Go]);
+
+    for length in [2, 100, file.len() / 2, file.len() - 1] {
+        assert!(
+            matches!(answers(&file[..length]), Err(ReplayError::Read(_))),
+            "{length}"
+        );
+    }
+    assert!(matches!(
+        answers(without_end(HEALTHY)),
+        Err(ReplayError::NoEnd)
+    ));
+}
+
+#[test]
+fn hostile_file_is_an_error() {
+    let refresh_at =
+        |mono_ms: u64| format!(r#"{{"at":{{"mono_ms":{mono_ms},"unix_ms":0}},"input":"refresh"}}"#);
+    for (file, expected) in [
+        ("[".repeat(100_000), "line 1 is invalid"),
+        (refresh_at(0), "it is not a file of"),
+        (
+            HEALTHY.replacen(r#""format":1"#, r#""format":7"#, 1),
+            "it has format 7",
+        ),
+        (HEALTHY.replace("pve-01", "\\u001b[2J"), "line 1 is invalid"),
+        (
+            without_end(HEALTHY) + &refresh_at(0),
+            "line 3 has an impossible time",
+        ),
+        (
+            without_end(HEALTHY) + &refresh_at(MAX_MONO_MS),
+            "line 3 has an impossible time",
+        ),
+        (refresh_at(u64::MAX), "line 1 has an impossible time"),
+    ] {
+        let error = answers(file).unwrap_err().to_string();
+        assert!(error.starts_with(expected), "{error}");
+    }
+}
+
+fn trials() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/trial/recordings")
+}
+
+fn read_entries(path: &Path) -> Vec<Value> {
+    // `--force` passes plain files through.
+    let text = Command::new("xzcat")
+        .arg("--force")
+        .arg(path)
+        .output()
+        .unwrap()
+        .stdout;
+    let entries = serde_json::Deserializer::from_slice(&text).into_iter();
+    entries.map(Result::unwrap).collect()
+}
+
+/// Returns the alarms, verdicts and incidents of a replay, without any names.
+fn conclusions(entries: &[Value]) -> Result<BTreeSet<String>, ReplayError> {
+    let text = Vec::from_iter(entries.iter().map(Value::to_string)).join("\n");
+    let mut lines = BTreeSet::new();
+    replay(&mut text.as_bytes(), &mut |_, outcome| match outcome {
+        Outcome::Message { message, .. } => {
+            lines.insert(format!(
+                "sent {:?} {} {}",
+                message.kind, message.severity, message.rule
+            ));
+        }
+        Outcome::Verdict(verdict) => {
+            lines.insert(format!("{:?}", verdict.answer()));
+            for reason in verdict.reasons {
+                lines.insert(format!("{:?} for {}", reason.answer(), reason.kind));
+            }
+        }
+        Outcome::Incidents(all) => {
+            for found in all {
+                let guests = Vec::from_iter(found.guests.iter().map(|guest| guest.id));
+                lines.insert(format!("{:?} {} {guests:?}", found.severity(), found.rule));
+            }
+        }
+        _ => {}
+    })?;
+    Ok(lines)
+}
+
+fn assert_anonymous_copies_agree(paths: impl IntoIterator<Item = PathBuf>) {
+    let mut failures = Vec::new();
+    for path in paths {
+        let mut entries = read_entries(&path);
+        let real = conclusions(&entries).unwrap();
+        anonymize(&mut entries);
+        match conclusions(&entries) {
+            Ok(again) if again == real => {}
+            Ok(again) => failures.push(format!(
+                "{path:?} lost {:?}, gained {:?}",
+                &real - &again,
+                &again - &real
+            )),
+            Err(error) => failures.push(format!("{path:?}: {error:?}")),
+        }
+        assert!(
+            !Value::from(entries).to_string().contains("pve-0"),
+            "{path:?}"
+        );
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn files_in(directory: &Path, extension: &str) -> Vec<PathBuf> {
+    let mut files = Vec::from_iter(
+        directory
+            .read_dir()
+            .unwrap()
+            .map(|file| file.unwrap().path()),
+    );
+    files.retain(|path| path.extension().is_some_and(|end| end == extension));
+    assert!(!files.is_empty());
+    files
+}
+
+#[test]
+fn anonymous_copy_has_the_same_conclusions() {
+    let moments = Path::new(env!("CARGO_MANIFEST_DIR")).join("../crates/judge/testdata/verdicts");
+    assert_anonymous_copies_agree(files_in(&moments, "jsonl"));
+    assert_anonymous_copies_agree([trials().join("storage-cable.jsonl.xz")]);
+}
+
+#[test]
+#[ignore = "long: replays every trial twice"]
+fn all_anonymous_trials_have_the_same_conclusions() {
+    assert_anonymous_copies_agree(files_in(&trials(), "xz"));
+}
+
+#[test]
+fn later_start_has_the_same_conclusions() {
+    let whole = read_entries(&trials().join("storage-cable.jsonl.xz"));
+    let mut entries = whole
+        .iter()
+        .map(|json| serde_json::from_value::<Entry>(json.clone()).unwrap());
+    let Some(Entry {
+        at,
+        input: Input::Start(start),
+    }) = entries.next()
+    else {
+        panic!("the recording has no start");
+    };
+
+    // The cable is cut 20 s after all nodes have reported.
+    let ignore = &mut |_, _| {};
+    let mut first_part = Replay::new(*start, None, at, ignore).unwrap();
+    for entry in entries.take_while(|entry| entry.at.mono_ms < 20_000) {
+        first_part.advance_to(entry.at);
+        first_part.play(entry.input);
+    }
+
+    let (position, at) = (first_part.position, first_part.now);
+    let input = Input::Start(Box::new(first_part.state.start_of_recording(position, at)));
+    let mut rest = whole[usize::try_from(position).unwrap()..].to_vec();
+    rest[0] = serde_json::to_value(Entry { at, input }).unwrap();
+
+    let expected = conclusions(&whole).unwrap();
+    assert_eq!(conclusions(&rest).unwrap(), expected);
+    anonymize(&mut rest);
+    assert_eq!(conclusions(&rest).unwrap(), expected);
+}

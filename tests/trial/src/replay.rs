@@ -1,0 +1,125 @@
+//! Runs `quorate-collector replay`, and reads its output like the answers of a live trial.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
+
+use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Record, Severity, Verdict};
+
+#[derive(Deserialize)]
+struct Line {
+    at_unix_ms: i64,
+    #[serde(flatten)]
+    outcome: Outcome,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Outcome {
+    Start {},
+    Incidents(Vec<Incident>),
+    Message(SentMessage),
+    Verdict(Verdict),
+    Forecast(Option<Forecast>),
+    End { unanswered: usize },
+}
+
+#[derive(Clone, Deserialize)]
+pub(crate) struct SentMessage {
+    pub(crate) kind: MessageKind,
+    pub(crate) incident: u64,
+    pub(crate) severity: Severity,
+    pub(crate) summary: String,
+}
+
+/// What one build makes of a recording. Each item has its time, in milliseconds since 1970.
+#[derive(Clone, Default)]
+pub(crate) struct Replay {
+    pub(crate) incidents: Vec<(i64, Vec<Incident>)>,
+    pub(crate) messages: Vec<(i64, SentMessage)>,
+    pub(crate) verdicts: Vec<(i64, Verdict)>,
+    pub(crate) forecasts: Vec<(i64, Option<Forecast>)>,
+    /// The questions for which the recording has no answer.
+    pub(crate) unanswered: usize,
+}
+
+impl Replay {
+    pub(crate) fn run(collector: &Path, recording: &Path) -> Result<Self> {
+        let mut text = Command::new("xzcat")
+            .arg(recording)
+            .stdout(Stdio::piped())
+            .spawn()
+            .context("cannot run xzcat; install xz-utils")?;
+        let output = Command::new(collector)
+            .args(["replay", "--json", "/dev/stdin"])
+            .stdin(text.stdout.take().context("xzcat has no output")?)
+            .output()
+            .with_context(|| format!("cannot run {}", collector.display()))?;
+        text.wait()?;
+        ensure!(
+            output.status.success(),
+            "{}: {}",
+            recording.display(),
+            String::from_utf8_lossy(&output.stderr)
+        );
+
+        let mut replay = Self::default();
+        for line in serde_json::Deserializer::from_slice(&output.stdout).into_iter() {
+            let Line {
+                at_unix_ms,
+                outcome,
+            } = line?;
+            match outcome {
+                Outcome::Start {} => {}
+                Outcome::Incidents(all) => replay.incidents.push((at_unix_ms, all)),
+                Outcome::Message(message) => replay.messages.push((at_unix_ms, message)),
+                Outcome::Verdict(verdict) => replay.verdicts.push((at_unix_ms, verdict)),
+                Outcome::Forecast(forecast) => replay.forecasts.push((at_unix_ms, forecast)),
+                Outcome::End { unanswered } => replay.unanswered = unanswered,
+            }
+        }
+        Ok(replay)
+    }
+
+    /// Returns the record with the truth of the `live` trial, and with this replay's answers.
+    pub(crate) fn record(&self, live: &Record) -> Record {
+        let mut record = live.clone();
+        let mut since = 0;
+        for phase in [&mut record.healthy].into_iter().chain(&mut record.phases) {
+            phase.forecast = last_between(&self.forecasts, since, phase.began_unix_ms).flatten();
+            phase.incidents =
+                last_between(&self.incidents, 0, phase.ended_unix_ms).unwrap_or_default();
+
+            phase.messages.clear();
+            for (at_unix_ms, sent) in &self.messages {
+                let after_ms = at_unix_ms - phase.began_unix_ms;
+                if (0..=phase.window_ms).contains(&after_ms) {
+                    phase.messages.push(Message {
+                        after_s: after_ms.unsigned_abs() / 1_000,
+                        kind: sent.kind,
+                        incident: sent.incident,
+                        severity: sent.severity,
+                        summary: sent.summary.clone(),
+                    });
+                }
+            }
+            since = phase.ended_unix_ms;
+        }
+
+        record.forecast = last_between(&self.forecasts, since, i64::MAX).flatten();
+        // A check of a switch whose name is unknown is never judged.
+        record.verdict = last_between(&self.verdicts, since, i64::MAX).unwrap_or(Verdict {
+            answer: Answer::Unknown,
+            sentence: "UNKNOWN - the recording has no check".to_owned(),
+            reasons: Vec::new(),
+        });
+        record
+    }
+}
+
+fn last_between<T: Clone>(items: &[(i64, T)], from: i64, to: i64) -> Option<T> {
+    let (_, item) = items.iter().rfind(|(at, _)| (from..=to).contains(at))?;
+    Some(item.clone())
+}
