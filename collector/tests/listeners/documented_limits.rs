@@ -28,7 +28,7 @@ const LIMITS: &[(&str, &str, &[&str])] = &[
     ("3 a minute per receiver", "notify/receiver_service.rs", &["TESTS_PER_MINUTE: u32 = 3"]),
     ("32 open, 300 a minute", "web/server.rs", &["PAGES: Limits = (\"the page\", 32, 300)"]),
     ("90 days, 2,000,000 events per cluster, 4 GiB", "ledger/retention.rs", &["max_age: Duration::from_hours(90 * 24)", "max_events: 2_000_000", "max_bytes: 4 << 30"]),
-    ("30 days, 512 MiB each", "verdicts/file.rs", &["MAX_AGE_MS: i64 = 30 * 24 * HOUR_MS", "MAX_BYTES: i64 = 512 << 20"]),
+    ("30 days, about 256 MiB", "recording/directory.rs", &["MAX_AGE_MS: i64 = 30 * DAY_MS", "MAX_BYTES: u64 = 256 << 20"]),
     ("as the user `quorate`, with a private `/tmp`", "../../systemd/quorate-collector.service", &["User=quorate", "PrivateTmp=yes"]),
 ];
 
