@@ -9,6 +9,7 @@ use std::sync::Arc;
 use alerts::alert::{AlertStep, Message, Policy};
 use flate2::bufread::MultiGzDecoder;
 use jiff::Timestamp;
+use judge::finding::Severity;
 use judge::gate::{Request, ceph_questions};
 use proto::v1;
 use serde::Serialize;
@@ -22,6 +23,7 @@ use crate::grpc::judged_verdict::basis;
 use crate::grpc::what_if::what_if;
 use crate::keeper::Now;
 use crate::keeper::fresh_answers::FreshAnswers;
+use crate::keeper::hello::MAX_BOOTTIME_MS;
 use crate::keeper::state::{
     Entry, Input, KeeperState, LeaseAnswer, LeaseRequest, LedgerRequest, Output, Start,
 };
@@ -35,8 +37,6 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// Anonymised names can be longer than the real ones.
 const MAX_BYTES: u64 = 2 * MAX_EXPORT_BYTES;
 const MAX_LINE_BYTES: u64 = 64 << 20;
-/// No collector runs for a hundred years.
-const MAX_MONO_MS: u64 = 100 * 366 * 86_400_000;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ReplayError {
@@ -74,10 +74,20 @@ pub(crate) enum Outcome {
     Verdict(Box<v1::Verdict>),
     /// `None` if the question is declined.
     Forecast(Option<Box<v1::WhatIfResponse>>),
-    /// `unanswered` counts the questions to Ceph for which the recording has no answer.
     End {
+        /// The number of questions to Ceph for which the recording has no answer.
         unanswered: usize,
+        faults: Vec<LastFault>,
     },
+}
+
+/// A fault at the end of the recording, however young. A recording of one moment has no other.
+#[derive(Debug, Serialize)]
+pub(crate) struct LastFault {
+    rule: &'static str,
+    subject: String,
+    severity: Severity,
+    guests: Vec<String>,
 }
 
 /// Replays a file, compressed or not, and reports each outcome with its time.
@@ -127,8 +137,19 @@ pub(crate) fn replay(
     // This makes gzip verify its checksum.
     io::copy(&mut text, &mut io::sink())?;
     replay.play(Input::Refresh);
+
+    let mut faults = Vec::new();
+    for found in replay.view.found.iter() {
+        faults.push(LastFault {
+            rule: found.rule.name,
+            subject: found.subject.to_string(),
+            severity: found.severity,
+            guests: Vec::from_iter(found.text.hurt.iter().map(|hurt| hurt.guest.id.to_string())),
+        });
+    }
     replay.tell(Outcome::End {
         unanswered: replay.unanswered,
+        faults,
     });
     Ok(())
 }
@@ -147,7 +168,8 @@ fn read_entry(text: &mut impl BufRead, line: u64) -> Result<Entry, ReplayError> 
     }
 
     let entry: Entry = serde_json::from_value(json).map_err(invalid)?;
-    if entry.at.mono_ms > MAX_MONO_MS || Timestamp::from_millisecond(entry.at.unix_ms).is_err() {
+    if entry.at.mono_ms > MAX_BOOTTIME_MS || Timestamp::from_millisecond(entry.at.unix_ms).is_err()
+    {
         return Err(ReplayError::Time(line));
     }
     Ok(entry)

@@ -87,7 +87,7 @@ fn print_outcome(
         }
         Outcome::Forecast(Some(forecast)) => format!("what-if: {}", forecast.sentence),
         Outcome::Forecast(None) => "what-if: declined".to_owned(),
-        Outcome::End { unanswered } => {
+        Outcome::End { unanswered, .. } => {
             for incident in &*incidents {
                 let state = incident.closed_unix_ms.map_or("open", |_| "closed");
                 details.push(format!(

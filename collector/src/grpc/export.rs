@@ -9,7 +9,7 @@ use tonic::Status;
 use crate::clusters::keepers::Keepers;
 use crate::keeper::Now;
 use crate::keeper::handle::Keeper;
-use crate::recording::{AFTERMATH_MS, ExportError, Names};
+use crate::recording::{AFTERMATH_MS, ExportError, Names, Occasion};
 
 /// How long a request can wait for a busy keeper before it is recorded.
 const REQUEST_DELAY_MS: i64 = 10_000;
@@ -17,8 +17,10 @@ const REQUEST_DELAY_MS: i64 = 10_000;
 const MAX_INCIDENT_MS: i64 = 3_600_000;
 
 /// Returns the id of a verdict, which is the time at which to look for it in the recordings.
-pub(super) fn verdict_id(keepers: &Keepers, now: Now) -> Option<String> {
-    keepers.recordings().map(|_| format!("v{:x}", now.unix_ms))
+/// `None` if it will not be saved.
+pub(super) fn verdict_id(keepers: &Keepers, occasion: Occasion, now: Now) -> Option<String> {
+    let has_room = keepers.recordings()?.accepts(occasion, now.unix_ms);
+    has_room.then(|| format!("v{:x}", now.unix_ms))
 }
 
 pub(super) async fn export(

@@ -35,6 +35,7 @@ use crate::identity::node::{KnownCluster, NodeError};
 use crate::identity::nodelist::MAX_NODES;
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::{Input, LeaseAnswer, LeaseRequest};
+use crate::recording::Occasion;
 
 /// The request size limit. Ample for all node names of a cluster and a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
@@ -217,7 +218,7 @@ impl GateService {
 
         let mut id = None;
         if !check.is_watch {
-            id = verdict_id(&self.keepers, keeper.now());
+            id = verdict_id(&self.keepers, Occasion::Check, keeper.now());
             let input = Input::Check {
                 request: wanted.clone(),
                 asker: asker.clone(),
@@ -295,7 +296,7 @@ impl GateService {
         }
 
         let to_judge = ask.to_judge().cloned();
-        let id = verdict_id(&self.keepers, keeper.now());
+        let id = verdict_id(&self.keepers, Occasion::Change, keeper.now());
         let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
             let sentence = "the change might not be saved".to_owned();
             let remedy = "check with `quorate maintenance list`".to_owned();

@@ -15,7 +15,7 @@ const MAX_NAME_BYTES: usize = 255;
 const MAX_INSTANCE_BYTES: usize = 64;
 const MAX_VERSION_BYTES: usize = 64;
 /// The longest plausible uptime: a hundred years.
-pub(super) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
+pub(crate) const MAX_BOOTTIME_MS: u64 = 100 * 366 * 86_400_000;
 /// The largest event number that the ledger can store.
 pub(super) const MAX_NUMBER: u64 = i64::MAX.unsigned_abs() - 1;
 

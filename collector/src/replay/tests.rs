@@ -82,7 +82,7 @@ fn hostile_file_is_an_error() {
             "line 3 has an impossible time",
         ),
         (
-            without_end(HEALTHY) + &refresh_at(MAX_MONO_MS),
+            without_end(HEALTHY) + &refresh_at(MAX_BOOTTIME_MS),
             "line 3 has an impossible time",
         ),
         (refresh_at(u64::MAX), "line 1 has an impossible time"),

@@ -1,12 +1,9 @@
 //! The classes of delay between a finding and its incident.
 
-use serde::{Deserialize, Serialize};
-
 /// How long a finding must persist before it opens an incident. This hides transient states.
 ///
 /// A rule picks one of the classes. Only a timer of the watched software justifies another value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(transparent)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Delay(u64);
 
 impl Delay {

@@ -49,7 +49,7 @@ pub struct Evidence {
 }
 
 /// A problem that a rule currently detects on one subject.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
     pub rule: RuleId,
     pub severity: Severity,
@@ -60,20 +60,17 @@ pub struct Finding {
     pub nodes: BTreeSet<NodeName>,
     /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
     /// operator has accepted the finding, it warns again when they change.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
     /// The description. The guests that it names as hurt follow from `subject` and `impact`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
     /// Further readings that the finding rests on. They have nothing to show to a reader.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_inputs: Vec<(NodeName, Family)>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
     /// as its cause if that finding's `impact` covers all of them.
     pub symptoms: BTreeSet<Element>,
     /// The places at one of which the fault is, if the rule cannot tell yet. Its later finding about
     /// one of them counts as the cause of this one.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub suspects: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
     pub impact: BTreeSet<Element>,
@@ -83,26 +80,20 @@ pub struct Finding {
     pub undo: String,
     /// The text for when the problem is over: `switch sw-b is back`.
     pub recovery: String,
-    #[serde(rename = "delay_ms")]
     pub delay: Delay,
     /// Replaces the minute for which a warning's incident must be open before it is sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warns_after: Option<Delay>,
     /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_settling: bool,
     /// Replaces the rule's policy for actions on other nodes, if its kinds of evidence differ in weight.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policy_elsewhere: Option<GatePolicy>,
     /// Whether the incident can close once any one of the facts in `evidence` is read again. If
     /// `false`, all of them must be.
     pub is_over_by_any: bool,
     /// The element that must work before the problem is over, if the subject is too coarse for that.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ends_with: Option<Element>,
     /// The resets that the text announces.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prediction: Option<Box<Prediction>>,
     /// The historical values that the rule compared the current state with, such as a port's best
     /// speed.

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Serialize, Serializer};
 
 pub(crate) use crate::delay::Delay;
 pub(crate) use crate::kind::ReasonKind;
@@ -162,8 +162,7 @@ impl GateEffect {
 
 /// How much a finding counts in a verdict. If the action does not match the variant's [`When`], the
 /// finding is only a note.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GatePolicy {
     Note,
     Warn(When),
@@ -200,8 +199,7 @@ impl fmt::Display for GatePolicy {
 
 /// The actions for which a finding matters, because they depend on the faulty part or make the
 /// fault worse.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum When {
     Always,
     /// A reboot, shutdown or upgrade. Corosync starts again from its files.
