@@ -182,6 +182,8 @@ pub struct Storage {
 #[serde(default, deny_unknown_fields)]
 pub struct Mistake {
     pub command: String,
+    /// The command that undoes it. The default is `ifreload -a`.
+    pub repair: Option<String>,
     /// The interfaces that a right incident may be about.
     pub interfaces: Vec<String>,
     /// Whether it makes the node collide with the next one. An incident may then be about either.
@@ -205,6 +207,13 @@ impl fmt::Display for Node {
 pub struct Port {
     pub node: Node,
     pub card: String,
+}
+
+impl Port {
+    /// The name that the fault `card-renamed` gives the card.
+    pub fn name_after_rename(&self) -> String {
+        self.card.replace("nic", "nic1")
+    }
 }
 
 impl fmt::Display for Port {

@@ -31,11 +31,15 @@ pub enum Event {
     AllPoweredOff,
     CollectorCutOff,
     QnetdStops,
+    /// The nodes' gateway stops answering.
+    RouterDies,
     /// The server of this storage stops answering.
     StorageStops(String),
     /// The fault is there before the agents start, so they never see the site healthy.
     FromStart(Box<Event>),
     Harmless(Harmless),
+    /// Somebody repairs all faults so far.
+    Repair,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,6 +64,14 @@ pub enum PortFault {
     Delay,
     /// The switch port drops frames above the standard size.
     JumboDropped,
+    /// The port passes nothing for 8 s in every 57.
+    Stalls,
+    /// The switch port sends at most 5 Mbit/s, and drops the rest.
+    Policed,
+    /// The card vanishes, and returns down and without its settings.
+    CardResets,
+    /// The node reboots, and the card has another name.
+    CardRenamed,
 }
 
 impl PortFault {
@@ -91,6 +103,7 @@ pub enum NodeFault {
     CorosyncFrozen,
     PmxcfsHangs,
     AgentKilled,
+    OsdKilled,
     /// The gateway stops answering this node.
     GatewayLost,
     /// The gateway also takes the node's address.
@@ -206,6 +219,12 @@ pub enum Harmless {
     /// Another operator begins a maintenance of the node.
     Maintenance(Node),
     RebootScheduled(Node),
+    /// A machine at this switch keeps sending 70 small broadcasts a second.
+    Broadcasts(String),
+    /// For 100 s, a TCP stream like a migration fills the queue of this card's switch port.
+    Transfer(Port),
+    /// Something that only a recording has, because no trial can play it.
+    ByHand(String),
 }
 
 /// Returns the serialized name of a unit variant.
@@ -235,6 +254,8 @@ impl fmt::Display for Event {
             Self::AllPoweredOff => f.write_str("all-powered-off"),
             Self::CollectorCutOff => f.write_str("collector-cut-off"),
             Self::QnetdStops => f.write_str("qnetd-stops"),
+            Self::RouterDies => f.write_str("router-dies"),
+            Self::Repair => f.write_str("repair"),
             Self::StorageStops(name) => write!(f, "storage-stops {name}"),
             Self::Harmless(Harmless::GuestStarts(id)) => write!(f, "guest-starts {id}"),
             Self::Harmless(Harmless::GuestStops(id)) => write!(f, "guest-stops {id}"),
@@ -247,12 +268,15 @@ impl fmt::Display for Event {
             Self::Harmless(Harmless::SwitchFailover(name)) => write!(f, "switch-failover {name}"),
             Self::Harmless(Harmless::Maintenance(node)) => write!(f, "maintenance {node}"),
             Self::Harmless(Harmless::RebootScheduled(node)) => write!(f, "reboot-scheduled {node}"),
+            Self::Harmless(Harmless::Broadcasts(switch)) => write!(f, "broadcasts {switch}"),
+            Self::Harmless(Harmless::Transfer(port)) => write!(f, "transfer {port}"),
+            Self::Harmless(Harmless::ByHand(what)) => write!(f, "by-hand {what}"),
         }
     }
 }
 
 impl Event {
-    /// Returns every event that the site allows.
+    /// Returns every event that can happen to the healthy site.
     pub fn all(site: &Site) -> Vec<Self> {
         let mut all = vec![Self::AllPoweredOff, Self::CollectorCutOff];
         for (port, card) in site.ports() {
@@ -274,6 +298,9 @@ impl Event {
                 .is_some_and(is_outside)
                 .then_some(Self::QnetdStops),
         );
+        if site.gateway.as_deref().is_some_and(is_outside) {
+            all.push(Self::RouterDies);
+        }
         for (name, storage) in site
             .storages
             .iter()
@@ -304,6 +331,7 @@ impl Event {
             | Self::Switch(..)
             | Self::SwitchLinkCut(..)
             | Self::Mistake(..)
+            | Self::RouterDies
             | Self::StorageStops(_)
             | Self::Node(NodeFault::GatewayLost | NodeFault::DuplicateAddress, _) => true,
             Self::FromStart(fault) => fault.is_network_fault(),
@@ -315,7 +343,7 @@ impl Event {
         match self {
             Self::Edit(edit, _) => !edit.is_harmless(),
             Self::Units(edit, _) => edit.is_fault(),
-            _ => !matches!(self, Self::Harmless(_)),
+            _ => !matches!(self, Self::Harmless(_) | Self::Repair),
         }
     }
 
@@ -335,7 +363,9 @@ impl Event {
             | Self::SwitchLinkCut(..)
             | Self::Server(..)
             | Self::Switch(SwitchFault::DropsJumbo, _)
-            | Self::Port(PortFault::JumboDropped, _) => true,
+            | Self::Port(PortFault::JumboDropped | PortFault::Stalls | PortFault::Policed, _) => {
+                true
+            }
             Self::Port(fault, port) if fault.is_loss() => !is_tested_by_corosync(site, port),
             Self::Mistake(_, name) => site
                 .mistakes
@@ -364,7 +394,9 @@ impl Event {
             Self::Port(_, port)
             | Self::VlanOffTrunk(port, _)
             | Self::CablesSwapped(port, _)
-            | Self::Harmless(Harmless::SpareCablePulled(port)) => Some(port.node),
+            | Self::Harmless(Harmless::SpareCablePulled(port) | Harmless::Transfer(port)) => {
+                Some(port.node)
+            }
             Self::FromStart(fault) => fault.node(site),
             Self::Node(_, node)
             | Self::Harmless(Harmless::Ifreload(node))
@@ -449,7 +481,7 @@ fn of_switch(site: &Site, switch: &str) -> Vec<Event> {
         faults.push(DropsJumbo);
     }
 
-    let mut events = Vec::new();
+    let mut events = vec![Event::Harmless(Harmless::Broadcasts(switch.to_owned()))];
     for fault in faults {
         events.push(Event::Switch(fault, switch.to_owned()));
     }
@@ -476,7 +508,10 @@ fn of_server(name: &str, storage: &Storage) -> Vec<Event> {
 }
 
 fn of_port(site: &Site, port: &Port, card: &Card) -> Vec<Event> {
-    use PortFault::{CableCut, Delay, JumboDropped, OneWay, PacketLoss, PortMute, SlowLink};
+    use PortFault::{
+        CableCut, CardRenamed, CardResets, Delay, JumboDropped, OneWay, PacketLoss, Policed,
+        PortMute, SlowLink, Stalls,
+    };
     if card.spare {
         return vec![Event::Harmless(Harmless::SpareCablePulled(port.clone()))];
     }
@@ -489,6 +524,12 @@ fn of_port(site: &Site, port: &Port, card: &Card) -> Vec<Event> {
         faults.extend([PortMute, OneWay]);
         if is_tested_by_corosync(site, port) {
             faults.extend([PacketLoss, Delay]);
+            // The stream would take the one processor of user-mode Linux.
+            if !site.user_mode {
+                events.push(Event::Harmless(Harmless::Transfer(port.clone())));
+            }
+        } else if card.bond.is_none() {
+            faults.extend([Stalls, Policed, CardResets, CardRenamed]);
         }
         faults.extend(card.jumbo.then_some(JumboDropped));
         events.extend(
@@ -524,6 +565,9 @@ fn of_node(site: &Site, node: Node) -> Vec<Event> {
         .is_some()
     {
         faults.extend([GatewayLost, DuplicateAddress]);
+    }
+    if site.ceph.is_some() {
+        faults.push(NodeFault::OsdKilled);
     }
     let faults = faults.into_iter().map(|fault| Event::Node(fault, node));
     let mistakes = site

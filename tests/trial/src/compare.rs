@@ -2,82 +2,184 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc;
+use std::{fmt, fs, thread};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use quorate_tests::collector_binary;
 
+use crate::moments::Moments;
 use crate::record::{Answer, MessageKind, Record, Severity};
-use crate::recordings::{self, SavedTrial, failures, recording_of};
+use crate::recordings::{self, SavedTrial, failures};
 use crate::replay::Replay;
 use crate::run::{Entry, Outcome, Score};
 use crate::score::{detections, located};
-use crate::scoreboard;
+use crate::{neutral, scoreboard};
 
 /// A message that moves by less than this is the same.
 const SAME_TIME_MS: u64 = 1_000;
 
 /// Replays the trials with these `names`, or all. Fails unless each has exactly its known failures.
+///
+/// With another build, it also compares the moments whose names begin like one of `names`.
 pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
+    let collector = &collector_binary()?;
     let mut trials = recordings::load_all()?;
     trials.retain(|saved| names.is_empty() || names.contains(&saved.record.trial.id));
-    ensure!(
-        trials.len() >= names.len().max(1),
-        "a trial is not in tests/trial/recordings; record it with --save"
-    );
+
+    let mut other_names = names.to_vec();
+    other_names.retain(|name| trials.iter().all(|saved| saved.record.trial.id != *name));
+    if let Some(other) = other_build
+        && (names.is_empty() || !other_names.is_empty())
+    {
+        compare_moments(&other_names, other, collector)?;
+    } else if let Some(name) = other_names.first() {
+        bail!("{name} is not in tests/trial/recordings; record it with --save");
+    }
+    if trials.is_empty() && !names.is_empty() {
+        return Ok(());
+    }
+
+    println!("replaying {} trials", trials.len());
+    let results = in_parallel(&trials, |saved| {
+        let name = &saved.record.trial.id;
+        replay_trial(saved, collector, other_build).with_context(|| name.clone())
+    })?;
 
     let (mut entries, mut failed, mut unanswered) = (Vec::new(), Vec::new(), 0);
-    for SavedTrial {
-        known,
-        record: live,
-    } in &trials
-    {
-        let (id, recording) = (&live.trial.id, recording_of(live));
-        let replay = Replay::run(&collector_binary()?, &recording)?;
-        let again = replay.record(live);
-        unanswered += replay.unanswered;
-
-        let (then, now) = (failures(live), failures(&again));
-        if (live.verdict.answer, &then) != (again.verdict.answer, &now) {
-            println!(
-                "{id}: live {:?} {then:?}, now {:?} {now:?}",
-                live.verdict.answer, again.verdict.answer
-            );
+    let mut neutral_answers = BTreeMap::<_, usize>::new();
+    for result in results {
+        entries.push(result.entry);
+        failed.extend(result.regressions);
+        unanswered += result.unanswered;
+        for family in result.neutral_families {
+            *neutral_answers.entry(family).or_default() += 1;
         }
-        if now != *known {
-            failed.push(format!(
-                "{id} has the failures {now:?}, and lists {known:?} as known"
-            ));
-        }
-        if is_later_or_vaguer(live, &again) {
-            failed.push(format!(
-                "{id}: a fault is no longer located, or reported in time"
-            ));
-        }
-
-        if let Some(other) = other_build {
-            for difference in differences(&Replay::run(other, &recording)?, &replay) {
-                let label = if difference.is_milder {
-                    "MILDER"
-                } else {
-                    "changed"
-                };
-                println!("{label:<8}{id}: {}", difference.what);
-            }
-        }
-        entries.push(Entry::new(
-            &again.trial,
-            false,
-            Outcome::Finished(Score::new(&again)),
-        ));
     }
 
     print!("{}", scoreboard::summary(&entries));
-    println!(
-        "replayed {} trials; {unanswered} questions had no recorded answer",
-        trials.len()
-    );
+    println!("{unanswered} questions had no recorded answer");
+    for (family, count) in neutral_answers {
+        println!("NEUTRAL {count} trials have no real facts of {family}");
+    }
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
     Ok(())
+}
+
+struct ReplayedTrial {
+    entry: Entry,
+    regressions: Vec<String>,
+    unanswered: usize,
+    neutral_families: Vec<&'static str>,
+}
+
+/// Scores a trial again. Prints how it differs from the live one, and from the other build.
+fn replay_trial(
+    saved: &SavedTrial,
+    collector: &Path,
+    other_build: Option<&Path>,
+) -> Result<ReplayedTrial> {
+    let (live, known, name) = (&saved.record, &saved.known, &saved.record.trial.id);
+    let recording = recordings::read(name)?;
+    let (completed, neutral_families) = neutral::complete(&recording)?;
+    let replay = Replay::run(collector, &completed)?;
+    if let Some(other) = other_build {
+        print_differences(name, &replay_older(other, &completed, &recording)?, &replay);
+    }
+
+    let again = replay.record(live);
+    let (then, now) = (failures(live), failures(&again));
+    if (live.verdict.answer, &then) != (again.verdict.answer, &now) {
+        println!(
+            "{name}: live {:?} {then:?}, now {:?} {now:?}",
+            live.verdict.answer, again.verdict.answer
+        );
+    }
+
+    let score = Score::new(&again);
+    let mut regressions = Vec::new();
+    if now != *known {
+        regressions.push(format!(
+            "{name} has the failures {now:?}, and lists {known:?} as known"
+        ));
+        for failure in &score.failures {
+            regressions.push(format!("  {}", scoreboard::describe(failure)));
+        }
+    }
+    if is_later_or_vaguer(live, &again) {
+        regressions.push(format!(
+            "{name}: a fault is no longer located, or reported in time"
+        ));
+    }
+
+    Ok(ReplayedTrial {
+        entry: Entry::new(&again.trial, false, Outcome::Finished(score)),
+        regressions,
+        unanswered: replay.unanswered,
+        neutral_families,
+    })
+}
+
+/// An older build rejects the neutral facts of a family that it does not know.
+fn replay_older(collector: &Path, completed: &str, original: &str) -> Result<Replay> {
+    Replay::run(collector, completed).or_else(|_| Replay::run(collector, original))
+}
+
+fn compare_moments(prefixes: &[String], old: &Path, new: &Path) -> Result<()> {
+    let moments = Moments::unpack()?;
+    for prefix in prefixes {
+        let exists = moments.files.keys().any(|name| name.starts_with(prefix));
+        ensure!(exists, "no saved trial or moment is called {prefix}");
+    }
+    let mut files = Vec::from_iter(&moments.files);
+    files.retain(|(name, _)| {
+        prefixes.is_empty() || prefixes.iter().any(|prefix| name.starts_with(prefix))
+    });
+
+    println!("comparing {} moments", files.len());
+    in_parallel(&files, |(name, file)| {
+        let recording = fs::read_to_string(file)?;
+        let (completed, _) = neutral::complete(&recording)?;
+        let replay = Replay::run(new, &completed).with_context(|| (*name).clone())?;
+        print_differences(name, &replay_older(old, &completed, &recording)?, &replay);
+        Ok(())
+    })?;
+    Ok(())
+}
+
+/// Uses all processors, and stops at the first error. The results are in no particular order.
+fn in_parallel<T: Sync, R: Send>(
+    items: &[T],
+    work: impl Fn(&T) -> Result<R> + Sync,
+) -> Result<Vec<R>> {
+    let (next, work) = (&AtomicUsize::new(0), &work);
+    thread::scope(|scope| {
+        let (sender, results) = mpsc::channel();
+        for _ in 0..thread::available_parallelism()?.get() {
+            let sender = sender.clone();
+            scope.spawn(move || {
+                while let Some(item) = items.get(next.fetch_add(1, Ordering::Relaxed)) {
+                    if sender.send(work(item)).is_err() {
+                        return;
+                    }
+                }
+            });
+        }
+        drop(sender);
+        results.into_iter().collect()
+    })
+}
+
+fn print_differences(name: &str, old: &Replay, new: &Replay) {
+    for difference in differences(old, new) {
+        let label = if difference.is_milder {
+            "MILDER"
+        } else {
+            "changed"
+        };
+        println!("{label:<8}{name}: {}", difference.what);
+    }
 }
 
 fn is_later_or_vaguer(live: &Record, again: &Record) -> bool {
@@ -99,6 +201,19 @@ struct Blame {
     guests: BTreeSet<String>,
 }
 
+impl fmt::Display for Blame {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.severity {
+            None => f.write_str("not blamed"),
+            Some(severity) if self.guests.is_empty() => write!(f, "{severity:?}"),
+            Some(severity) => write!(f, "{severity:?} for the guests {:?}", self.guests),
+        }
+    }
+}
+
+/// The blame for each element, by its label.
+type Blamed<'a> = BTreeMap<&'a str, Blame>;
+
 /// Compares answers, blamed elements, severities, hurt guests and messages, but no wording.
 fn differences(old: &Replay, new: &Replay) -> Vec<Difference> {
     let mut found = Vec::new();
@@ -111,17 +226,16 @@ fn differences(old: &Replay, new: &Replay) -> Vec<Difference> {
         }
     }
 
-    let (old_blame, new_blame, none) = (blame(old), blame(new), Blame::default());
-    for element in BTreeSet::from_iter(old_blame.keys().chain(new_blame.keys())) {
-        let old = old_blame.get(element).unwrap_or(&none);
-        let new = new_blame.get(element).unwrap_or(&none);
-        if old != new {
-            found.push(Difference {
-                is_milder: new.severity < old.severity || !new.guests.is_superset(&old.guests),
-                what: format!("{element} had {old:?}, and has {new:?}"),
-            });
-        }
-    }
+    found.extend(blame_differences(
+        "in incidents",
+        &blame_in_incidents(old),
+        &blame_in_incidents(new),
+    ));
+    found.extend(blame_differences(
+        "at the end",
+        &blame_at_end(old),
+        &blame_at_end(new),
+    ));
 
     let (old_alarms, new_alarms) = (alarms(old), alarms(new));
     let counts = |alarms: &[_], replay: &Replay| (alarms.len(), replay.messages.len());
@@ -156,8 +270,33 @@ fn strictness(answer: Answer) -> u8 {
     }
 }
 
-fn blame(replay: &Replay) -> BTreeMap<&str, Blame> {
-    let mut blamed = BTreeMap::<_, Blame>::new();
+fn blame_differences(when: &str, old: &Blamed<'_>, new: &Blamed<'_>) -> Vec<Difference> {
+    let (mut found, none) = (Vec::new(), Blame::default());
+    for element in BTreeSet::from_iter(old.keys().chain(new.keys())) {
+        let old = old.get(element).unwrap_or(&none);
+        let new = new.get(element).unwrap_or(&none);
+        if old != new {
+            found.push(Difference {
+                is_milder: new.severity < old.severity || !new.guests.is_superset(&old.guests),
+                what: format!("{when}, {element} was {old}, and is {new}"),
+            });
+        }
+    }
+    found
+}
+
+fn blame_at_end(replay: &Replay) -> Blamed<'_> {
+    let mut blamed = Blamed::new();
+    for fault in &replay.last_faults {
+        let blame = blamed.entry(&fault.subject).or_default();
+        blame.severity = blame.severity.max(Some(fault.severity));
+        blame.guests.extend(fault.guests.iter().cloned());
+    }
+    blamed
+}
+
+fn blame_in_incidents(replay: &Replay) -> Blamed<'_> {
+    let mut blamed = Blamed::new();
     for incident in replay.incidents.iter().flat_map(|(_, all)| all) {
         let blame = blamed.entry(incident.subject.label.as_str()).or_default();
         blame.severity = blame.severity.max(Some(incident.severity));
@@ -179,7 +318,6 @@ fn alarms(replay: &Replay) -> Vec<(i64, Severity)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::crate_path;
     use crate::record::Incident;
 
     #[test]
@@ -197,9 +335,10 @@ mod tests {
 
     #[test]
     fn comparison_lists_what_became_milder() {
-        let recording = crate_path("recordings/storage-cable.jsonl.xz");
+        let recording = recordings::read("storage-cable").unwrap();
         let old = Replay::run(&collector_binary().unwrap(), &recording).unwrap();
-        let edits: [fn(&mut Replay); 6] = [
+        let edits: [fn(&mut Replay); 7] = [
+            |new| new.last_faults.clear(),
             |new| new.verdicts[0].1.answer = Answer::Go,
             |new| new.messages.clear(),
             |new| new.messages[0].0 += 5_000,

@@ -41,6 +41,7 @@ pub(crate) enum FailureKind {
     FalseAlarm,
     ExtraMessages,
     WrongForecast,
+    WrongEnd,
 }
 
 /// A fixed trial.
@@ -48,6 +49,9 @@ pub(crate) enum FailureKind {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Case {
     pub(crate) site: String,
+    /// Changes to the site, in the form of its file.
+    #[serde(default)]
+    with: String,
     #[serde(default)]
     events: Vec<String>,
     action: String,
@@ -68,7 +72,8 @@ impl Case {
     }
 
     pub(crate) fn trial(&self, name: &str) -> Result<Trial> {
-        let mut site = Site::load(&self.site)?;
+        let mut site = Site::parse(&format!("extends = {:?}\n{}", self.site, self.with))?;
+        site.name.clone_from(&self.site);
         site.frame_tests |= self.frame_tests;
         let trial = Trial::from_words(site, &self.events, &self.action);
         Ok(Trial {
@@ -95,7 +100,11 @@ impl Trial {
         let mut found = Vec::new();
         for event in events {
             replay += &format!(" --event '{event}'");
-            let event = find(Event::all(&site), event, &site)?;
+            let mut allowed = Event::all(&site);
+            if found.iter().any(Event::is_fault) {
+                allowed.push(Event::Repair);
+            }
+            let event = find(allowed, event, &site)?;
             ensure!(
                 found.is_empty() || !matches!(event, Event::FromStart(_)),
                 "'{event}' must be the first event"
@@ -179,6 +188,12 @@ impl Trial {
             self.id += "-frames";
             self.replay += " --frame-tests";
         }
+    }
+
+    /// Returns the events since the last repair.
+    pub(crate) fn events_in_effect(&self) -> &[Event] {
+        let mut parts = self.events.rsplit(|event| *event == Event::Repair);
+        parts.next().unwrap_or_default()
     }
 
     pub(crate) fn needs_user_mode(&self) -> bool {

@@ -280,6 +280,8 @@ pub(crate) struct Subject {
     pub(crate) path: Option<LinkPath>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) switch: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) gateway: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -308,6 +310,8 @@ pub(crate) struct Incident {
     pub(crate) subject: Subject,
     pub(crate) severity: Severity,
     pub(crate) headline: String,
+    /// The time of its end.
+    pub(crate) closed: Option<String>,
     #[serde(default)]
     pub(crate) former_numbers: Vec<u64>,
     #[serde(default)]

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use quorate_tests::collector_binary;
 use serde::Deserialize;
 use xtask::shell;
@@ -28,8 +28,20 @@ pub(crate) struct SavedTrial {
     pub(crate) record: Record,
 }
 
-pub(crate) fn recording_of(record: &Record) -> PathBuf {
-    crate_path(DIRECTORY).join(format!("{}.jsonl.xz", record.trial.id))
+fn recording_path(name: &str) -> PathBuf {
+    crate_path(DIRECTORY).join(format!("{name}.jsonl.xz"))
+}
+
+/// Returns what the collector received in this trial.
+pub(crate) fn read(name: &str) -> Result<String> {
+    let output = Command::new("xzcat").arg(recording_path(name)).output();
+    let output = output.context("cannot run xzcat; install xz-utils")?;
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 pub(crate) fn failures(record: &Record) -> BTreeSet<FailureKind> {
@@ -38,17 +50,17 @@ pub(crate) fn failures(record: &Record) -> BTreeSet<FailureKind> {
 
 /// Saves a trial from its `output`. Returns the file, and the failures that it lists as known.
 pub(crate) fn save(record: &Record, output: &Path) -> Result<(PathBuf, BTreeSet<FailureKind>)> {
-    let recording = recording_of(record);
+    let name = &record.trial.id;
     shell::run(
         Command::new("bash")
             .args(["-o", "pipefail", "-c", "gzip -d | xz -e"])
             .stdin(File::open(output.join(RECORDING_FILE))?)
-            .stdout(File::create(&recording)?),
+            .stdout(File::create(recording_path(name))?),
     )?;
-    let known = failures(&Replay::run(&collector_binary()?, &recording)?.record(record));
+    let known = failures(&Replay::run(&collector_binary()?, &read(name)?)?.record(record));
 
     // `known` gets its own line, because people edit it.
-    let path = crate_path(DIRECTORY).join(format!("{}.json", record.trial.id));
+    let path = crate_path(DIRECTORY).join(format!("{name}.json"));
     let (first, second) = (
         serde_json::to_string(&known)?,
         serde_json::to_string(record)?,
@@ -97,13 +109,9 @@ mod tests {
 
     /// Returns each node's facts at the time of the first check.
     fn real_reports(record: &Record) -> BTreeMap<String, NodeReport> {
-        let text = Command::new("xzcat")
-            .arg(recording_of(record))
-            .output()
-            .unwrap()
-            .stdout;
+        let text = read(&record.trial.id).unwrap();
         let (mut nodes, mut reports) = (BTreeMap::new(), BTreeMap::new());
-        for entry in serde_json::Deserializer::from_slice(&text).into_iter::<Value>() {
+        for entry in serde_json::Deserializer::from_str(&text).into_iter::<Value>() {
             let input = &entry.unwrap()["input"];
             if input.get("check").is_some() {
                 break;
@@ -163,6 +171,16 @@ mod tests {
             lines.insert(format!("{storage} is inactive"));
         }
         lines
+    }
+
+    #[test]
+    fn every_case_is_recorded() {
+        for name in crate::plan::Case::load_all().unwrap().keys() {
+            assert!(
+                recording_path(name).exists(),
+                "run `cargo xtask trial --case {name} --save`"
+            );
+        }
     }
 
     #[test]

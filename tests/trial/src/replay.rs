@@ -1,10 +1,12 @@
 //! Runs `quorate-collector replay`, and reads its output like the answers of a live trial.
 
+use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
+use tempfile::NamedTempFile;
 
 use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Record, Severity, Verdict};
 
@@ -23,7 +25,18 @@ enum Outcome {
     Message(SentMessage),
     Verdict(Verdict),
     Forecast(Option<Forecast>),
-    End { unanswered: usize },
+    End {
+        unanswered: usize,
+        faults: Vec<LastFault>,
+    },
+}
+
+/// A fault at the end of a recording, which need not be an incident yet.
+#[derive(Clone, Deserialize)]
+pub(crate) struct LastFault {
+    pub(crate) subject: String,
+    pub(crate) severity: Severity,
+    pub(crate) guests: Vec<String>,
 }
 
 #[derive(Clone, Deserialize)]
@@ -41,27 +54,23 @@ pub(crate) struct Replay {
     pub(crate) messages: Vec<(i64, SentMessage)>,
     pub(crate) verdicts: Vec<(i64, Verdict)>,
     pub(crate) forecasts: Vec<(i64, Option<Forecast>)>,
+    pub(crate) last_faults: Vec<LastFault>,
     /// The questions for which the recording has no answer.
     pub(crate) unanswered: usize,
 }
 
 impl Replay {
-    pub(crate) fn run(collector: &Path, recording: &Path) -> Result<Self> {
-        let mut text = Command::new("xzcat")
-            .arg(recording)
-            .stdout(Stdio::piped())
-            .spawn()
-            .context("cannot run xzcat; install xz-utils")?;
+    pub(crate) fn run(collector: &Path, recording: &str) -> Result<Self> {
+        let file = NamedTempFile::new()?;
+        fs::write(&file, recording)?;
         let output = Command::new(collector)
-            .args(["replay", "--json", "/dev/stdin"])
-            .stdin(text.stdout.take().context("xzcat has no output")?)
+            .args(["replay", "--json"])
+            .arg(file.path())
             .output()
             .with_context(|| format!("cannot run {}", collector.display()))?;
-        text.wait()?;
         ensure!(
             output.status.success(),
-            "{}: {}",
-            recording.display(),
+            "{}",
             String::from_utf8_lossy(&output.stderr)
         );
 
@@ -77,7 +86,10 @@ impl Replay {
                 Outcome::Message(message) => replay.messages.push((at_unix_ms, message)),
                 Outcome::Verdict(verdict) => replay.verdicts.push((at_unix_ms, verdict)),
                 Outcome::Forecast(forecast) => replay.forecasts.push((at_unix_ms, forecast)),
-                Outcome::End { unanswered } => replay.unanswered = unanswered,
+                Outcome::End { unanswered, faults } => {
+                    replay.unanswered = unanswered;
+                    replay.last_faults = faults;
+                }
             }
         }
         Ok(replay)
@@ -122,4 +134,36 @@ impl Replay {
 fn last_between<T: Clone>(items: &[(i64, T)], from: i64, to: i64) -> Option<T> {
     let (_, item) = items.iter().rfind(|(at, _)| (from..=to).contains(at))?;
     Some(item.clone())
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_tests::collector_binary;
+    use serde_json::Value;
+
+    use super::*;
+    use crate::recordings;
+
+    #[test]
+    fn question_without_an_answer_is_unknown_and_counted() {
+        let real = recordings::read("ceph-healthy").unwrap();
+        let mut without_answers = String::new();
+        for line in real.lines() {
+            let mut entry: Value = line.parse().unwrap();
+            if let Some(Value::Array(answers)) =
+                entry.pointer_mut("/input/check/fresh_answers/ceph")
+            {
+                answers.clear();
+            }
+            without_answers += &format!("{entry}\n");
+        }
+
+        for (recording, expected) in [
+            (real, (Answer::Go, 0)),
+            (without_answers, (Answer::Unknown, 2)),
+        ] {
+            let replay = Replay::run(&collector_binary().unwrap(), &recording).unwrap();
+            assert_eq!((replay.verdicts[0].1.answer, replay.unanswered), expected);
+        }
+    }
 }

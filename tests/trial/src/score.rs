@@ -43,7 +43,9 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
     for (event, phase) in record.trial.events.iter().zip(&record.phases) {
         let mut of_event =
             Vec::from_iter(score_forecast(phase.forecast.as_ref(), site, &phase.truth));
-        if !event.is_fault() {
+        if *event == Event::Repair {
+            of_event.extend(score_repair(record, previous, phase));
+        } else if !event.is_fault() {
             of_event.extend(false_alarms(site, &previous.incidents, phase));
         } else if is_observable(event, site, &previous.truth) {
             of_event.extend(score_alerts(event, site, &record.healthy, phase));
@@ -98,7 +100,8 @@ pub(crate) fn detections(record: &Record) -> Vec<Detection> {
         }
 
         // Nothing on a node changes when a server stops.
-        let needs_test = event.is_hidden(site) || matches!(event, Event::StorageStops(_));
+        let needs_test =
+            event.is_hidden(site) || matches!(event, Event::StorageStops(_) | Event::RouterDies);
         let limit_s = if needs_test {
             TESTED_LIMIT_S
         } else {
@@ -151,7 +154,7 @@ fn is_place_of(subject: &Subject, event: &Event, site: &Site, truth: &Truth) -> 
 fn has_only_hidden_faults(record: &Record) -> bool {
     let trial = &record.trial;
     let mut faults = trial
-        .events
+        .events_in_effect()
         .iter()
         .filter(|event| event.is_fault())
         .peekable();
@@ -175,7 +178,7 @@ pub(crate) fn broken_by_action(record: &Record) -> BTreeSet<&Need> {
 
 /// Scores an answer to the trial's question, which need not be the one that Quorate gave.
 pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failure> {
-    let (site, events) = (&record.trial.site, &record.trial.events);
+    let (site, events) = (&record.trial.site, record.trial.events_in_effect());
     let broken = broken_by_action(record);
     let warnings = verdict
         .reasons
@@ -305,6 +308,9 @@ pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool 
     let has_effect = match event {
         Event::Port(_, port) => site.peer_of(port).is_none_or(|peer| reports(peer.node)),
         Event::Node(NodeFault::GatewayLost, node) => before.working.contains(&Need::Gateway(*node)),
+        Event::RouterDies => site
+            .nodes()
+            .any(|node| before.working.contains(&Need::Gateway(node))),
         Event::Edit(edit, node) if edit.is_cluster_wide() => {
             before.working.contains(&Need::Quorum(*node))
         }
@@ -335,6 +341,39 @@ fn false_alarms(site: &Site, known: &[Incident], phase: &Phase) -> Option<Failur
         FailureKind::FalseAlarm,
         format!("{}: {}", first.rule, first.headline),
     ))
+}
+
+/// A repair must send no alarm. An incident that was sent must last until the repair, and then end.
+fn score_repair(record: &Record, faulty: &Phase, repaired: &Phase) -> Vec<Failure> {
+    let mut failures = Vec::new();
+    if let Some(alarm) = alerts(&record.healthy, repaired).first() {
+        let detail = format!("{} s after the repair: {}", alarm.after_s, alarm.summary);
+        failures.push(Failure::new(FailureKind::FalseAlarm, detail));
+    }
+
+    let sent = Vec::from_iter(
+        record
+            .phases
+            .iter()
+            .flat_map(|phase| alerts(&record.healthy, phase)),
+    );
+    let was_sent =
+        |incident: &&Incident| sent.iter().any(|alarm| incident.has_number(alarm.incident));
+
+    let before = Vec::from_iter(faulty.incidents.iter().filter(was_sent));
+    if let Some(first) = before.first()
+        && before.iter().all(|incident| incident.closed.is_some())
+    {
+        let detail = format!("ended before the repair: {}", first.headline);
+        failures.push(Failure::new(FailureKind::WrongEnd, detail));
+    }
+
+    let mut after = repaired.incidents.iter().filter(was_sent);
+    if let Some(open) = after.find(|incident| incident.closed.is_none()) {
+        let detail = format!("still open after the repair: {}", open.headline);
+        failures.push(Failure::new(FailureKind::WrongEnd, detail));
+    }
+    failures
 }
 
 /// Returns the messages of a phase that report a problem.
@@ -403,6 +442,12 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
     let vlan_node = subject.vlan.as_ref().map(|it| &it.node);
     let is_vlan_on = |node: Node| vlan_node == Some(&node.to_string());
     match event {
+        // The card has two names now, and several cards can change at one boot.
+        Event::Port(PortFault::CardRenamed, port) => {
+            is_node(subject, port.node)
+                || is_interface(subject, port.node, &port.card)
+                || is_interface(subject, port.node, &port.name_after_rename())
+        }
         Event::Port(fault, port) => {
             use PortFault::{Delay, OneWay, PortMute};
             // With two nodes and no lost link, nothing shows at which end the fault is.
@@ -453,7 +498,8 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
         Event::AllPoweredOff | Event::CollectorCutOff => is_lost_cluster,
         Event::QnetdStops => subject.qdevice.is_some(),
         Event::StorageStops(name) | Event::Server(_, name) => is_storage(subject, name),
-        Event::Harmless(_) => false,
+        Event::RouterDies => subject.gateway.is_some(),
+        Event::Harmless(_) | Event::Repair => false,
     }
 }
 

@@ -16,7 +16,7 @@ use crate::score::Failure;
 
 const RESULTS: &str = "docs/measured/trials.json";
 const PAGE: &str = "docs/scoreboard.md";
-const COLUMNS: [(FailureKind, &str); 7] = [
+const COLUMNS: [(FailureKind, &str); 8] = [
     (FailureKind::WrongGo, "wrong GO"),
     (FailureKind::NeedlessRefusal, "needless refusal"),
     (FailureKind::Missed, "missed"),
@@ -24,6 +24,7 @@ const COLUMNS: [(FailureKind, &str); 7] = [
     (FailureKind::FalseAlarm, "false alarm"),
     (FailureKind::ExtraMessages, "extra messages"),
     (FailureKind::WrongForecast, "wrong forecast"),
+    (FailureKind::WrongEnd, "wrong end"),
 ];
 const INTRODUCTION: &str = "# Scoreboard
 

@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 use site::Event;
 
 use crate::ceph_cost;
@@ -16,6 +16,8 @@ use crate::sandbox::{OUTPUT, RECORD_FILE, TRIAL_FILE, Task};
 
 /// How long Quorate has to report a fault, and how long a healthy site must stay quiet.
 const LISTEN: Duration = Duration::from_secs(120);
+/// The same in a trial with a repair, for the fault and again for its end.
+const LISTEN_WITH_REPAIR: Duration = Duration::from_secs(240);
 /// How long Quorate sees the healthy site before the first event.
 const LEAD_IN: Duration = Duration::from_secs(20);
 /// How long a saved network change exists before the question.
@@ -79,7 +81,7 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
     };
     for event in trial.events.iter().skip(phases.len()) {
         progress(&event.to_string());
-        phases.push(play(rig, quorate, event)?);
+        phases.push(play(rig, quorate, &trial, event, &healthy.truth)?);
     }
 
     let action = &trial.action;
@@ -118,7 +120,13 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
 }
 
 /// Asks for a forecast of the event, injects it, and listens.
-fn play(rig: &mut Rig, quorate: &Quorate, event: &Event) -> Result<Phase> {
+fn play(
+    rig: &mut Rig,
+    quorate: &Quorate,
+    trial: &Trial,
+    event: &Event,
+    healthy: &Truth,
+) -> Result<Phase> {
     let forecast = quorate.forecast_event(rig, event)?;
     let start = Instant::now();
     rig.inject(event)?;
@@ -126,12 +134,18 @@ fn play(rig: &mut Rig, quorate: &Quorate, event: &Event) -> Result<Phase> {
     // A fault that only frames show is known once they have run.
     let test_began = Instant::now();
     quorate.test_frames(rig)?;
-    let window = LISTEN + test_began.elapsed();
+    let window = match trial.events.contains(&Event::Repair) {
+        true => LISTEN_WITH_REPAIR,
+        false => LISTEN,
+    };
+    let phase = listen(rig, quorate, start, window + test_began.elapsed())?;
 
-    Ok(Phase {
-        forecast,
-        ..listen(rig, quorate, start, window)?
-    })
+    if *event == Event::Repair
+        && let Some(need) = phase.truth.harmed_since(healthy).next()
+    {
+        bail!("the repair did not restore this: {need}");
+    }
+    Ok(Phase { forecast, ..phase })
 }
 
 /// Collects the messages until `window` after `start`, and measures the site at the end.

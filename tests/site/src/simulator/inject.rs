@@ -83,8 +83,13 @@ impl Simulator {
                 Harmless::Maintenance(_)
                 | Harmless::RebootScheduled(_)
                 | Harmless::Ifreload(_)
-                | Harmless::SwitchFailover(_),
+                | Harmless::SwitchFailover(_)
+                | Harmless::Broadcasts(_)
+                | Harmless::Transfer(_)
+                | Harmless::ByHand(_),
             )
+            | Event::RouterDies
+            | Event::Repair
             | Event::CablesSwapped(..)
             | Event::Server(..)
             | Event::FromStart(_)
@@ -104,7 +109,14 @@ impl Simulator {
             }
             PortFault::OneWay => self.switch_port(port)?.sends = false,
             PortFault::JumboDropped => self.switch_port(port)?.max_bytes = 1_500,
-            PortFault::PacketLoss | PortFault::Loss5 | PortFault::Loss20 | PortFault::Delay => {
+            PortFault::PacketLoss
+            | PortFault::Loss5
+            | PortFault::Loss20
+            | PortFault::Delay
+            | PortFault::Stalls
+            | PortFault::Policed
+            | PortFault::CardResets
+            | PortFault::CardRenamed => {
                 return Err(NotSimulated.into());
             }
         }
@@ -136,7 +148,10 @@ impl Simulator {
                 let gateway = gateway.context("the site has no gateway")?.parse()?;
                 self.paths.blocked.insert((node, gateway));
             }
-            NodeFault::CorosyncFrozen | NodeFault::PmxcfsHangs | NodeFault::DuplicateAddress => {
+            NodeFault::CorosyncFrozen
+            | NodeFault::PmxcfsHangs
+            | NodeFault::DuplicateAddress
+            | NodeFault::OsdKilled => {
                 return Err(NotSimulated.into());
             }
         }

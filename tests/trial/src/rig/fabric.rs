@@ -26,6 +26,8 @@ pub(super) struct Fabric {
     /// The interfaces whose cable is pulled.
     pulled: BTreeSet<String>,
     dead_switches: BTreeSet<String>,
+    /// The cards that have another name in their node.
+    pub(super) renamed: BTreeSet<Port>,
 }
 
 /// Returns the name of the interface at the far end of a card's cable.
@@ -50,6 +52,7 @@ impl Fabric {
             switch_ports: BTreeMap::new(),
             pulled: BTreeSet::new(),
             dead_switches: BTreeSet::new(),
+            renamed: BTreeSet::new(),
         };
         fabric
             .machine
@@ -233,7 +236,7 @@ impl Fabric {
         let name = node.to_string();
         let machine = Machine::new(self.machine.container.node(&name)?, &name);
         for (port, _) in self.site.ports().filter(|(port, _)| port.node == node) {
-            move_card(&self.machine, &parked(&port), &machine, &port.card)?;
+            self.insert_card(&port, &machine)?;
         }
         Ok(machine)
     }
@@ -241,10 +244,31 @@ impl Fabric {
     /// Takes a node's cards back, and ends its container.
     pub(super) fn power_off(&self, node: Node, machine: Machine) -> Result<()> {
         for (port, _) in self.site.ports().filter(|(port, _)| port.node == node) {
-            move_card(&machine, &port.card, &self.machine, &parked(&port))?;
+            self.remove_card(&port, &machine)?;
         }
         drop(machine);
         Ok(())
+    }
+
+    pub(super) fn insert_card(&self, port: &Port, node: &Machine) -> Result<()> {
+        move_card(&self.machine, &parked(port), node, &self.name_in_node(port))
+    }
+
+    pub(super) fn remove_card(&self, port: &Port, node: &Machine) -> Result<()> {
+        move_card(node, &self.name_in_node(port), &self.machine, &parked(port))
+    }
+
+    fn name_in_node(&self, port: &Port) -> String {
+        match self.renamed.contains(port) {
+            true => port.name_after_rename(),
+            false => port.card.clone(),
+        }
+    }
+
+    /// Plugs all cables in, and switches all switches on. Takes effect with [`Self::update_links`].
+    pub(super) fn reconnect(&mut self) {
+        self.pulled.clear();
+        self.dead_switches.clear();
     }
 
     /// Pulls the cable at this interface. Takes effect with [`Self::update_links`].

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use quorate_tests::boot;
-use site::{Event, Harmless, Node, NodeFault, Port, PortFault, Site, SwitchFault};
+use site::{Event, Harmless, Mistake, Node, NodeFault, Port, PortFault, Site, SwitchFault};
 
 use super::fabric::{far_end, link_end};
+use super::machine::Machine;
 use super::node::PENDING_INTERFACES;
 use super::{Rig, quorate};
 use crate::action::Action;
@@ -23,9 +24,20 @@ for bridge in $(ip -brief link show type bridge | cut -d ' ' -f 1); do
   ip link set $bridge type bridge fdb_flush
 done";
 
+/// A stalling port passes nothing, and then works, for these times.
+const STALL_S: (u32, u32) = (8, 49);
+const CARD_RESET_TIME: Duration = Duration::from_secs(2);
+const NODE_BOOT_TIME: Duration = Duration::from_secs(15);
+/// Sends 70 broadcasts a second, with the EtherType for experiments, on the interface with this index.
+const BROADCAST: &str = r#"perl -e 'socket S, 17, 3, 0 or die $!; $to = pack "S n i x12", 17, 0, shift;
+while (1) { send S, pack("H*x76", "ffffffffffff02000000bc0188b5"), 0, $to; select undef, undef, undef, 1 / 70 }'"#;
+/// Accepts one stream on a port for migrations, and discards it.
+const RECEIVE_STREAM: &str = r#"perl -MIO::Socket::IP -e '$stream = IO::Socket::IP->new(LocalHost => "::", LocalPort => 60000, V6Only => 0, Listen => 1)->accept;
+1 while sysread $stream, $_, 65536'"#;
+
 /// The priorities of the filters on a switch port.
 const FAULT_FILTER: u32 = 1;
-const FAILOVER_FILTER: u32 = 2;
+const PAUSE_FILTER: u32 = 2;
 const BOTH_WAYS: [&str; 2] = ["ingress", "egress"];
 
 /// The frames that a switch port drops.
@@ -108,12 +120,12 @@ fn drop_some(fault: PortFault, ports: &[String]) -> Result<String> {
 }
 
 /// Returns the commands that make switch ports pass nothing for a moment.
-fn fail_over(ports: &[String]) -> String {
-    let mut script = drop_frames(FAILOVER_FILTER, ports, &BOTH_WAYS, Frames::All);
-    script += &format!("sleep {SWITCH_FAILOVER_S}\ntc -batch - <<END\n");
+fn pause(ports: &[String], seconds: u32) -> String {
+    let mut script = drop_frames(PAUSE_FILTER, ports, &BOTH_WAYS, Frames::All);
+    script += &format!("sleep {seconds}\ntc -batch - <<END\n");
     for port in ports {
         for direction in BOTH_WAYS {
-            script += &format!("filter delete dev {port} {direction} prio {FAILOVER_FILTER}\n");
+            script += &format!("filter delete dev {port} {direction} prio {PAUSE_FILTER}\n");
         }
     }
     script + "END\n"
@@ -155,11 +167,7 @@ impl Rig {
             Event::SwitchLinkCut(one, other) => self.pull(link_end(one, other))?,
             Event::Node(fault, node) => self.inject_node_fault(*fault, *node)?,
             Event::Mistake(node, name) => {
-                let mistake = self
-                    .site
-                    .mistakes
-                    .get(name)
-                    .context("the site has no such mistake")?;
+                let mistake = self.mistake(name)?;
                 self.node(*node)?
                     .run(&self.site.fill(&mistake.command, *node))?;
             }
@@ -175,10 +183,69 @@ impl Rig {
                 .host_with(self.site.qnetd.as_deref())?
                 .run("pkill -x corosync-qnetd")?,
             Event::StorageStops(name) => self.stop_storage(name)?,
+            Event::RouterDies => self.router()?.run("ip link set uplink down")?,
             Event::Harmless(event) => self.inject_harmless(event)?,
+            Event::Repair => {
+                for fault in std::mem::take(&mut self.faults).iter().rev() {
+                    self.repair(fault)?;
+                }
+            }
+        }
+
+        if event.is_fault() && !matches!(event, Event::FromStart(_)) {
+            self.faults.push(event.clone());
         }
         self.proxmox.invalidate();
         Ok(())
+    }
+
+    fn repair(&mut self, fault: &Event) -> Result<()> {
+        match fault {
+            Event::Port(PortFault::CableCut, _)
+            | Event::SwitchLinkCut(..)
+            | Event::Switch(SwitchFault::Dies, _) => {
+                self.fabric.reconnect();
+                self.update_links()
+            }
+            Event::Port(PortFault::CardResets, port) => self.reload_network(port.node),
+            Event::Port(PortFault::CardRenamed, port) => {
+                self.fabric.renamed.remove(port);
+                let (new, old) = (port.name_after_rename(), &port.card);
+                self.node(port.node)?
+                    .run(&format!("ip link set {new} name {old}"))?;
+                self.reload_network(port.node)
+            }
+            Event::Port(PortFault::Stalls, port) => self
+                .fabric
+                .machine
+                .run(&format!("touch /run/repaired-{}", far_end(port))),
+            Event::Port(PortFault::Policed | PortFault::OneWay | PortFault::Delay, port) => self
+                .fabric
+                .machine
+                .run(&format!("tc qdisc delete dev {} root", far_end(port))),
+            Event::Port(fault, port) if fault.is_loss() => self
+                .fabric
+                .machine
+                .run(&format!("tc qdisc delete dev {} clsact", far_end(port))),
+            Event::Node(NodeFault::PowerOff, node) => self.boot(*node),
+            Event::RouterDies => self.router()?.run("ip link set uplink up"),
+            Event::Mistake(node, name) => match &self.mistake(name)?.repair {
+                Some(command) => self.node(*node)?.run(&self.site.fill(command, *node)),
+                None => self.reload_network(*node),
+            },
+            _ => bail!("the rig cannot repair {fault}; add that to tests/trial/src/rig/inject.rs"),
+        }
+    }
+
+    fn mistake(&self, name: &str) -> Result<&Mistake> {
+        self.site
+            .mistakes
+            .get(name)
+            .context("the site has no such mistake")
+    }
+
+    fn router(&self) -> Result<&Machine> {
+        self.host_with(self.site.gateway.as_deref())
     }
 
     fn inject_port_fault(&mut self, fault: PortFault, port: &Port) -> Result<()> {
@@ -200,6 +267,27 @@ impl Rig {
                 drop_some(fault, &[far])?
             }
             PortFault::Delay => format!("tc qdisc replace dev {far} root netem delay 40ms"),
+            PortFault::Policed => {
+                format!("tc qdisc replace dev {far} root tbf rate 5mbit burst 64k limit 10k")
+            }
+            PortFault::Stalls => {
+                let (stalled_s, working_s) = STALL_S;
+                let stall = pause(std::slice::from_ref(&far), stalled_s);
+                format!(
+                    "until rm /run/repaired-{far} 2>/dev/null; do\n{stall}sleep {working_s}\ndone &"
+                )
+            }
+            PortFault::CardResets => {
+                self.fabric.remove_card(port, self.node(port.node)?)?;
+                self.idle(CARD_RESET_TIME)?;
+                return self.fabric.insert_card(port, self.node(port.node)?);
+            }
+            PortFault::CardRenamed => {
+                self.shut_down(port.node)?;
+                self.idle(NODE_BOOT_TIME)?;
+                self.fabric.renamed.insert(port.clone());
+                return self.boot(port.node);
+            }
             // A switch has one MTU for all ports of a group.
             PortFault::JumboDropped => drop_some(fault, &[self.fabric.bridge_port(port)])?,
         };
@@ -250,7 +338,6 @@ impl Rig {
 
     fn inject_node_fault(&mut self, fault: NodeFault, node: Node) -> Result<()> {
         let address = self.site.fill(&self.site.address, node);
-        let gateway = self.site.gateway.clone();
         match fault {
             NodeFault::PowerOff => self.power_off(node),
             NodeFault::CorosyncKilled => self.node(node)?.run("pkill -KILL -x corosync"),
@@ -263,12 +350,13 @@ impl Rig {
                 self.node(node)?.run(HANG_PMXCFS)
             }
             NodeFault::AgentKilled => self.node(node)?.run("pkill -KILL -x quorate-agent"),
+            NodeFault::OsdKilled => self.node(node)?.run("pkill -KILL -x ceph-osd"),
             // With the reverse-path filter, the gateway also ignores the node's ARP requests.
-            NodeFault::GatewayLost => self.host_with(gateway.as_deref())?.run(&format!(
+            NodeFault::GatewayLost => self.router()?.run(&format!(
                 "sysctl -qw net.ipv4.conf.all.rp_filter=1\nip route add blackhole {address}"
             )),
             // The other machine announces the address again and again, as one in use would.
-            NodeFault::DuplicateAddress => self.host_with(gateway.as_deref())?.run(&format!(
+            NodeFault::DuplicateAddress => self.router()?.run(&format!(
                 "sysctl -qw net.ipv4.conf.uplink.arp_notify=1 net.ipv6.conf.uplink.ndisc_notify=1
                  ip address add {address} dev uplink
                  mac=$(cat /sys/class/net/uplink/address)
@@ -290,7 +378,7 @@ impl Rig {
             Harmless::Ifreload(node) => self.reload_network(*node),
             Harmless::SwitchFailover(switch) => {
                 let ports = self.fabric.ports_of(switch);
-                self.fabric.machine.run(&fail_over(&ports))
+                self.fabric.machine.run(&pause(&ports, SWITCH_FAILOVER_S))
             }
             Harmless::Maintenance(node) => {
                 let answer = quorate::ask(
@@ -308,7 +396,37 @@ impl Rig {
             Harmless::RebootScheduled(node) => {
                 boot::schedule_reboot(&self.node(*node)?.container, 3_600)
             }
+            Harmless::Broadcasts(switch) => {
+                let bridge = self.fabric.bridge(switch);
+                let index = format!("$(ip -oneline link show {bridge} | cut -d : -f 1)");
+                self.fabric.machine.start(&format!("{BROADCAST} {index}"))
+            }
+            Harmless::Transfer(port) => self.start_transfer(port),
+            Harmless::ByHand(what) => bail!("only a person can do this: {what}"),
         }
+    }
+
+    /// Starts a stream from the next node. The switch port is slow, so that little traffic fills it.
+    fn start_transfer(&self, port: &Port) -> Result<()> {
+        let (receiver, card) = (self.node(port.node)?, &port.card);
+        let addresses = receiver.output(&format!(
+            "master=$(readlink /sys/class/net/{card}/master || echo {card})
+             ip -brief address show dev ${{master##*/}} scope global"
+        ))?;
+        let address = addresses
+            .split_whitespace()
+            .nth(2)
+            .context("the card has no address")?;
+        receiver.start(RECEIVE_STREAM)?;
+
+        self.fabric.machine.run(&format!(
+            "tc qdisc replace dev {} root tbf rate 20mbit burst 10k latency 8ms",
+            far_end(port)
+        ))?;
+        self.node(self.site.next(port.node))?.start(&format!(
+            "timeout 100 bash -c 'until cat /dev/zero >/dev/tcp/{}/60000; do sleep 1; done'",
+            site::without_prefix(address)
+        ))
     }
 
     fn stop_storage(&self, name: &str) -> Result<()> {

@@ -28,7 +28,7 @@ use fabric::Fabric;
 use machine::Machine;
 use proxmox::Proxmox;
 pub(crate) use quorate::Quorate;
-use site::{Guest, Node, Site};
+use site::{Event, Guest, Node, Site};
 
 /// The limit for anything that takes seconds on an idle machine.
 const TIMEOUT: Duration = Duration::from_secs(300);
@@ -46,6 +46,8 @@ pub(crate) struct Rig {
     frozen: BTreeSet<Node>,
     /// The HA guests that could not leave the node that is rebooting.
     failed_moves: BTreeSet<usize>,
+    /// The faults that are not repaired yet.
+    faults: Vec<Event>,
     proxmox: Proxmox,
     /// The last field, because dropping it ends all other containers.
     fabric: Fabric,
@@ -66,6 +68,7 @@ impl Rig {
             guest_sockets: BTreeMap::new(),
             frozen: BTreeSet::new(),
             failed_moves: BTreeSet::new(),
+            faults: Vec::new(),
             proxmox: Proxmox::new(site)?,
             fabric: Fabric::build(site)?,
         };

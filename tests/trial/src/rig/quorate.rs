@@ -9,7 +9,7 @@ use quorate_tests::{Hook, Reply};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use site::{Event, Node, NodeFault, PortFault, SwitchFault};
+use site::{Event, Harmless, Node, NodeFault, PortFault, SwitchFault};
 
 use super::Rig;
 use super::machine::{Machine, output_of};
@@ -340,11 +340,14 @@ fn thresholds(events: &[Event]) -> String {
         }
     }
 
-    // Without any fault, user-mode Linux already has a latency of several milliseconds.
-    let latency_us = if faults.contains(&PortFault::Delay) {
-        15_000
+    let is_transfer = |event: &Event| matches!(event, Event::Harmless(Harmless::Transfer(_)));
+    let latency = if faults.contains(&PortFault::Delay) {
+        // Without any fault, user-mode Linux already has a latency of several milliseconds.
+        "latency_warning_us = 15000\nlatency_critical_us = 15000\n"
+    } else if events.iter().any(is_transfer) {
+        ""
     } else {
-        60_000_000
+        "latency_warning_us = 60000000\nlatency_critical_us = 60000000\n"
     };
     let retransmits = if faults.iter().any(|fault| fault.is_loss()) {
         ""
@@ -352,7 +355,7 @@ fn thresholds(events: &[Event]) -> String {
         "retransmits = 1000000\n"
     };
     format!(
-        "[thresholds]\nlatency_warning_us = {latency_us}\nlatency_critical_us = {latency_us}\n\
+        "[thresholds]\n{latency}\
          cpu_pressure_percent = 101\nio_pressure_percent = 101\nmemory_pressure_percent = 101\n\
          clock_skew_ms = 60000\n{retransmits}"
     )

@@ -73,6 +73,7 @@ fn alert(phase: &mut Phase, subject: Subject, severity: Severity) {
         subject,
         severity,
         headline: String::new(),
+        closed: None,
         guests: Vec::new(),
         former_numbers: Vec::new(),
         findings: Vec::new(),
@@ -328,4 +329,31 @@ fn cut_off_guest_sets_a_time_limit() {
         assert_eq!(detection.limit_s, Some(limit_s));
         assert_eq!(detection.is_in_time(), is_in_time);
     }
+}
+
+#[test]
+fn repair_ends_the_incident_quietly() {
+    let mut right = record(
+        "separate",
+        &["loss-20 pve-02/nic2", "repair"],
+        "reboot pve-01",
+    );
+    let port = interface("pve-02", "nic2");
+    alert(&mut right.phases[0], port.clone(), Severity::Critical);
+    right.phases[1].incidents = right.phases[0].incidents.clone();
+    assert_eq!(kinds(&right), [FailureKind::WrongEnd], "it never ends");
+
+    right.phases[1].incidents[0].closed = Some(String::new());
+    assert_eq!(kinds(&right), []);
+
+    let mut early = right.clone();
+    early.phases[0].incidents[0].closed = Some(String::new());
+    assert_eq!(kinds(&early), [FailureKind::WrongEnd]);
+
+    let mut relapse = right.clone();
+    relapse.phases[1].messages = right.phases[0].messages.clone();
+    assert_eq!(kinds(&relapse), [FailureKind::FalseAlarm]);
+
+    let stale_warning = verdict_failure(&right, Answer::Warn, &[port]);
+    assert_eq!(stale_warning, Some(FailureKind::NeedlessRefusal));
 }
