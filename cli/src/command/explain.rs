@@ -51,11 +51,11 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn render_rule_list() -> String {
-    let widest = rule::ALL.iter().map(|rule| rule.name.len()).max();
+    let widest = rule::all().map(|rule| rule.name.len()).max();
     let name_width = widest.unwrap_or_default();
 
     let mut text = String::new();
-    for rule in rule::ALL {
+    for rule in rule::all() {
         let line = format!("{:name_width$}  {}", rule.name, rule.title());
         text += &terminal::wrap(&line, name_width + 2, Some(terminal::table_width()));
     }
@@ -120,7 +120,7 @@ fn is_prose(line: &str) -> bool {
 /// Returns the rule names that resemble `name`, as suggestions for a typo.
 fn similar_names(name: &str) -> Vec<&'static str> {
     let mut similar: Vec<(f64, &'static str)> = Vec::new();
-    for rule in rule::ALL {
+    for rule in rule::all() {
         let similarity = strsim::jaro_winkler(rule.name, name);
         if similarity >= MIN_SIMILARITY {
             similar.push((similarity, rule.name));
@@ -158,7 +158,7 @@ mod tests {
     fn unknown_rule_suggests_similar_names() {
         let error = render_rule_page("bond-degradd").unwrap_err().to_string();
         expect_test::expect![[
-            r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-aggregators-differ"#
+            r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-down"#
         ]]
         .assert_eq(&error);
         let error = render_rule_page("xyz").unwrap_err().to_string();
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn every_rule_is_listed_and_has_a_help_page() {
-        for rule in rule::ALL {
+        for rule in rule::all() {
             assert!(render_rule_list().contains(rule.name));
             assert!(
                 render_rule_page(rule.name)

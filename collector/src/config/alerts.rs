@@ -241,7 +241,7 @@ fn parse_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
 fn parse_rule_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     let patterns = parse_patterns(value)?;
     for pattern in &patterns {
-        if !rule::ALL.iter().any(|rule| pattern.matches(rule.name)) {
+        if !rule::all().any(|rule| pattern.matches(rule.name)) {
             return Err(format!(
                 "has the unknown rule {:?}: `quorate explain` lists all rules",
                 pattern.to_string()

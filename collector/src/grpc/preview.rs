@@ -51,7 +51,8 @@ impl Preview<'_> {
             });
         }
 
-        let health = self.declared.scene(&self.view.seen, self.now).health();
+        let scene = self.declared.scene(&self.view.seen, self.now);
+        let health = scene.health();
         for (id, switch) in health.topology().switches {
             take_downs.push(TakeDown {
                 answer: self.judge(Request {

@@ -424,7 +424,7 @@ pub(crate) fn cluster_status(
         nodes: view
             .nodes
             .iter()
-            .map(|(name, node)| node_status(&health, name, node, now))
+            .map(|(name, node)| node_status(health, name, node, now))
             .collect(),
         incidents: incidents(view, request.with_closed_incidents, now),
         overview: request.with_overview.then(|| overview(&scene, &view.found)),
@@ -441,7 +441,7 @@ pub(crate) fn cluster_status(
         ledger_error,
         receivers: receivers::receiver_messages(receivers, view),
         undelivered_alerts: receivers::undelivered_count(view),
-        ..cluster_health(&health)
+        ..cluster_health(health)
     }
 }
 

@@ -290,7 +290,7 @@ mod tests {
         let mut steps = PendingSteps::after(&LedgerState::default());
         let said = || IncidentDetails::new(Severity::Critical, "no quorum");
         let (rule, why) = (
-            judge::rule::bond::bond_degraded::RULE,
+            judge::rule::faults::BOND_DEGRADED,
             CloseReason::NotFoundAnyMore,
         );
         for id in 1..=MAX_WAITING_STEPS as u64 {

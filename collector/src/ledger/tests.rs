@@ -75,7 +75,7 @@ fn opened(number: u64) -> IncidentTransition {
         place: alerts::incident::Place::first(number),
         at_unix_ms: 5_000,
         step: IncidentStep::Opened {
-            rule: judge::rule::bond::bond_degraded::RULE,
+            rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Guest(u32::try_from(number).unwrap()),
             said,
         },

@@ -32,7 +32,7 @@ pub(crate) const SAMPLES: &[Sample] = &[
     (rule::network::switch_down::RULE, switch_down),
     (rule::corosync::corosync_node_left::RULE, node_down),
     (rule::corosync::corosync_quorum_lost::RULE, quorum_lost),
-    (rule::bond::bond_degraded::RULE, bond_degraded),
+    (rule::faults::BOND_DEGRADED, bond_degraded),
 ];
 
 pub(crate) fn switch_down() -> Message {
@@ -97,7 +97,7 @@ pub(crate) fn bond_degraded() -> Message {
         quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
         evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
         ..sample_message(
-            rule::bond::bond_degraded::RULE,
+            rule::faults::BOND_DEGRADED,
             "bond0 of pve-04",
             Severity::Warning,
             Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),

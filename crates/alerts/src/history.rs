@@ -249,7 +249,7 @@ mod tests {
             step,
         };
         let opened = step(IncidentStep::Opened {
-            rule: judge::rule::bond::bond_degraded::RULE,
+            rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Cluster,
             said: details.clone(),
         });

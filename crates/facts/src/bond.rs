@@ -63,6 +63,32 @@ pub struct BondPort {
 }
 
 impl BondPort {
+    /// Creates a port of which nothing else is known.
+    pub fn new(name: IfaceName) -> Self {
+        Self {
+            name,
+            mii_status: None,
+            speed_mbps: None,
+            duplex: None,
+            failures: None,
+            aggregator_id: None,
+            partner_mac: None,
+            actor_churn: None,
+            partner_churn: None,
+            actor_port_state: None,
+            partner_port_state: None,
+        }
+    }
+
+    /// Whether the switch asks for an LACP frame every second. `None` for a port without a partner, which
+    /// shows default values.
+    pub fn has_fast_partner(&self) -> Option<bool> {
+        const SHORT_TIMEOUT: u32 = 2;
+
+        let state = self.partner_port_state?;
+        is_passing(state).then_some(state & SHORT_TIMEOUT != 0)
+    }
+
     /// Whether the link is up. An unknown state counts as not up.
     pub fn is_up(&self) -> bool {
         self.mii_status == Some(MiiStatus::Up)

@@ -3,7 +3,9 @@
 //! This crate has no I/O, clock, async or randomness. `docs/development/invariants.md` lists the invariants.
 
 pub mod cluster;
+mod detect;
 pub mod element;
+pub mod fault;
 pub mod ha_rules;
 pub mod pattern;
 pub mod purpose;
@@ -14,3 +16,5 @@ pub mod topology;
 pub mod trend;
 pub mod unknown_name;
 pub mod whatif;
+pub mod words;
+pub mod world;

@@ -1,7 +1,6 @@
 //! Findings: the problems that rules detect, each with its subject, description and evidence.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,27 +16,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::Harm;
 
-/// The severity of a finding.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Severity {
-    /// Worth knowing, but notifies nobody.
-    Info,
-    /// Something is worse than it should be; nothing has stopped.
-    Warning,
-    /// Guests, quorum or a node are lost, or the next failure loses them.
-    Critical,
-}
-
-impl fmt::Display for Severity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Info => "info",
-            Self::Warning => "warning",
-            Self::Critical => "critical",
-        })
-    }
-}
+pub use health::state::Severity;
 
 /// One reading that a finding is based on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

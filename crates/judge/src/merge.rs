@@ -391,7 +391,7 @@ mod tests {
     #[test]
     fn every_rule_merges_into_one_line() {
         let mut checked = 0;
-        for rule in rule::ALL {
+        for rule in rule::all() {
             for example in rule.page.lines().filter_map(|line| line.strip_prefix("> ")) {
                 let Some(at) = example.find("pve-0") else {
                     continue;
@@ -410,6 +410,6 @@ mod tests {
                 checked += 1;
             }
         }
-        assert!(checked > rule::ALL.len() / 3, "only {checked} examples");
+        assert!(checked > rule::all().count() / 3, "only {checked} examples");
     }
 }

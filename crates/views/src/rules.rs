@@ -31,8 +31,8 @@ impl Page for RulesPage<'_> {
 }
 
 impl RulesPage<'_> {
-    fn all(&self) -> &'static [RuleId] {
-        rule::ALL
+    fn all(&self) -> Vec<RuleId> {
+        rule::all().collect()
     }
 
     /// Renders a rule's Markdown page as HTML, without any raw HTML that it contains.

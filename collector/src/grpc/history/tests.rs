@@ -85,7 +85,7 @@ impl HistoryFixture {
             ..IncidentDetails::new(Severity::Warning, format!("about {of}"))
         };
         let step = IncidentStep::Opened {
-            rule: judge::rule::bond::bond_degraded::RULE,
+            rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Node(node(of)),
             said,
         };

@@ -107,7 +107,7 @@ fn alert_stays_pending_until_delivered() {
     let message = &alerts.pending().next().unwrap().message;
     expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"]
         .assert_eq(&message.text.to_string());
-    expect!["pve-01: eno2: MII status down"].assert_eq(&message.evidence.join("\n"));
+    expect!["pve-01: bond0: eno2 is down"].assert_eq(&message.evidence.join("\n"));
     assert_eq!(
         message.link,
         format!(
@@ -273,7 +273,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
     let open = view.incidents.open();
-    let open = open.filter(|open| open.rule == judge::rule::bond::bond_degraded::RULE);
+    let open = open.filter(|open| open.rule == judge::rule::faults::BOND_DEGRADED);
     open.map(|open| open.place.incident).collect()
 }
 

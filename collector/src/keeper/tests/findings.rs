@@ -9,7 +9,7 @@ use super::*;
 const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up"},
     {"name":"eno2","mii_status":"down"}]}]"#;
-use judge::rule::bond::bond_degraded::RULE;
+use judge::rule::faults::BOND_DEGRADED as RULE;
 /// A wait long enough for a finding to open an incident and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;
 /// A wait long enough for an incident to be sent to the ledger, but not for the ledger to be read

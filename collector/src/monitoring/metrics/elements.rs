@@ -10,13 +10,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
+use facts::name::IfaceName;
 use facts::report::Facts as _;
 use health::cluster::Node;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::Health;
-use health::state::bond::bond_names;
 use health::topology::is_port;
+use health::world::Bond;
 
 use super::snapshot::{ClusterElements, ClusterMetrics, ElementSample, Labels};
 use crate::declarations::Declarations;
@@ -64,9 +65,10 @@ impl ElementReader {
                 break;
             }
 
-            let health = declared.scene(&cluster.view.seen, cluster.now).health();
+            let scene = declared.scene(&cluster.view.seen, cluster.now);
+            let health = scene.health();
             let mut pass = ClusterPass {
-                health: &health,
+                health,
                 cluster: &cluster.view.cluster,
                 last_exported: &mut self.last_exported,
                 now,
@@ -103,7 +105,7 @@ impl ClusterPass<'_, '_> {
             self.add("", &element, &BTreeMap::new());
         }
 
-        for node in health.enrolled() {
+        for node in health.world.enrolled() {
             let kinds = interface_kinds(node);
             let mut guests = Vec::new();
             for element in health.elements_of(&node.name) {
@@ -119,7 +121,7 @@ impl ClusterPass<'_, '_> {
 
     /// Samples the state and the measurements of one element, if it has a series and fits the
     /// limits.
-    fn add(&mut self, node: &str, element: &Element, kinds: &InterfaceKinds<'_>) {
+    fn add(&mut self, node: &str, element: &Element, kinds: &InterfaceKinds) {
         let Some(labels) = labels_of(element, kinds) else {
             return;
         };
@@ -172,25 +174,25 @@ impl ClusterPass<'_, '_> {
 }
 
 /// The kind of each port and bond, by its name.
-type InterfaceKinds<'a> = BTreeMap<&'a str, &'static str>;
+type InterfaceKinds = BTreeMap<IfaceName, &'static str>;
 
 /// Finds out which interfaces are ports and which are bonds. Uses the node's last report, so that
 /// its labels stay the same while it is silent.
-fn interface_kinds(node: &Node) -> InterfaceKinds<'_> {
+fn interface_kinds(node: &Node) -> InterfaceKinds {
     let mut kinds = BTreeMap::new();
     for link in node.seen.links().into_iter().flatten() {
         if is_port(link) {
-            kinds.insert(link.name.as_str(), PORT);
+            kinds.insert(link.name.clone(), PORT);
         }
     }
-    for name in bond_names(&node.seen) {
-        kinds.insert(name, BOND);
+    for bond in Bond::all(&node.seen) {
+        kinds.insert(bond.name, BOND);
     }
     kinds
 }
 
 /// Returns the Prometheus labels of an element, or `None` if it has no series of its own.
-fn labels_of(element: &Element, kinds: &InterfaceKinds<'_>) -> Option<Labels> {
+fn labels_of(element: &Element, kinds: &InterfaceKinds) -> Option<Labels> {
     let mut peer = String::new();
     let (kind, name) = match element {
         Element::Cluster => ("quorum", String::new()),
@@ -208,7 +210,7 @@ fn labels_of(element: &Element, kinds: &InterfaceKinds<'_>) -> Option<Labels> {
         Element::Ceph(daemon) => ("ceph-daemon", daemon.clone()),
         Element::Need(_, purpose) => need_labels(purpose),
         Element::Iface(_, name) => {
-            let kind = kinds.get(name.as_str()).copied();
+            let kind = kinds.get(name).copied();
             (kind.unwrap_or("interface"), name.to_string())
         }
         Element::Knet { to, link, .. } => {

@@ -9,7 +9,7 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 use judge::delay::Delay;
 use judge::rule::RuleId;
-use judge::rule::bond::bond_degraded::RULE;
+use judge::rule::faults::BOND_DEGRADED as RULE;
 use site::{Node, Simulator};
 
 use crate::keeper::URGENT_RULE_INTERVAL_MS;

@@ -761,7 +761,7 @@ fn weekly_message_is_sent_even_without_alerts() {
         .after(DAY)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
     let opened = incident::IncidentStep::Opened {
-        rule: judge::rule::bond::bond_degraded::RULE,
+        rule: judge::rule::faults::BOND_DEGRADED,
         subject: bond("pve-02"),
         said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };

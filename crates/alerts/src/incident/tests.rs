@@ -119,12 +119,7 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let node = name("pve-03");
     let subject = health::element::Element::Iface(node.clone(), iface("eno1"));
     let severity = judge::finding::Severity::Warning;
-    let found = finding_of(
-        rule::link::link_flapping::RULE,
-        severity,
-        subject,
-        "eno1 flaps",
-    );
+    let found = finding_of(rule::faults::LINK_FLAPPING, severity, subject, "eno1 flaps");
     let found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
     watched.found_for_s(10, &[found]);
     watched.watch = IncidentWatch::default();
@@ -279,7 +274,7 @@ fn recently_closed_incidents_keep_their_numbers() {
     let details = IncidentDetails::new(Severity::Warning, "it is wrong");
     let mut incidents = Incidents::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
-        let rule = rule::bond::bond_degraded::RULE;
+        let rule = rule::faults::BOND_DEGRADED;
         let subject = Element::Guest(u32::try_from(number).unwrap());
         let details = details.clone();
         let why = CloseReason::NotFoundAnyMore;
@@ -304,7 +299,7 @@ fn recently_closed_incidents_keep_their_numbers() {
         (
             incidents.closed().count(),
             incidents
-                .about(rule::bond::bond_degraded::RULE, &Element::Guest(1))
+                .about(rule::faults::BOND_DEGRADED, &Element::Guest(1))
                 .is_some(),
         )
     };
@@ -337,7 +332,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
         let found = found.with_symptoms([port(of)]);
         Finding {
-            rule: rule::bond::bond_degraded::RULE,
+            rule: rule::faults::BOND_DEGRADED,
             ..found.with_evidence(&name(of), Family::Bonds, "down")
         }
     };
@@ -495,11 +490,8 @@ fn flood_from_one_node_takes_only_its_own_share() {
         open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
             .count()
     };
-    assert_eq!(
-        count(rule::bond::bond_no_monitoring::RULE, "pve-01"),
-        MAX_OPEN
-    );
-    assert_eq!(count(rule::bond::bond_no_monitoring::RULE, "pve-02"), 1);
+    assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-01"), MAX_OPEN);
+    assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-02"), 1);
     assert_eq!(count(rule::corosync::corosync_node_left::RULE, "pve-03"), 1);
 }
 
@@ -562,7 +554,7 @@ fn disagreement_is_an_incident_after_five_minutes() {
 
 #[test]
 fn every_rule_that_needs_a_witness_waits_for_one() {
-    for &id in rule::ALL {
+    for id in rule::all() {
         let needs_quorum = id.input == RuleInput::Quorate;
         if !needs_quorum && id.input != RuleInput::Guests {
             continue;
@@ -641,7 +633,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
     let mut watched = Watched::healthy();
     let node = name("pve-03");
     let subject = Element::Iface(node.clone(), iface("bond0"));
-    let rule = rule::bond::bond_speeds_differ::RULE;
+    let rule = rule::faults::LINK_SLOW;
     let found = finding_of(rule, Severity::Warning, subject, "the speeds differ");
     watched.found_for_s(5, &[found.with_evidence(&node, Family::Bonds, "speeds")]);
 

@@ -173,7 +173,7 @@ impl<'a> BondParser<'a> {
         }
 
         let name = IfaceName::new(name).map_err(|bad| BadLine::new(line, bad.to_string()))?;
-        self.bond.slaves.push(empty_port(name));
+        self.bond.slaves.push(BondPort::new(name));
         self.section = BondSection::Port;
         Ok(())
     }
@@ -380,22 +380,6 @@ fn empty_bond(name: IfaceName) -> Bond {
         lacp: None,
         partner_mac: None,
         slaves: Vec::new(),
-    }
-}
-
-fn empty_port(name: IfaceName) -> BondPort {
-    BondPort {
-        name,
-        mii_status: None,
-        speed_mbps: None,
-        duplex: None,
-        failures: None,
-        aggregator_id: None,
-        partner_mac: None,
-        actor_churn: None,
-        partner_churn: None,
-        actor_port_state: None,
-        partner_port_state: None,
     }
 }
 

@@ -43,8 +43,10 @@ pub use past::{
     SwitchChassis, TransitionTimes,
 };
 
+use facts::journal::Symptom;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeId, NodeName};
+use facts::network::signal::Signal;
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
@@ -245,6 +247,21 @@ impl<'a> FreshNode<'a> {
 
     pub fn link(&self, name: &IfaceName) -> Option<&Link> {
         self.links()?.iter().find(|link| link.name == *name)
+    }
+
+    /// Judges a port by both its own state and that in its bond.
+    pub fn signal(&self, port: &Link) -> Signal {
+        Signal::combined(port, self.bonds().map_or(&[], Vec::as_slice), self.ovs())
+    }
+
+    /// Returns the signs of trouble in the node's journal that are not over yet, the most
+    /// significant first.
+    pub fn symptoms(&self) -> impl Iterator<Item = &Symptom> {
+        let all = self
+            .journal()
+            .into_iter()
+            .flat_map(|journal| &journal.symptoms);
+        all.filter(|symptom| symptom.until.is_none_or(|until| self.age_ms(until) < 0))
     }
 
     /// Returns the fact of this kind if it is fresh.

@@ -150,6 +150,11 @@ pub struct PortPast {
     /// Damaged frames received: `rx_crc_errors`, or `rx_errors` if the driver reports only that.
     pub damaged: Counter,
     pub tx_errors: Counter,
+    /// All frames, of which those errors are a share.
+    #[serde(default)]
+    pub received: Counter,
+    #[serde(default)]
+    pub sent: Counter,
     pub carrier_changes: Counter,
     /// When a routing daemon last used the port. Its routes vanish with the carrier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -288,6 +293,13 @@ impl PortPast {
         seconds: NonZeroU64,
         now: Now,
     ) {
+        if self.received.samples.is_empty() {
+            self.received.record(was.rx_packets, now);
+            self.sent.record(was.tx_packets, now);
+        }
+        self.received.record(is.rx_packets, now);
+        self.sent.record(is.tx_packets, now);
+
         let at_ms = now.mono_ms;
         let received = is.rx_bytes.saturating_sub(was.rx_bytes);
         let sent = is.tx_bytes.saturating_sub(was.tx_bytes);

@@ -198,7 +198,7 @@ impl Health<'_> {
     /// Returns the monitors and OSDs of a node.
     pub(super) fn ceph_daemons_of(&self, name: &NodeName) -> Vec<Element> {
         let mut elements = Vec::new();
-        for node in witness::of_ceph(&self.nodes, |ceph| ceph.daemons.is_some()) {
+        for node in witness::of_ceph(&self.world.nodes, |ceph| ceph.daemons.is_some()) {
             for daemon in node
                 .ceph()
                 .iter()
@@ -215,7 +215,7 @@ impl Health<'_> {
     /// Applies `judge` to the newest Ceph reports and returns the worst status, so that one node
     /// cannot hide a fault.
     fn worst_ceph_report(&self, judge: impl Fn(&Ceph) -> Status) -> Status {
-        let worst = witness::of_ceph(&self.nodes, |ceph| ceph.health.is_some())
+        let worst = witness::of_ceph(&self.world.nodes, |ceph| ceph.health.is_some())
             .into_iter()
             .filter_map(|node| Some(judge(node.ceph()?).read_from(node.name(), Family::Ceph)))
             .max_by_key(|status| (!status.is_absent, status.state));
@@ -223,7 +223,7 @@ impl Health<'_> {
             return worst;
         }
 
-        let was_reported = self.enrolled().any(|node| {
+        let was_reported = self.world.enrolled().any(|node| {
             let reading = node.seen.fact(Family::Ceph).map(|fact| fact.read_state());
             reading.is_some_and(|reading| reading.known || reading.failed.is_some())
         });
@@ -231,7 +231,7 @@ impl Health<'_> {
             return self.absent_if_read(Family::Ceph);
         }
 
-        let is_awaited = self.nodes.iter().any(waits_for_ceph);
+        let is_awaited = self.world.nodes.iter().any(waits_for_ceph);
         let state = if is_awaited {
             State::Broken
         } else {

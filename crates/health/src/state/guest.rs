@@ -101,8 +101,8 @@ impl fmt::Display for Guest {
 impl Health<'_> {
     /// Finds a guest, running or not. A reporting node counts before a silent one's last report.
     pub fn guest(&self, id: u32) -> Option<Guest> {
-        let reporting = self.nodes.iter().map(|node| node.node);
-        for node in reporting.chain(self.enrolled()) {
+        let reporting = self.world.nodes.iter().map(|node| node.node);
+        for node in reporting.chain(self.world.enrolled()) {
             let mut here = node
                 .seen
                 .guests()
@@ -133,6 +133,7 @@ impl Health<'_> {
             | Element::Network(_)
             | Element::Qdevice
             | Element::Ha => self
+                .world
                 .enrolled()
                 .flat_map(|node| self.ha_guests_of(&node.name))
                 .collect(),
@@ -176,6 +177,7 @@ impl Health<'_> {
     /// Returns the guests that run on a node, or that ran there when it last reported.
     pub(super) fn guests_of(&self, name: &NodeName) -> Vec<Guest> {
         let Some(guests) = self
+            .world
             .cluster
             .nodes
             .get(name)
@@ -193,7 +195,13 @@ impl Health<'_> {
     }
 
     fn ha_guests_of(&self, name: &NodeName) -> Vec<Guest> {
-        let Some(ha) = self.cluster.nodes.get(name).and_then(|node| node.seen.ha()) else {
+        let Some(ha) = self
+            .world
+            .cluster
+            .nodes
+            .get(name)
+            .and_then(|node| node.seen.ha())
+        else {
             return Vec::new();
         };
         let managed: BTreeSet<u32> = ha.services().filter_map(|(id, _)| guest_id(id)).collect();
@@ -218,7 +226,8 @@ impl Health<'_> {
     }
 
     fn all_guests_with_need(&self, is_selected: impl Fn(&Need) -> bool) -> Vec<Guest> {
-        self.enrolled()
+        self.world
+            .enrolled()
             .flat_map(|node| self.guests_with_need(&node.name, &is_selected))
             .collect()
     }
@@ -228,9 +237,9 @@ impl Health<'_> {
             return self.on_node(&guest.node, |node| self.guest_status_on_node(node, &guest));
         }
 
-        let listing = self.nodes.iter().filter_map(|node| node.guests());
+        let listing = self.world.nodes.iter().filter_map(|node| node.guests());
         let complete = listing.filter(|guests| guests.left_out == 0).count();
-        if complete < self.enrolled().count().max(1) {
+        if complete < self.world.enrolled().count().max(1) {
             return Status::new(State::Unknown, format!("no node reports guest {id}"));
         }
         Status::absent()

@@ -161,7 +161,7 @@ impl Health<'_> {
     /// Judges HA as a whole by its services, its master and its nodes, as most quorate nodes report
     /// them.
     pub(super) fn ha_status(&self) -> Status {
-        let Some((witness, ha)) = majority_view(&self.nodes) else {
+        let Some((witness, ha)) = majority_view(&self.world.nodes) else {
             return self.unreported_ha_status();
         };
         if !ha.has_services() {
@@ -184,7 +184,7 @@ impl Health<'_> {
         let manager = ha.manager.as_ref();
         match manager.and_then(|manager| manager.master_node.as_ref()) {
             _ if ha.is_disarmed() || ha.is_disarming() => status.add(State::Degraded, "disarmed"),
-            Some(master) if !lacks_master(&self.nodes, ha) => {
+            Some(master) if !lacks_master(&self.world.nodes, ha) => {
                 status.add(State::Working, format!("master {master}"));
             }
             _ => status.add(State::Broken, "no master"),
@@ -212,7 +212,7 @@ impl Health<'_> {
     /// no HA services, and otherwise unknown.
     fn unreported_ha_status(&self) -> Status {
         let mut has_services = None;
-        for node in self.enrolled() {
+        for node in self.world.enrolled() {
             if let Some(ha) = node.seen.ha() {
                 has_services = has_services.max(Some(ha.has_services()));
             } else if node.seen.fact(Family::Ha) == Some(&Family::Ha.absent()) {
@@ -227,7 +227,7 @@ impl Health<'_> {
     }
 
     pub(super) fn service_status(&self, id: &str) -> Status {
-        let Some((witness, ha)) = majority_view(&self.nodes) else {
+        let Some((witness, ha)) = majority_view(&self.world.nodes) else {
             return self.unreported_ha_status();
         };
         let Some(service) = ha.service(id) else {

@@ -58,7 +58,7 @@ impl Health<'_> {
             }
 
             match element {
-                Element::Need(name, purpose) if self.node(name).is_some() => {
+                Element::Need(name, purpose) if self.world.node(name).is_some() => {
                     if self.state(element) == State::Broken {
                         for guest in guests {
                             broken.entry(guest).or_default().insert(purpose);
@@ -114,12 +114,12 @@ impl Health<'_> {
 
     /// Whether a node went silent without an orderly shutdown, which stops or moves its guests.
     fn has_vanished(&self, name: &NodeName) -> bool {
-        let node = self.cluster.nodes.get(name);
-        self.node(name).is_none() && node.is_some_and(|node| node.going_down().is_none())
+        let node = self.world.cluster.nodes.get(name);
+        self.world.node(name).is_none() && node.is_some_and(|node| node.going_down().is_none())
     }
 
     fn reported_guest(&self, id: u32) -> Option<&facts::guests::Guest> {
-        let reports = self.nodes.iter().filter_map(|node| node.guests());
+        let reports = self.world.nodes.iter().filter_map(|node| node.guests());
         reports
             .flat_map(|guests| &guests.here)
             .find(|guest| guest.id == id)

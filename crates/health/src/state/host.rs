@@ -12,16 +12,6 @@ use crate::cluster::FreshNode;
 /// Nodes notice one event this far apart: a fence follows the loss of quorum by a minute.
 const SAME_EVENT: SignedDuration = SignedDuration::from_mins(3);
 
-/// Returns the signs of trouble in the node's journal that are not over yet, the most significant
-/// first.
-pub fn symptoms<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Symptom> {
-    let all = node
-        .journal()
-        .into_iter()
-        .flat_map(|journal| &journal.symptoms);
-    all.filter(move |symptom| symptom.until.is_none_or(|until| node.age_ms(until) < 0))
-}
-
 /// Whether the symptom makes its node count as degraded. An isolated one does not.
 pub fn degrades(symptom: &Symptom) -> bool {
     symptom.certainty != Certainty::Isolated
@@ -96,7 +86,11 @@ impl Health<'_> {
 
     /// Returns the 30-day records of mishaps of the other reporting nodes.
     fn peer_records(&self, name: &NodeName) -> impl Iterator<Item = &Record> {
-        let peers = self.nodes.iter().filter(move |peer| peer.name() != name);
+        let peers = self
+            .world
+            .nodes
+            .iter()
+            .filter(move |peer| peer.name() != name);
         peers.filter_map(|peer| Some(&peer.journal()?.record))
     }
 }

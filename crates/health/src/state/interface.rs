@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
+use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status, port};
@@ -10,14 +11,17 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
+use crate::world::{Bond, linux_bond_of};
 
 impl Health<'_> {
     /// Returns the interfaces that some need uses, all bonds with their ports, and other ports with a
     /// link. A spare card without a cable is no element.
     pub fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
         let mut interfaces = BTreeSet::new();
-        let (Some(traced), Some(node)) = (self.graph.nodes.get(name), self.cluster.nodes.get(name))
-        else {
+        let (Some(traced), Some(node)) = (
+            self.world.graph.nodes.get(name),
+            self.world.cluster.nodes.get(name),
+        ) else {
             return interfaces;
         };
 
@@ -44,7 +48,7 @@ impl Health<'_> {
             return false;
         };
 
-        let traced = self.graph.nodes.get(name);
+        let traced = self.world.graph.nodes.get(name);
         traced.is_some_and(|node| node.is_current && node.is_complete)
             && !self.interfaces_of(name).contains(interface)
     }
@@ -56,7 +60,7 @@ impl Health<'_> {
         }
         let link = node.link(name);
         if link.is_some_and(is_port) {
-            let mut status = self.cached_port_status(node, name);
+            let mut status = self.port_status(node, name);
             if status.state.is_usable()
                 && let Some(proof) = self.standby_proof(node, name)
             {
@@ -64,7 +68,7 @@ impl Health<'_> {
             }
             return status;
         }
-        let Some(mut stack) = self.graph.interface_stack(node, name) else {
+        let Some(mut stack) = self.world.graph.interface_stack(node, name) else {
             return missing_interface_status(node, name);
         };
 
@@ -127,43 +131,73 @@ impl Health<'_> {
                 && port.peer.is_none()
                 && port::bond_of(bonds, &port.name).is_none();
             if !is_optional || port.state != PathState::Down {
-                ports.push(self.cached_port_status(node, &port.name));
+                ports.push(self.port_status(node, &port.name));
             }
         }
 
         let needed = stack.bond().map_or(1, |bond| bond.at_least);
-        Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX))
-    }
-
-    fn cached_port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
-        let id = (node.name().clone(), name.clone());
-        if let Some(status) = self.ports.borrow().get(&id) {
-            return status.clone();
+        let mut status = Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX));
+        if let Some(bond) = stack.bond() {
+            self.apply_faults(node.name(), &bond.bond, &mut status);
         }
-
-        let status = self.judge_port(node, name);
-        self.ports.borrow_mut().insert(id, status.clone());
         status
     }
 
-    /// Judges a card, or a bond that is itself a port of another bond.
-    fn judge_port(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
-        let Some(link) = node.link(name) else {
+    /// Judges a card by its faults, and a bond that is a port of another bond by its cards too.
+    fn port_status(&self, node: &FreshNode<'_>, name: &IfaceName) -> Status {
+        let (Some(link), Some(links)) = (node.link(name), node.links()) else {
             return Status::unread(node, Family::Links);
         };
-        let thresholds = self.thresholds.for_node(node.name());
-        let status = port::status(node, link, &thresholds);
-        if is_port(link) {
-            return status;
+
+        let mut status = Status::seen(State::Working, node, Family::Links, format!("{name} is up"));
+        let signal = node.signal(link);
+        if !signal.is_up() {
+            status.evidence.clear();
+        }
+        if signal == Signal::Unknown {
+            status.add(State::Unknown, format!("{name} does not report its link"));
+        }
+        if node.bonds().is_none() && linux_bond_of(links, link).is_some() {
+            status.include(Status::unread(node, Family::Bonds));
         }
 
-        let mut inner = Vec::new();
-        for member in node.links().into_iter().flatten() {
-            if member.master.as_ref() == Some(name) {
-                inner.push(port::status(node, member, &thresholds));
+        if !is_port(link) {
+            let mut cards = Vec::new();
+            for card in links
+                .iter()
+                .filter(|card| is_port(card) && card.master.as_ref() == Some(name))
+            {
+                cards.push(self.port_status(node, &card.name));
+            }
+            status = Status::worst([status, Status::redundant(cards, 1)]);
+        }
+        self.apply_faults(node.name(), name, &mut status);
+
+        let past = node.node.past.ports.get(name);
+        let since_ms = match status.state {
+            State::Working => past.and_then(|past| past.got_carrier_ms),
+            _ => past.and_then(|past| past.lost_carrier_ms),
+        };
+        status.since(since_ms).read_from(node.name(), Family::Links)
+    }
+
+    /// Returns the bonds of a node, or a status that says why they are unknown.
+    pub fn bonds_of(&self, name: &NodeName) -> Result<Vec<Bond>, Status> {
+        let Some(node) = self.world.node(name) else {
+            return Err(self.silent_node_status(name));
+        };
+        if node.bonds().is_none() {
+            let unread = Status::unread(node, Family::Bonds);
+            if !unread.is_absent {
+                return Err(unread);
             }
         }
-        Status::worst([status, Status::redundant(inner, 1)])
+
+        let bonds = Bond::all(node);
+        if bonds.is_empty() && node.has_failed(Family::Ovs) {
+            return Err(Status::unread(node, Family::Ovs));
+        }
+        Ok(bonds)
     }
 }
 

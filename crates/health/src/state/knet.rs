@@ -383,9 +383,14 @@ pub(super) fn link_reach_status(node: &FreshNode<'_>, link: LinkNumber) -> Optio
 impl Health<'_> {
     /// Returns the numbers of the links that are configured or reported.
     pub fn knet_networks(&self) -> BTreeSet<LinkNumber> {
-        let mut links =
-            BTreeSet::from_iter(self.nodes.iter().flat_map(peers).map(|(link, _)| link));
-        if let Some((_, conf)) = nodelist(&self.nodes) {
+        let mut links = BTreeSet::from_iter(
+            self.world
+                .nodes
+                .iter()
+                .flat_map(peers)
+                .map(|(link, _)| link),
+        );
+        if let Some((_, conf)) = nodelist(&self.world.nodes) {
             links.extend(configured_links(conf));
         }
         links
@@ -394,7 +399,7 @@ impl Health<'_> {
     /// Returns the configured links from a node to its peers.
     pub(super) fn knet_links_of(&self, name: &NodeName) -> Vec<Element> {
         let mut elements = Vec::new();
-        let Some((_, conf)) = nodelist(&self.nodes) else {
+        let Some((_, conf)) = nodelist(&self.world.nodes) else {
             return elements;
         };
 
@@ -410,8 +415,11 @@ impl Health<'_> {
 
     /// Returns the id that a node reports for itself, or else its id in the nodelist.
     pub(super) fn corosync_id(&self, name: &NodeName) -> Option<u32> {
-        let own_id = self.node(name).and_then(|node| node.corosync()?.node_id);
-        own_id.or_else(|| id_of(nodelist(&self.nodes)?.1, name))
+        let own_id = self
+            .world
+            .node(name)
+            .and_then(|node| node.corosync()?.node_id);
+        own_id.or_else(|| id_of(nodelist(&self.world.nodes)?.1, name))
     }
 
     /// Judges the corosync link from `node` to the node `to`, as `node` sees it.
@@ -425,7 +433,7 @@ impl Health<'_> {
         let id = self.corosync_id(to);
 
         let Some(connected) = id.and_then(|id| is_connected(node, id, link)) else {
-            return match nodelist(&self.nodes) {
+            return match nodelist(&self.world.nodes) {
                 Some((_, conf)) if !has_link(conf, from, link) || !has_link(conf, to, link) => {
                     Status::absent()
                 }
@@ -447,7 +455,7 @@ impl Health<'_> {
 
     /// Whether all ports that carry this corosync link on the node are down.
     fn has_lost_all_ports(&self, name: &NodeName, link: LinkNumber) -> bool {
-        let Some(need) = self.graph.need(name, &Purpose::Corosync(link)) else {
+        let Some(need) = self.world.graph.need(name, &Purpose::Corosync(link)) else {
             return false;
         };
 
@@ -458,11 +466,16 @@ impl Health<'_> {
     /// Judges a corosync network by the links between the nodes whose corosync runs. A node that is
     /// down is no fault of the network.
     pub(super) fn knet_network_status(&self, link: LinkNumber) -> Status {
-        if nodelist(&self.nodes).is_some() && !self.knet_networks().contains(&link) {
+        if nodelist(&self.world.nodes).is_some() && !self.knet_networks().contains(&link) {
             return Status::absent();
         }
 
-        let running = Vec::from_iter(self.nodes.iter().filter(|node| node.corosync().is_some()));
+        let running = Vec::from_iter(
+            self.world
+                .nodes
+                .iter()
+                .filter(|node| node.corosync().is_some()),
+        );
         let mut links = Vec::new();
         for node in &running {
             for peer in running.iter().filter(|peer| peer.name() != node.name()) {
@@ -471,7 +484,7 @@ impl Health<'_> {
         }
 
         // A member whose agent says nothing still counts, as far as its peers see it.
-        for peer in self.enrolled() {
+        for peer in self.world.enrolled() {
             let is_running = running.iter().any(|node| *node.name() == peer.name);
             if !is_running && self.membership_status(&peer.name).state != State::Broken {
                 for node in &running {

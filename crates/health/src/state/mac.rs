@@ -39,10 +39,10 @@ impl Health<'_> {
     /// Returns each hardware address that several interfaces or guests use in one network.
     pub fn mac_conflicts(&self) -> BTreeMap<HardwareAddress, MacConflict> {
         let mut endpoints = Vec::new();
-        for node in self.enrolled() {
-            if node.is_reporting(self.now)
+        for node in self.world.enrolled() {
+            if node.is_reporting(self.world.now)
                 || node
-                    .silent_for_ms(self.now)
+                    .silent_for_ms(self.world.now)
                     .is_some_and(|ms| ms < SILENT_MS)
             {
                 endpoints.extend(self.host_endpoints(node));
@@ -100,14 +100,14 @@ impl Health<'_> {
     /// Returns the node's other interfaces that bring the same address into the network on other ports.
     fn local_interfaces_with_same_mac(&self, own: &Endpoint<'_>) -> Vec<IfaceName> {
         let mut rivals = Vec::new();
-        let Some(node) = self.node(own.node) else {
+        let Some(node) = self.world.node(own.node) else {
             return rivals;
         };
 
         for link in node.links().into_iter().flatten() {
             if active_mac(link) == Some(own.mac)
                 && are_distinct_hosts_in_subnet(own.link, link)
-                && let Some(stack) = self.graph.interface_stack(node, &link.name)
+                && let Some(stack) = self.world.graph.interface_stack(node, &link.name)
                 && !stack.ports.is_empty()
                 && !stack.shares_a_port_with(own.stack)
             {
@@ -120,11 +120,11 @@ impl Health<'_> {
     /// Returns the running guests that use the hardware address of `own` in its network.
     fn guests_with_same_mac(&self, own: &Endpoint<'_>, endpoints: &[Endpoint<'_>]) -> Vec<Guest> {
         let mut rivals = Vec::new();
-        if !self.graph.guests_by_mac.contains_key(own.mac) {
+        if !self.world.graph.guests_by_mac.contains_key(own.mac) {
             return rivals;
         }
 
-        for host in &self.nodes {
+        for host in &self.world.nodes {
             for guest in host.guests().into_iter().flat_map(|guests| &guests.here) {
                 if guest.running == Some(true)
                     && self.has_rival_card(host.name(), guest, own, endpoints)
@@ -149,7 +149,7 @@ impl Health<'_> {
             if !card.is_unplugged
                 && card.hardware_address.as_ref() == Some(own.mac)
                 && let Some(network) = network_of(card)
-                && let Some(need) = self.graph.need(host, &network)
+                && let Some(need) = self.world.graph.need(host, &network)
                 && need
                     .stacks()
                     .any(|stack| is_in_network_of(host, stack, own.link, endpoints))

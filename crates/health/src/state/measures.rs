@@ -36,12 +36,17 @@ impl Health<'_> {
     }
 
     fn interface_measures(&self, owner: &NodeName, name: &IfaceName) -> Option<Measures> {
-        let node = self.node(owner)?;
+        let node = self.world.node(owner)?;
         let counters = node.link(name)?.statistics.as_ref()?;
         let traffic = node
             .host()
             .and_then(|host| host.traffic.iter().find(|port| port.name == *name));
-        let echo = self.graph.tested.worst.get(&(owner.clone(), name.clone()));
+        let echo = self
+            .world
+            .graph
+            .tested
+            .worst
+            .get(&(owner.clone(), name.clone()));
         let echo = echo.copied().unwrap_or_default();
 
         Some(Measures {
@@ -56,7 +61,7 @@ impl Health<'_> {
     }
 
     fn knet_measures(&self, from: &NodeName, to: &NodeName, link: LinkNumber) -> Option<Measures> {
-        let (node, id) = (self.node(from)?, self.corosync_id(to)?);
+        let (node, id) = (self.world.node(from)?, self.corosync_id(to)?);
         let mut measures = Measures {
             transmit_errors: statistic(node, id, link, "tx_total_errors"),
             disconnects: statistic(node, id, link, "down_count"),

@@ -167,8 +167,8 @@ impl VoteMargin {
 impl Health<'_> {
     /// Returns the names of the nodes that are enrolled or in the nodelist.
     pub fn node_names(&self) -> BTreeSet<NodeName> {
-        let mut all = BTreeSet::from_iter(self.enrolled().map(|node| node.name.clone()));
-        if let Some((_, conf)) = nodelist(&self.nodes) {
+        let mut all = BTreeSet::from_iter(self.world.enrolled().map(|node| node.name.clone()));
+        if let Some((_, conf)) = nodelist(&self.world.nodes) {
             all.extend(names(conf).map(|(_, name)| name));
         }
         all
@@ -176,12 +176,12 @@ impl Health<'_> {
 
     /// Returns the votes of each partition, the quorate one first.
     pub fn partitions(&self) -> Vec<PartitionVotes> {
-        partitions(self.cluster, self.now)
+        partitions(self.world.cluster, self.world.now)
     }
 
     /// Judges the cluster as a whole by its quorum.
     pub(super) fn quorum_status(&self) -> Status {
-        if let Some(votes) = VoteMargin::smallest(&self.nodes) {
+        if let Some(votes) = VoteMargin::smallest(&self.world.nodes) {
             let state = if votes.total < votes.expected || self.lacks_a_member() {
                 State::Degraded
             } else {
@@ -192,20 +192,20 @@ impl Health<'_> {
                 format!("{} of {} votes", votes.total, votes.expected),
             );
         }
-        if self.nodes.is_empty() {
+        if self.world.nodes.is_empty() {
             return Status::new(State::Unknown, "no node reports");
         }
 
-        let views = Vec::from_iter(self.nodes.iter().map(own_membership_status));
+        let views = Vec::from_iter(self.world.nodes.iter().map(own_membership_status));
         let without_quorum = views
             .iter()
             .filter(|view| view.state == State::Broken)
             .count();
-        let listed = nodelist(&self.nodes).map_or(0, |(_, conf)| conf.nodes.len());
+        let listed = nodelist(&self.world.nodes).map_or(0, |(_, conf)| conf.nodes.len());
 
         // The nodes that say nothing can have quorum among themselves.
         let mut status = Status::worst(views);
-        if !status.is_absent && without_quorum * 2 < listed.max(self.nodes.len()) {
+        if !status.is_absent && without_quorum * 2 < listed.max(self.world.nodes.len()) {
             status.add(State::Unknown, "no node confirms quorum");
             status.state = State::Unknown;
         }
@@ -214,16 +214,16 @@ impl Health<'_> {
 
     /// Whether a node of the nodelist is missing. After `pvecm expected`, the votes do not show that.
     fn lacks_a_member(&self) -> bool {
-        let Some((_, conf)) = nodelist(&self.nodes) else {
+        let Some((_, conf)) = nodelist(&self.world.nodes) else {
             return false;
         };
-        names(conf).any(|(id, name)| peers_that_miss(&self.nodes, id, &name).is_some())
+        names(conf).any(|(id, name)| peers_that_miss(&self.world.nodes, id, &name).is_some())
     }
 
     /// Judges the spare votes. A cluster that has none by design has a weak point, not a fault.
     pub(super) fn margin_status(&self) -> Status {
         let mut status = self.quorum_status();
-        match VoteMargin::smallest(&self.nodes) {
+        match VoteMargin::smallest(&self.world.nodes) {
             Some(votes) if votes.margin == 0 && votes.total < votes.expected => {
                 status.add(State::Broken, "no vote to spare");
             }
@@ -242,26 +242,26 @@ impl Health<'_> {
     /// peers.
     pub(super) fn membership_status(&self, name: &NodeName) -> Status {
         let own = self.on_node(name, own_membership_status);
-        let Some((_, conf)) = nodelist(&self.nodes) else {
+        let Some((_, conf)) = nodelist(&self.world.nodes) else {
             return own;
         };
         let Some(id) = id_of(conf, name) else {
             // A node that was removed from the cluster often stays off.
-            return self.node(name).map_or_else(Status::absent, |_| own);
+            return self.world.node(name).map_or_else(Status::absent, |_| own);
         };
 
-        if let Some(peers) = peers_that_miss(&self.nodes, id, name) {
+        if let Some(peers) = peers_that_miss(&self.world.nodes, id, name) {
             let words = format!("{name} is not among the members of {}", listed(peers));
             let since_ms = own.since_ms.filter(|_| own.state != State::Working);
             return Status::new(State::Broken, words).since(since_ms);
         }
 
         // Corosync takes several seconds to remove an unreachable node.
-        if own.state != State::Broken && knet::is_cut_off(&self.nodes, id, name) {
+        if own.state != State::Broken && knet::is_cut_off(&self.world.nodes, id, name) {
             return Status::new(State::Broken, format!("no node reaches {name}"));
         }
 
-        match (own.state, agreed_membership(&self.nodes, id)) {
+        match (own.state, agreed_membership(&self.world.nodes, id)) {
             (State::Broken, _) | (State::Working, Some(true)) => own,
             (_, Some(true)) => Status::new(
                 State::Working,

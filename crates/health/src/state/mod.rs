@@ -1,9 +1,8 @@
 //! The health of a cluster: the state of each element, its evidence, and the guests that depend on it.
 //!
-//! Only this crate interprets carrier, LACP, knet's links, membership and Ceph's status. Each module
-//! here decides one kind of element, and also offers the typed details that rules put into words.
+//! The states of ports and bonds follow from their faults, in `propagate`. Each other module decides
+//! one kind of element, and also offers the typed details that rules put into words.
 
-pub mod bond;
 pub mod ceph;
 mod guest;
 pub mod ha;
@@ -12,7 +11,6 @@ pub mod host;
 pub mod impact;
 mod interface;
 pub mod knet;
-pub mod lacp;
 pub mod mac;
 mod measures;
 pub mod membership;
@@ -20,6 +18,7 @@ pub mod monitoring;
 pub mod need;
 pub mod port;
 pub mod proof;
+mod propagate;
 pub mod qdevice;
 mod route;
 mod saved;
@@ -32,62 +31,62 @@ mod uplink;
 pub mod vlan;
 pub mod votes;
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 
-use crate::cluster::ConnectionState;
-use crate::cluster::{Cluster, FreshNode, Node, Now};
+use crate::cluster::{Cluster, FreshNode, Now};
+use crate::detect;
 use crate::element::Element;
+use crate::fault::Fault;
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, PortId, Site, Topology};
+use crate::topology::{Failures, Site, Topology};
+use crate::world::World;
 
 pub use guest::Guest;
 pub use harm::{Harm, HurtGuest};
 pub use measures::Measures;
+pub use propagate::{Problem, Severity};
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 
 /// The health of one snapshot of a cluster.
 ///
-/// It shares the cluster's cached graph, and works out an element only when it is asked for it.
-#[derive(Debug, Clone)]
+/// It finds the faults once, and works out an element's state when it is asked for it.
+#[derive(Debug)]
 pub struct Health<'a> {
-    cluster: &'a Cluster,
-    now: Now,
-    thresholds: &'a Thresholds,
-    site: &'a Site,
-    /// The nodes that report, ordered by name.
-    nodes: Vec<FreshNode<'a>>,
-    /// For each of `nodes`, what its bridges have learnt.
+    pub world: World<'a>,
+    faults: Vec<Fault>,
+    faults_by_interface: propagate::FaultIndex,
+    mute_ports: Failures,
+    /// For each reporting node, what its bridges have learnt.
     traffic: Vec<OnceLock<proof::NodeTraffic>>,
-    graph: Arc<Graph>,
-    /// The ports that were judged so far. Many needs share one.
-    ports: RefCell<BTreeMap<PortId, Status>>,
 }
 
 impl<'a> Health<'a> {
     pub fn of(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
-        let nodes = Vec::from_iter(cluster.fresh(now));
+        let world = World::new(cluster, now, thresholds, site);
+        let faults = detect::faults(&world);
         Self {
-            cluster,
-            now,
-            thresholds,
-            site,
-            traffic: vec![OnceLock::new(); nodes.len()],
-            nodes,
-            graph: cluster.graph(now),
-            ports: RefCell::default(),
+            faults_by_interface: propagate::index(&faults),
+            mute_ports: propagate::mute_ports(&faults),
+            traffic: vec![OnceLock::new(); world.nodes.len()],
+            faults,
+            world,
         }
     }
 
     /// Returns the graph that the states follow from, with its switches.
     pub fn topology(&self) -> Topology {
-        Topology::of_graph(Arc::clone(&self.graph), self.cluster, self.now, self.site)
+        Topology::of_graph(
+            Arc::clone(&self.world.graph),
+            self.world.cluster,
+            self.world.now,
+            self.world.site,
+        )
     }
 
     pub fn state(&self, element: &Element) -> State {
@@ -143,7 +142,7 @@ impl<'a> Health<'a> {
     /// Returns all elements of the cluster, those of its nodes included.
     pub fn elements(&self) -> Vec<Element> {
         let mut elements = self.shared_elements();
-        for node in self.enrolled() {
+        for node in self.world.enrolled() {
             elements.extend(self.elements_of(&node.name));
         }
         elements
@@ -192,7 +191,7 @@ impl<'a> Health<'a> {
 
     /// Returns a status for each missing reading without which a node's guests cannot be judged.
     pub fn unread_for_guests(&self, name: &NodeName) -> Vec<Status> {
-        let Some(node) = self.node(name) else {
+        let Some(node) = self.world.node(name) else {
             return Vec::new();
         };
 
@@ -206,24 +205,13 @@ impl<'a> Health<'a> {
         unread
     }
 
-    /// Returns the node with this name, if it reports.
-    fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
-        self.nodes.iter().find(|node| node.name() == name)
-    }
-
-    /// Returns the nodes that should report, whether they do or not.
-    pub fn enrolled(&self) -> impl Iterator<Item = &'a Node> + use<'a> {
-        let nodes = self.cluster.nodes.values().map(Arc::as_ref);
-        nodes.filter(|node| node.seen.connection != ConnectionState::Revoked)
-    }
-
     /// Applies `judge` to a reporting node. The status is absent if the node was removed, and
     /// unknown if it is silent.
     fn on_node(&self, name: &NodeName, judge: impl FnOnce(&FreshNode<'a>) -> Status) -> Status {
-        if let Some(node) = self.node(name) {
+        if let Some(node) = self.world.node(name) {
             return judge(node);
         }
-        if self.cluster.gone.contains(name) {
+        if self.world.cluster.gone.contains(name) {
             return Status::absent();
         }
         self.silent_node_status(name)
@@ -231,7 +219,7 @@ impl<'a> Health<'a> {
 
     /// Returns the status `Unknown`, with the reason that the node does not report.
     fn silent_node_status(&self, name: &NodeName) -> Status {
-        let node = self.cluster.nodes.get(name);
+        let node = self.world.cluster.nodes.get(name);
         Status::new(State::Unknown, format!("{name} does not report"))
             .since(node.and_then(|node| node.past.silent_since_ms))
     }
@@ -239,7 +227,10 @@ impl<'a> Health<'a> {
     /// Returns the status of an element that no report mentions: absent if some node has read this
     /// kind of fact, and otherwise unknown.
     fn absent_if_read(&self, family: Family) -> Status {
-        let mut readings = self.enrolled().filter_map(|node| node.seen.fact(family));
+        let mut readings = self
+            .world
+            .enrolled()
+            .filter_map(|node| node.seen.fact(family));
         if readings.any(|fact| fact.read_state().known || *fact == family.absent()) {
             return Status::absent();
         }
@@ -248,7 +239,7 @@ impl<'a> Health<'a> {
 
     /// Judges whether the machine runs, and is sound. Its parts have their own states.
     fn node_status(&self, name: &NodeName) -> Status {
-        if self.node(name).is_none() {
+        if self.world.node(name).is_none() {
             let membership = self.membership_status(name);
             if membership.state == State::Broken {
                 return membership;
@@ -271,7 +262,7 @@ fn reporting_node_status(node: &FreshNode<'_>) -> Status {
     let mut status =
         Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms);
 
-    if let Some(symptom) = host::symptoms(node).find(|symptom| host::degrades(symptom)) {
+    if let Some(symptom) = node.symptoms().find(|symptom| host::degrades(symptom)) {
         let words = host::describe(name, symptom);
         status.include(Status::seen(State::Degraded, node, Family::Journal, words));
     }

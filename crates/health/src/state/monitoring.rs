@@ -114,7 +114,7 @@ fn agent_faults(agent: &AgentRecord) -> Vec<AgentFault> {
 
 impl Health<'_> {
     pub(super) fn agent_status(&self, name: &NodeName) -> Status {
-        let faults = self.cluster.monitoring.faults_of(name);
+        let faults = self.world.cluster.monitoring.faults_of(name);
         if faults.is_empty() {
             return self.on_node(name, |_| Status::new(State::Working, "reports"));
         }
@@ -124,10 +124,10 @@ impl Health<'_> {
     }
 
     pub(super) fn collector_status(&self, part: &CollectorPart) -> Status {
-        let monitoring = &self.cluster.monitoring;
+        let monitoring = &self.world.cluster.monitoring;
         match (part, &monitoring.collector) {
             // Only an agent's report shows its version.
-            (CollectorPart::Version, _) if self.nodes.is_empty() => {
+            (CollectorPart::Version, _) if self.world.nodes.is_empty() => {
                 Status::new(State::Unknown, "no agent reports")
             }
             (CollectorPart::Version, _) => {

@@ -15,13 +15,14 @@ use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, gu
 impl Health<'_> {
     /// Returns the node's needs, with the storages in use that have no path of their own.
     pub(super) fn needs_of(&self, name: &NodeName) -> impl Iterator<Item = &Need> + use<'_> {
-        let node = self.graph.nodes.get(name);
+        let node = self.world.graph.nodes.get(name);
         node.into_iter().flat_map(GraphNode::needs_and_storages)
     }
 
     /// Judges all of a node's needs with this purpose, also one that it would only get with a guest.
     pub(super) fn purpose_status(&self, node: &FreshNode<'_>, purpose: &Purpose) -> Status {
         let Some(traced) = self
+            .world
             .graph
             .nodes
             .get(node.name())
@@ -78,10 +79,21 @@ impl Health<'_> {
         }
         let mut status = Status::redundant(paths, 1);
 
-        if self.graph.tested.breaks_all(node.name(), need, &need.paths) {
+        if self
+            .world
+            .graph
+            .tested
+            .breaks_all(node.name(), need, &need.paths)
+        {
             status.state = State::Broken;
         }
-        if status.state != State::Broken && self.graph.state(node.name(), need) == PathState::Down {
+        if status.state != State::Broken
+            && self
+                .world
+                .graph
+                .state_after(node.name(), need, &self.mute_ports)
+                == PathState::Down
+        {
             status.add(State::Broken, "no working path is left");
         }
         if !self.deaf_uplinks(node, need).is_empty() {
@@ -125,7 +137,8 @@ impl Health<'_> {
 
     /// Whether guests on some node use the same network or storage over a path without a defect.
     fn serves_guests_elsewhere(&self, need: &Need) -> bool {
-        self.graph
+        self.world
+            .graph
             .current()
             .filter_map(|(_, node)| node.need(&need.purpose))
             .filter(|other| !other.guests.is_empty())
@@ -148,7 +161,7 @@ impl Health<'_> {
 
     /// Describes where active tests lose the traffic of a path, also on standby ports.
     fn describe_test_losses(&self, node: &NodeName, need: &Need, path: &Path) -> Vec<String> {
-        let (tested, stack) = (&self.graph.tested, &path.stack);
+        let (tested, stack) = (&self.world.graph.tested, &path.stack);
         let mut problems = Vec::new();
 
         // A fault of the whole bond stands for those of its ports.
@@ -184,7 +197,7 @@ impl Health<'_> {
         need: &Need,
         stack: &Stack,
     ) -> Option<String> {
-        let (loss, figures) = self.graph.tested.loss((node, port), need, stack)?;
+        let (loss, figures) = self.world.graph.tested.loss((node, port), need, stack)?;
         let packets = match (loss, figures.largest_bytes) {
             (Loss::All, _) => "test packets".to_owned(),
             (Loss::Some, _) => "some test packets".to_owned(),
@@ -199,7 +212,7 @@ impl Health<'_> {
 
     /// Whether all servers of a storage have stopped answering the node: its tests and TCP, or ARP.
     pub fn is_unanswered(&self, node: &FreshNode<'_>, need: &Need) -> bool {
-        let tested = &self.graph.tested;
+        let tested = &self.world.graph.tested;
         let is_lost = |path| tested.server_answer(node.name(), need, path) == Some(Delivery::Lost);
         failed_neighbour(node, need).is_some()
             || (!need.paths.is_empty() && need.paths.iter().all(is_lost))
@@ -208,14 +221,21 @@ impl Health<'_> {
     /// Judges a storage by the answers that the reporting nodes get from it.
     pub(super) fn storage_status(&self, id: &str) -> Status {
         let mut answers = Vec::new();
-        for node in &self.nodes {
+        for node in &self.world.nodes {
             match self
+                .world
                 .graph
                 .nodes
                 .get(node.name())
                 .and_then(|node| node.storage(id))
             {
-                Some(need) if self.graph.tested.has_server_problem(node.name(), need) => {
+                Some(need)
+                    if self
+                        .world
+                        .graph
+                        .tested
+                        .has_server_problem(node.name(), need) =>
+                {
                     answers.push(self.need_status(node, need));
                 }
                 Some(need) => answers.extend(Self::far_end_status(node, need)),
@@ -232,7 +252,7 @@ impl Health<'_> {
     /// Judges a gateway by the paths of all nodes that use it, or that might.
     pub(super) fn gateway_status(&self, address: &str) -> Status {
         let mut users = Vec::new();
-        for (name, node) in self.graph.current() {
+        for (name, node) in self.world.graph.current() {
             let mut paths = node
                 .need(&Purpose::Gateway)
                 .into_iter()
@@ -248,7 +268,7 @@ impl Health<'_> {
     /// Combines the nodes' views of one server. It is broken only if no node reaches it.
     fn server_status(&self, mut views: Vec<Status>) -> Status {
         views.retain(|view| !view.is_absent);
-        if views.is_empty() && self.nodes.len() < self.enrolled().count().max(1) {
+        if views.is_empty() && self.world.nodes.len() < self.world.enrolled().count().max(1) {
             return Status::new(State::Unknown, "no node that uses it reports");
         }
 

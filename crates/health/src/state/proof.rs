@@ -184,8 +184,13 @@ impl Health<'_> {
         let is_silent = knows_addresses || has_stack_listened_for(node, stack, long_silence);
         let has_forgotten = !knows_addresses && has_stack_listened_for(node, stack, Bridge::AGEING);
 
-        for peer in self.nodes.iter().filter(|peer| peer.name() != node.name()) {
-            if let Some(theirs) = self.graph.need(peer.name(), &need.purpose)
+        for peer in self
+            .world
+            .nodes
+            .iter()
+            .filter(|peer| peer.name() != node.name())
+        {
+            if let Some(theirs) = self.world.graph.need(peer.name(), &need.purpose)
                 && let Some(theirs) = theirs.only_stack()
                 && let Some(heard) = self.traffic_on(peer, theirs)
                 && heard.addresses > 0
@@ -217,8 +222,8 @@ impl Health<'_> {
             return false;
         }
 
-        for peer in &self.nodes {
-            if let Some(theirs) = self.graph.need(peer.name(), &need.purpose)
+        for peer in &self.world.nodes {
+            if let Some(theirs) = self.world.graph.need(peer.name(), &need.purpose)
                 && let Some(theirs) = theirs.only_stack()
                 && (self.traffic_on(peer, theirs).is_some()
                     || last_traffic_at(peer, theirs).is_some())
@@ -279,7 +284,7 @@ impl Health<'_> {
     /// not show. `None` if it uses none, or if echo tests settle that or do not try.
     fn jumbo_frame_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Option<Proof> {
         let bytes = stack.mtu_bytes().filter(|mtu| *mtu > STANDARD_MTU)?;
-        let tested = &self.graph.tested;
+        let tested = &self.world.graph.tested;
         if need
             .paths
             .iter()
@@ -320,7 +325,7 @@ impl Health<'_> {
         port: &IfaceName,
         stack: &Stack,
     ) -> bool {
-        let tested = &self.graph.tested;
+        let tested = &self.world.graph.tested;
         tested.carries(node.name(), port, stack, |_| true) == Some(true)
     }
 
@@ -336,6 +341,7 @@ impl Health<'_> {
     /// first use.
     fn traffic_of(&self, node: &FreshNode<'_>) -> Option<&NodeTraffic> {
         let index = self
+            .world
             .nodes
             .iter()
             .position(|own| own.name() == node.name())?;

@@ -71,7 +71,7 @@ impl Health<'_> {
         }
 
         let (mut with, mut without) = (Vec::new(), Vec::new());
-        for node in &self.nodes {
+        for node in &self.world.nodes {
             let Some(corosync) = node.corosync() else {
                 continue;
             };
@@ -94,12 +94,13 @@ impl Health<'_> {
 
     /// Whether a QDevice is configured, by the last reports if there are no fresh ones.
     fn has_qdevice(&self) -> bool {
-        if let Some(conf) = witness::running_conf(&self.nodes) {
+        if let Some(conf) = witness::running_conf(&self.world.nodes) {
             return conf.quorum.device.is_some();
         }
 
-        self.nodes.iter().any(|node| votes(node).is_some())
+        self.world.nodes.iter().any(|node| votes(node).is_some())
             || self
+                .world
                 .enrolled()
                 .filter_map(|node| node.seen.corosync_conf()?.local.as_ref())
                 .any(|conf| conf.quorum.device.is_some())

@@ -15,13 +15,14 @@ impl Health<'_> {
     /// one purpose, it is that of one of them.
     pub fn traced_need_status(&self, name: &NodeName, need: &Need) -> Status {
         let is_current = self
+            .world
             .graph
             .nodes
             .get(name)
             .is_some_and(|node| node.is_current);
-        let is_needed = self.graph.need(name, &need.purpose).is_some();
+        let is_needed = self.world.graph.need(name, &need.purpose).is_some();
 
-        match self.node(name) {
+        match self.world.node(name) {
             Some(node) if is_current && (is_needed || !lacks_bridge(need)) => {
                 self.need_status(node, need)
             }
@@ -34,6 +35,7 @@ impl Health<'_> {
     pub fn route_status(&self, ends: [(&NodeName, &Need); 2]) -> Option<Status> {
         let [(from, own), (to, theirs)] = ends;
         let between = self
+            .world
             .graph
             .state_between([own, theirs], &Failures::default())?;
 

@@ -27,7 +27,7 @@ impl Health<'_> {
     /// They include the networks and storages of guests on other nodes, because guests move during
     /// planned work.
     pub fn serving(&self, name: &NodeName) -> BTreeSet<Element> {
-        let Some(node) = self.node(name) else {
+        let Some(node) = self.world.node(name) else {
             return BTreeSet::new();
         };
 
@@ -84,12 +84,13 @@ impl Health<'_> {
         match element {
             Element::Lrm(_) => self.state(element) == State::Working,
             // Its networks and storages are elements of their own.
-            Element::Guest(id) => self.nodes.iter().any(|node| runs_guest(node, *id)),
+            Element::Guest(id) => self.world.nodes.iter().any(|node| runs_guest(node, *id)),
             Element::Need(name, Purpose::Qdevice) => {
-                self.node(name).and_then(qdevice::votes) > Some(0)
+                self.world.node(name).and_then(qdevice::votes) > Some(0)
             }
             Element::Need(name, purpose @ Purpose::Storage(id)) => {
                 let is_active = self
+                    .world
                     .node(name)
                     .is_some_and(|node| is_storage_active(node, id));
                 is_active && !self.lacks_path(name, purpose)
@@ -100,8 +101,10 @@ impl Health<'_> {
 
     /// Whether the node has this need, and all its paths are down inside the node or at its ports.
     pub fn lacks_path(&self, name: &NodeName, purpose: &Purpose) -> bool {
-        let need = self.graph.need(name, purpose);
-        need.is_some_and(|need| need.is_traced() && self.graph.state(name, need) == PathState::Down)
+        let need = self.world.graph.need(name, purpose);
+        need.is_some_and(|need| {
+            need.is_traced() && self.world.graph.state(name, need) == PathState::Down
+        })
     }
 
     /// Whether a guest on any node uses this network.
@@ -112,7 +115,7 @@ impl Health<'_> {
     /// Returns the networks and storages that the guests of all nodes use.
     fn guest_purposes(&self) -> BTreeSet<&Purpose> {
         let mut purposes = BTreeSet::new();
-        for node in &self.nodes {
+        for node in &self.world.nodes {
             for need in self.needs_of(node.name()) {
                 if matches!(need.purpose, Purpose::Guests { .. } | Purpose::Storage(_)) {
                     purposes.insert(&need.purpose);
@@ -124,12 +127,12 @@ impl Health<'_> {
 
     /// Returns the counters that a node reports, or worse ones that a witness reports.
     pub fn ceph_counts(&self, name: &NodeName) -> CephCounts {
-        let Some(node) = self.node(name) else {
+        let Some(node) = self.world.node(name) else {
             return CephCounts::default();
         };
 
         let mut counts = CephCounts::of(node);
-        for witness in witness::of_ceph(&self.nodes, |ceph| ceph.osdmap.is_some()) {
+        for witness in witness::of_ceph(&self.world.nodes, |ceph| ceph.osdmap.is_some()) {
             let other = CephCounts::of(witness);
             if let (Some(own), Some(other)) = (&mut counts.osds_up, other.osds_up) {
                 *own = other.min(*own);

@@ -2,15 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::bond::BondMode;
 use facts::link::Link;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
 use super::knet::{self, NodePair};
 use super::port::{self, Signal};
-use super::{Health, State, Status, lacp};
+use super::{Health, State, Status};
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::element::Element;
+use crate::fault::Kind;
 use crate::purpose::Purpose;
 use crate::topology::{Need, PortId};
 
@@ -97,7 +99,7 @@ impl<'a> Health<'a> {
 
     /// Returns the switch's name for the other end of a cable, also after the link was lost.
     pub fn switch_port(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
-        let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+        let past = self.world.cluster.nodes.get(node)?.past.ports.get(port)?;
         past.chassis.as_ref()?.port.clone()
     }
 
@@ -111,7 +113,11 @@ impl<'a> Health<'a> {
     /// Groups the nodes' ports by the name of the switch that they are plugged into.
     pub fn switches(&self) -> Switches<'a> {
         let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-        for port in self.enrolled().flat_map(|node| node.past.ports.values()) {
+        for port in self
+            .world
+            .enrolled()
+            .flat_map(|node| node.past.ports.values())
+        {
             if let Some(chassis) = &port.chassis
                 && let Some(name) = &chassis.name
             {
@@ -123,7 +129,10 @@ impl<'a> Health<'a> {
         // A switch is named as declared, else by LLDP, else by its LACP system.
         let mut switches = Switches::new();
         for (past, port) in self.plugged_ports() {
-            let name = match (self.site.switch_of(port.node, port.iface), &past.chassis) {
+            let name = match (
+                self.world.site.switch_of(port.node, port.iface),
+                &past.chassis,
+            ) {
                 (Some(declared), _) => Some(declared.name.clone()),
                 (None, Some(chassis)) => match &chassis.name {
                     Some(name) if ids_by_name.contains_key(name.as_str()) => Some(name.clone()),
@@ -138,11 +147,11 @@ impl<'a> Health<'a> {
 
     /// Returns the switch that explains all lost corosync connections, if they are on one link.
     pub fn forwarding_fault(&self) -> Option<ForwardingFault<'a>> {
-        if !knet::is_any_down(&self.nodes) {
+        if !knet::is_any_down(&self.world.nodes) {
             return None;
         }
 
-        let (known, down) = knet::known_and_down_pairs(&self.nodes);
+        let (known, down) = knet::known_and_down_pairs(&self.world.nodes);
         let link = down.first()?.link;
         if down.iter().any(|pair| pair.link != link) {
             return None;
@@ -164,7 +173,7 @@ impl<'a> Health<'a> {
             let up = BTreeSet::from_iter(ports.iter().map(|port| (port.node, port.iface)));
 
             for &(node, port) in &up {
-                let need = self.graph.need(node, &Purpose::Corosync(link));
+                let need = self.world.graph.need(node, &Purpose::Corosync(link));
                 let Some(stack) = need.and_then(Need::only_stack) else {
                     continue;
                 };
@@ -224,7 +233,7 @@ impl<'a> Health<'a> {
     /// connections through it.
     pub(super) fn switch_status(&self, switch: &str) -> Status {
         let ports = self.switch_ports(switch);
-        if ports.is_empty() && !self.nodes.is_empty() {
+        if ports.is_empty() && !self.world.nodes.is_empty() {
             // A port that is down and was never seen at a switch can be at this one.
             let unassigned = self.switches().remove(&None).unwrap_or_default();
             if unassigned.iter().all(|port| port.signal == PortSignal::Up) {
@@ -269,8 +278,8 @@ impl<'a> Health<'a> {
 
     /// Returns the ports that have, had or should have a link to a switch.
     fn plugged_ports(&self) -> impl Iterator<Item = (&'a PortPast, SwitchPort<'a>)> {
-        self.enrolled().flat_map(move |node| {
-            let fresh = self.node(&node.name).copied();
+        self.world.enrolled().flat_map(move |node| {
+            let fresh = self.world.node(&node.name).copied();
             let links = node.seen.links().into_iter().flatten();
             links.filter_map(move |link| self.plugged_port(node, fresh, link))
         })
@@ -284,10 +293,17 @@ impl<'a> Health<'a> {
         link: &'a Link,
     ) -> Option<(&'a PortPast, SwitchPort<'a>)> {
         let past = node.past.ports.get(&link.name)?;
-        let is_declared = self.site.switch_of(&node.name, &link.name).is_some();
+        let is_declared = self.world.site.switch_of(&node.name, &link.name).is_some();
         let had_switch = past.chassis.is_some() || past.lacp_partner.is_some();
 
-        let leads_to_switch = match self.graph.nodes.get(&node.name)?.ports.get(&link.name) {
+        let leads_to_switch = match self
+            .world
+            .graph
+            .nodes
+            .get(&node.name)?
+            .ports
+            .get(&link.name)
+        {
             Some(port) => port.far_end.node().is_none(),
             None => had_switch,
         };
@@ -300,7 +316,7 @@ impl<'a> Health<'a> {
         let is_plugged_in = signal.is_up()
             || had_switch
             || past.lost_carrier_ms.is_some()
-            || (is_declared && is_in_use(link, node.seen.links()?));
+            || (is_declared && self.world.is_in_use(node, &link.name));
         if !is_plugged_in || signal == Signal::Disabled {
             return None;
         }
@@ -315,29 +331,17 @@ impl<'a> Health<'a> {
             (Some(_), _) => PortSignal::NoCarrier(past.lost_carrier_ms),
         };
 
-        let thresholds = self.thresholds.for_node(&node.name);
         let port = SwitchPort {
             node: &node.name,
             fresh,
             iface: &link.name,
             signal,
-            flaps: fresh
-                .is_some_and(|fresh| port::flaps(&fresh, &link.name, &thresholds).is_some()),
+            flaps: self
+                .faults_at(&node.name, &link.name)
+                .any(|fault| matches!(fault.kind, Kind::Flaps { .. })),
         };
         Some((past, port))
     }
-}
-
-/// Whether the port is in a bond or bridge, or carries an address or a VLAN.
-fn is_in_use(port: &Link, links: &[Link]) -> bool {
-    // The kernel adds a link-local address to any port that once had a link.
-    let mut addresses = port.addresses.iter().flatten();
-
-    port.master.is_some()
-        || addresses.any(|address| address.scope.as_deref() != Some("link"))
-        || links
-            .iter()
-            .any(|link| link.vlan.is_some() && link.link.as_ref() == Some(&port.name))
 }
 
 /// Whether the port had an LACP partner and lost it. A port that has just come back gets time to
@@ -351,7 +355,9 @@ fn has_lost_partner(node: &FreshNode<'_>, name: &IfaceName, past: &PortPast) -> 
     }
 
     match node.bonds().and_then(|bonds| port::bond_of(bonds, name)) {
-        Some((bond, port)) => lacp::is_lacp(bond) && port.is_up() && port.lacks_partner(),
+        Some((bond, port)) => {
+            bond.mode == Some(BondMode::Ieee8023ad) && port.is_up() && port.lacks_partner()
+        }
         None => false,
     }
 }

@@ -177,7 +177,7 @@ fn silent_node_is_unknown_until_its_peers_miss_it() {
     let mut fixture = separate();
     let node = Element::Node(name("pve-03"));
 
-    fixture.connection("pve-03", ConnectionState::Silent);
+    fixture.connection("pve-03", crate::cluster::ConnectionState::Silent);
     assert_eq!(health(&fixture).state(&node), State::Unknown);
     assert_eq!(
         health(&fixture).state(&interface("pve-03", "nic0")),

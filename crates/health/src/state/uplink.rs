@@ -25,9 +25,9 @@ impl Health<'_> {
             return ports;
         }
 
-        for other in &self.nodes {
+        for other in &self.world.nodes {
             if other.name() != node.name()
-                && let Some(theirs) = self.graph.need(other.name(), &need.purpose)
+                && let Some(theirs) = self.world.graph.need(other.name(), &need.purpose)
                 && !self.unanswered_ports(other, theirs).is_empty()
             {
                 return ports;
@@ -62,7 +62,7 @@ impl Health<'_> {
     /// Whether echo tests show that the uplink receives, or that this network fails. Those that fail
     /// say nothing about the uplink's other VLANs.
     fn is_decided_by_echoes(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
-        let tested = &self.graph.tested;
+        let tested = &self.world.graph.tested;
         let Some(sender) = self.echo_sender(node, stack) else {
             return false;
         };
@@ -85,7 +85,7 @@ impl Health<'_> {
         let ports = stack.ports.iter().map(|port| &port.name);
         for name in ports.chain(stack.card()) {
             let id = (node.name().clone(), name.clone());
-            if self.graph.tested.worst.contains_key(&id) {
+            if self.world.graph.tested.worst.contains_key(&id) {
                 return Some(id);
             }
         }
@@ -94,7 +94,7 @@ impl Health<'_> {
 
     /// Whether the port carries a network of the node itself, or a tunnel.
     fn carries_own_traffic(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
-        let Some(traced) = self.graph.nodes.get(node.name()) else {
+        let Some(traced) = self.world.graph.nodes.get(node.name()) else {
             return false;
         };
 

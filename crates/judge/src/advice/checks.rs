@@ -11,7 +11,6 @@ use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::state::lacp;
 use health::topology::{Failover, Graph, GraphNode, Need, Stack};
 
 use super::Outcome;
@@ -296,7 +295,7 @@ fn has_fast_lacp_partner(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     }
 
     let bond = node.bonds()?.iter().find(|bond| bond.name == used.bond)?;
-    all_yes(bond.slaves.iter().map(lacp::has_fast_partner))
+    all_yes(bond.slaves.iter().map(|port| port.has_fast_partner()))
 }
 
 pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcome> {

@@ -9,6 +9,7 @@ pub(crate) mod words;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use crate::input::Gap;
 use crate::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
@@ -119,7 +120,7 @@ impl Forecast {
 #[derive(Debug)]
 pub struct Forecaster<'a> {
     nodes: &'a [FreshNode<'a>],
-    health: Health<'a>,
+    health: Arc<Health<'a>>,
     /// The node whose report of HA is used. `None` if no node reports.
     witness: Option<&'a FreshNode<'a>>,
     placement: Option<Placement<'a>>,
@@ -140,7 +141,7 @@ impl<'a> Forecaster<'a> {
     ) -> Self {
         Self {
             nodes,
-            health: scene.health(),
+            health: Arc::clone(scene.health()),
             witness,
             placement: witness.map(|witness| Placement::new(scene, nodes, witness)),
         }

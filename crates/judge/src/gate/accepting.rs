@@ -184,10 +184,7 @@ pub fn revoke_acceptance<'a>(
 
 /// Parses the name of a reason kind, and refuses it unless operators can accept that kind.
 fn parse_acceptable_kind(named: &str) -> Result<ReasonKind, RequestOutcome> {
-    let of_rules = rule::ALL
-        .iter()
-        .copied()
-        .filter_map(acceptable_kind_of_rule);
+    let of_rules = rule::all().filter_map(acceptable_kind_of_rule);
     let kinds: BTreeSet<ReasonKind> = of_rules.chain(CONDITIONS).collect();
     if let Some(&kind) = kinds.iter().find(|kind| kind.name() == named) {
         return Ok(kind);

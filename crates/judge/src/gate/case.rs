@@ -3,6 +3,7 @@
 
 use std::cell::OnceCell;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
@@ -28,7 +29,7 @@ pub(super) struct Case<'a> {
     pub(super) request: &'a Request,
     /// Whether the requester holds the maintenance lease for the requested nodes.
     pub(super) is_holder: bool,
-    pub(super) health: Health<'a>,
+    pub(super) health: Arc<Health<'a>>,
     /// All reporting nodes.
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The agreed nodelist.
@@ -44,7 +45,7 @@ impl<'a> Case<'a> {
             scene,
             request,
             is_holder,
-            health: scene.health(),
+            health: Arc::clone(scene.health()),
             names: agreed.unwrap_or_default(),
             fresh_nodes,
             destinations: OnceCell::new(),

@@ -1,5 +1,7 @@
 //! The way from one node into one network, with its state.
 
+use std::sync::Arc;
+
 use core::net::IpAddr;
 
 use ipnet::IpNet;
@@ -13,9 +15,9 @@ use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::purpose::Purpose;
-use health::state::bond::BondSummary;
 use health::state::{Health, State};
 use health::topology::{Basis, Need, Path, Reporter, Topology};
+use health::world::Bond;
 
 /// All paths of one need, side by side.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -31,7 +33,7 @@ pub struct Attachment {
     pub allowed_vlans: Vec<(u16, u16)>,
     /// The interface with the smallest MTU, and that MTU.
     pub narrowest: Option<(IfaceName, u32)>,
-    pub bond: Option<BondSummary>,
+    pub bond: Option<Bond>,
     pub ports: Vec<Port>,
     pub is_internal: bool,
     /// The reasons for the state. These do not name the node, so that equal ones compare equal.
@@ -73,7 +75,7 @@ impl Attachment {
 /// Everything that attachments are built from.
 #[derive(Debug)]
 pub struct Survey<'a> {
-    pub health: Health<'a>,
+    pub health: Arc<Health<'a>>,
     pub topology: Topology,
     /// Sorted by name.
     pub(super) nodes: Vec<Reporter<'a>>,
@@ -82,8 +84,8 @@ pub struct Survey<'a> {
 
 impl<'a> Survey<'a> {
     pub fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
-        let health = scene.health();
-        let nodes = health.enrolled();
+        let health = Arc::clone(scene.health());
+        let nodes = health.world.enrolled();
 
         Self {
             topology: health.topology(),
@@ -164,7 +166,7 @@ impl<'a> Survey<'a> {
         attachment.bond = stacks
             .iter()
             .flat_map(|stack| &stack.through)
-            .find_map(|name| BondSummary::find(node, name));
+            .find_map(|name| Bond::find(node, name));
 
         if matches!(need.purpose, Purpose::Guests { .. }) {
             attachment.allowed_vlans = allowed_vlans(node, &attachment);

@@ -189,7 +189,7 @@ fn port_outside_the_aggregator_is_named() {
     let it = attachment(&fixture, &Purpose::Corosync(0), "pve-01");
     assert_eq!(it.state, Some(Degraded));
     assert_eq!(it.ports[1].state, Some(Degraded));
-    assert_eq!(it.problems, ["eno2 is not in the active LACP aggregator"]);
+    assert_eq!(it.problems, ["bond0 does not aggregate eno2"]);
 }
 
 #[test]

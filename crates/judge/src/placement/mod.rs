@@ -53,7 +53,7 @@ pub enum Transfer {
 pub struct Placement<'a> {
     nodes: &'a [FreshNode<'a>],
     graph: Arc<Graph>,
-    health: Health<'a>,
+    health: Arc<Health<'a>>,
     ha: Option<&'a Ha>,
     rules: HaRules<'a>,
     /// `None` if the witness could not read all of it. The guest's own node is asked then.
@@ -73,7 +73,7 @@ impl<'a> Placement<'a> {
         Self {
             nodes,
             graph: scene.cluster.graph(scene.now),
-            health: scene.health(),
+            health: Arc::clone(scene.health()),
             ha: witness.ha(),
             rules: witness.ha().map(HaRules::new).unwrap_or_default(),
             storages: storage.and_then(|storage| storage.configured.as_deref()),

@@ -1,6 +1,7 @@
 //! Compares the elements that served a node before its maintenance with their present health.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::name_list::listed;
@@ -19,7 +20,7 @@ use crate::scene::Scene;
 /// One node's saved health, beside its present health.
 pub(super) struct Recovery<'a> {
     scene: &'a Scene<'a>,
-    pub(super) health: Health<'a>,
+    pub(super) health: Arc<Health<'a>>,
     node: &'a FreshNode<'a>,
     before: &'a HealthBefore,
     action: Action,
@@ -34,7 +35,7 @@ impl<'a> Recovery<'a> {
     ) -> Self {
         Self {
             scene,
-            health: scene.health(),
+            health: Arc::clone(scene.health()),
             node,
             before,
             action,

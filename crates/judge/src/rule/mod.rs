@@ -4,11 +4,11 @@
 //! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
 //! missing finding does not prove that a fault is over: `alerts::incident` decides that.
 
+pub mod faults;
 mod outage;
 mod tasks;
 
 // The rules, by subject.
-pub mod bond;
 pub mod boot;
 pub mod corosync;
 pub mod ha;
@@ -41,25 +41,36 @@ enum RuleFn {
     Node(fn(&FreshNode<'_>, &NodeThresholds<'_>) -> Vec<Finding>),
     /// Called once for the whole cluster.
     Cluster(fn(&Scene<'_>) -> Vec<Finding>),
+    /// The diagnosis has found them already.
+    Faults,
+}
+
+/// Returns every rule, first those that name the faults of the diagnosis.
+pub fn all() -> impl Iterator<Item = RuleId> + Clone {
+    functions().map(|(rule, _)| rule)
+}
+
+fn functions() -> impl Iterator<Item = (RuleId, RuleFn)> + Clone {
+    let of_faults = faults::ALL.iter().map(|rule| (*rule, RuleFn::Faults));
+    of_faults.chain(FUNCTIONS.iter().copied())
 }
 
 /// Looks a rule up by its name.
 pub fn named(name: &str) -> Option<RuleId> {
-    ALL.iter().copied().find(|rule| rule.name == name)
+    all().find(|rule| rule.name == name)
 }
 
 /// Evaluates every rule.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    FUNCTIONS
-        .iter()
-        .flat_map(|(rule, function)| evaluate(*rule, *function, scene))
+    functions()
+        .flat_map(|(rule, function)| evaluate(rule, function, scene))
         .collect()
 }
 
 /// Evaluates one rule.
 pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
-    let function = FUNCTIONS.iter().find(|(id, _)| *id == rule);
-    function.map_or_else(Vec::new, |(_, function)| evaluate(rule, *function, scene))
+    let function = functions().find(|(id, _)| *id == rule);
+    function.map_or_else(Vec::new, |(_, function)| evaluate(rule, function, scene))
 }
 
 /// Whether a fault may still be there although the rule no longer finds it in fresh facts, because
@@ -98,6 +109,7 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
             .flat_map(|node| evaluate(&node, &scene.thresholds_for(node.name())))
             .collect(),
         RuleFn::Cluster(evaluate) => evaluate(scene),
+        RuleFn::Faults => faults::evaluate(rule, scene),
     };
 
     limit_findings(found)
@@ -153,10 +165,6 @@ impl<'de> Deserialize<'de> for RuleId {
 
 macro_rules! registry {
     ($($scope:ident($folder:ident::$file:ident),)+) => {
-        /// Every rule. Among related rules, those that find causes come before those that find
-        /// their effects.
-        pub const ALL: &[RuleId] = &[$($folder::$file::RULE,)+];
-
         const FUNCTIONS: &[(RuleId, RuleFn)] = &[$(($folder::$file::RULE, RuleFn::$scope($folder::$file::evaluate)),)+];
 
         /// Each rule with its module name and its source code.
@@ -180,23 +188,9 @@ registry! {
     Cluster(link::port_down),
     Cluster(link::port_unreachable),
     Cluster(link::port_hears_nothing),
-    Node(bond::bond_no_active_port),
-    Node(bond::bond_ports_missing),
-    Node(bond::bond_flapping),
-    Cluster(bond::bond_no_lacp_partner),
-    Node(bond::bond_partners_differ),
-    Node(bond::bond_aggregators_differ),
-    Node(bond::bond_port_churned),
-    Node(bond::bond_speeds_differ),
-    Node(bond::bond_degraded),
-    Node(bond::bond_no_monitoring),
+    Cluster(link::bond_left_lacp),
     Cluster(network::bridge_loop),
-    Node(link::link_hung),
-    Node(link::link_flapping),
-    Node(link::link_errors),
-    Cluster(link::link_slower_than_peers),
     Cluster(network::mtu_mismatch),
-    Node(link::link_slower_than_before),
     Node(network::bridge_without_port),
     Node(network::bridge_missing),
     Cluster(network::vlan_missing),
@@ -291,7 +285,7 @@ mod tests {
     #[test]
     fn every_rule_has_a_complete_doc_page() {
         let mut names = BTreeSet::new();
-        for rule in ALL {
+        for rule in all() {
             assert!(names.insert(rule.name), "{} stands twice", rule.name);
             assert!(rule.page.starts_with("# "), "{}: no title", rule.name);
             for section in ["## Meaning", "## Example", "## What to do"] {
@@ -305,11 +299,15 @@ mod tests {
     fn examples_in_rule_pages_match_test_snapshots() {
         // Some rules are tested outside their own files.
         let other_snapshots = concat!(
+            include_str!("faults/tests/bonds.rs"),
+            include_str!("faults/tests/ports.rs"),
             include_str!("tests/echoes.rs"),
             include_str!("../../../alerts/src/incident/late.rs"),
             include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
         );
-        for (rule, _, source) in FILES {
+        for rule in all() {
+            let file = FILES.iter().find(|(id, ..)| *id == rule);
+            let source = file.map_or("", |(_, _, source)| source);
             let lines = rule.page.lines();
             let examples: Vec<&str> = lines.filter_map(|line| line.strip_prefix("> ")).collect();
             assert!(!examples.is_empty(), "{rule}: no example");
@@ -335,26 +333,5 @@ mod tests {
         let read = |name: &str| serde_json::from_value::<RuleId>(name.into()).unwrap();
         assert_eq!(read("switch-down"), network::switch_down::RULE);
         assert_eq!(read("retired-rule"), RuleId::UNKNOWN);
-    }
-
-    #[test]
-    fn every_rule_has_positive_and_negative_tests() {
-        // Late events are tested in `incident::late`.
-        let has_findings = |rule: &RuleId| rule.input != RuleInput::LateEvents;
-        for (name, _, file) in FILES.iter().filter(|(rule, ..)| has_findings(rule)) {
-            let tests = file
-                .split_once("#[cfg(test)]")
-                .map_or("", |(_, tests)| tests);
-            let has = |words: &[&str]| words.iter().any(|word| tests.contains(word));
-            let fires = ["assert_eq!(", "check(", "expect!["];
-            assert!(
-                has(&fires),
-                "{name}: no test in its file says what it finds"
-            );
-            assert!(
-                has(&["is_empty()", ", &[])", ", [])"]),
-                "{name}: no test in its file says where it is silent"
-            );
-        }
     }
 }

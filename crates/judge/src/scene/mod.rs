@@ -3,6 +3,8 @@
 
 mod ceph;
 
+use std::sync::Arc;
+
 use crate::kind::ReasonKind;
 use crate::lease::{Lease, Leases};
 use facts::name::{IfaceName, NodeName};
@@ -18,7 +20,7 @@ pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
 pub use health::thresholds::{NodeThresholds, Override, Thresholds};
 
 /// The whole cluster at one moment.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Scene<'a> {
     pub cluster: &'a Cluster,
     pub now: Now,
@@ -29,6 +31,7 @@ pub struct Scene<'a> {
     pub leases: Option<&'a Leases>,
     /// Ceph's answers to the `ok-to-stop` queries for the request being judged.
     pub ceph_answers: &'a [CephAnswer],
+    health: Arc<Health<'a>>,
 }
 
 impl<'a> Scene<'a> {
@@ -41,6 +44,7 @@ impl<'a> Scene<'a> {
             site,
             leases: None,
             ceph_answers: &[],
+            health: Arc::new(Health::of(cluster, now, thresholds, site)),
         }
     }
 
@@ -55,8 +59,8 @@ impl<'a> Scene<'a> {
         }
     }
 
-    pub fn health(&self) -> Health<'a> {
-        Health::of(self.cluster, self.now, self.thresholds, self.site)
+    pub fn health(&self) -> &Arc<Health<'a>> {
+        &self.health
     }
 
     /// Returns a simulator of failures that starts from this state.

@@ -78,14 +78,14 @@ impl<'a> Builder<'a> {
 
         let mut homes = BTreeMap::new();
         let reporting = scene.nodes().map(|node| node.node);
-        for node in reporting.chain(survey.health.enrolled()) {
+        for node in reporting.chain(survey.health.world.enrolled()) {
             for guest in node.seen.guests().iter().flat_map(|guests| &guests.here) {
                 homes.entry(guest.id).or_insert(&node.name);
             }
         }
 
         Self {
-            scene: *scene,
+            scene: scene.clone(),
             survey,
             faults: NodeFaults::new(found),
             harms,

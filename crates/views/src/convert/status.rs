@@ -4,16 +4,16 @@ use super::FromModel as _;
 use super::IntoMessage as _;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use health::element::Element;
-use health::state::bond::BondSummary;
 use health::state::votes::PartitionVotes;
 use health::state::{Health, State};
+use health::world::Bond;
 use proto::v1;
 
 use super::saturating_u32;
 
 /// Returns a status with the votes, the subsystems and the links. All other fields are empty.
 pub fn cluster_health(health: &Health<'_>) -> v1::ClusterStatus {
-    let nodes = health.enrolled().count();
+    let nodes = health.world.enrolled().count();
     let partitions = health.partitions();
 
     v1::ClusterStatus {
@@ -99,7 +99,7 @@ fn link_row(
     from: &NodeName,
     peers: &[NodeName],
 ) -> v1::LinkRow {
-    let has_agent = health.enrolled().any(|node| node.name == *from);
+    let has_agent = health.world.enrolled().any(|node| node.name == *from);
 
     let mut row = v1::LinkRow::default();
     for to in peers {
@@ -131,7 +131,7 @@ fn bonds_message(health: &Health<'_>, node: &NodeName) -> v1::BondsStatus {
     }
 }
 
-fn bond_message(health: &Health<'_>, node: &NodeName, bond: &BondSummary) -> v1::BondStatus {
+fn bond_message(health: &Health<'_>, node: &NodeName, bond: &Bond) -> v1::BondStatus {
     let status = health.status(&interface_element(node, &bond.name));
     let mut message = v1::BondStatus {
         name: bond.name.to_string(),
@@ -143,7 +143,7 @@ fn bond_message(health: &Health<'_>, node: &NodeName, bond: &BondSummary) -> v1:
     };
 
     for port in &bond.ports {
-        let state = health.state(&interface_element(node, port));
+        let state = health.state(&interface_element(node, &port.name));
         message.ports_up += u32::from(state.is_usable());
         message.ports_unknown += u32::from(state == State::Unknown);
     }

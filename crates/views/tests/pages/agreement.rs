@@ -264,9 +264,9 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
     let mut shown = Shown::default();
 
     let mut sample = sample::healthy("drawn", &names);
-    sample.status = cluster_health(&scene.health());
+    sample.status = cluster_health(scene.health());
     for node in fixture.cluster.nodes.keys() {
-        sample.status.nodes.push(node_health(&scene.health(), node));
+        sample.status.nodes.push(node_health(scene.health(), node));
     }
     shown.add_status(&sample.status);
 
@@ -332,7 +332,8 @@ fn verdict_contradictions(
     }
 
     // What is shown as broken on a node that stays is at least a note below a GO.
-    let health = fixture.scene().health();
+    let scene = fixture.scene();
+    let health = scene.health();
     for node in fixture.cluster.nodes.keys().filter(|node| *node != target) {
         let is_member = shown.says(&Element::Membership(node.clone()), "working");
         if !is_member && matches!(verdict.answer(), Answer::Go | Answer::Warn) {

@@ -39,7 +39,7 @@ fn captured(state: &'static str) -> Sample {
     let scene = Scene::new(cluster, now, &basis.thresholds, &basis.site);
     let found = rule::findings(&scene);
     let health = scene.health();
-    let status = cluster_health(&health);
+    let status = cluster_health(health);
     sample.status.votes = status.votes;
     sample.status.link_matrix = status.link_matrix;
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();

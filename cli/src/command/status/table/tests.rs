@@ -25,9 +25,9 @@ fn status(fixture: &ClusterFixture) -> v1::ClusterStatus {
         id: "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c".to_owned(),
         name: "pve".to_owned(),
         is_authority: true,
-        nodes: nodes.map(|node| node_health(&health, node)).collect(),
+        nodes: nodes.map(|node| node_health(health, node)).collect(),
         overview: Some(overview(&scene, &rule::findings(&scene))),
-        ..cluster_health(&health)
+        ..cluster_health(health)
     }
 }
 

@@ -78,7 +78,7 @@ fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [F
 }
 
 fn rules_with_findings() -> impl Iterator<Item = RuleId> {
-    let rules = rule::ALL.iter().copied();
+    let rules = rule::all();
     rules.filter(|rule| rule.input != RuleInput::LateEvents)
 }
 

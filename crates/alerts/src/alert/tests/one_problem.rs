@@ -26,7 +26,7 @@ fn of_cluster(rule: RuleId) -> Finding {
 
 /// The rules that alert about what goes wrong now.
 fn acute_rules() -> impl Iterator<Item = RuleId> {
-    rule::ALL.iter().copied().filter(|rule| {
+    rule::all().filter(|rule| {
         rule.urgency > Urgency::WeakPoint
             && rule.maintenance != InMaintenance::Plan
             && rule.input != RuleInput::LateEvents
@@ -232,8 +232,8 @@ fn cluster_wide_fault_that_returns_after_resolved_notifies() {
 
 #[test]
 fn cluster_wide_fault_on_no_route_hides_nothing() {
-    let dead = rule::bond::bond_no_active_port::RULE;
-    let flapping = rule::bond::bond_flapping::RULE;
+    let dead = rule::faults::BOND_DOWN;
+    let flapping = rule::faults::BOND_FLAPPING;
     let all = [
         of_cluster(rule::storage::ceph_unavailable::RULE),
         on("pve-01", dead, Severity::Critical),

@@ -179,7 +179,8 @@ impl Run {
         }
 
         let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
-        let health = self.pipeline.cluster.scene().health();
+        let scene = self.pipeline.cluster.scene();
+        let health = scene.health();
         let status = health.status(element);
         if status.is_absent || health.is_unused(element) {
             return;

@@ -22,8 +22,8 @@ fn health(fixture: &ClusterFixture) -> Health<'_> {
 
 fn proof_of(fixture: &ClusterFixture, purpose: &Purpose) -> Option<Proof> {
     let health = health(fixture);
-    let node = health.node(&name("pve-02")).unwrap();
-    let need = health.graph.need(node.name(), purpose).unwrap();
+    let node = health.world.node(&name("pve-02")).unwrap();
+    let need = health.world.graph.need(node.name(), purpose).unwrap();
 
     let proof = health.proof(node, need);
     let is_assumed = health.need_status(node, need).state == State::Assumed;

@@ -27,7 +27,7 @@ impl Health<'_> {
             }
 
             for (name, own) in &all {
-                let Some(node) = self.node(name).filter(|node| node.lldp().is_some()) else {
+                let Some(node) = self.world.node(name).filter(|node| node.lldp().is_some()) else {
                     continue;
                 };
 
@@ -52,7 +52,7 @@ impl Health<'_> {
     /// Returns the VLANs that switches announce by LLDP, by port name and node.
     fn lldp_vlans_by_port(&self) -> BTreeMap<&IfaceName, Announcements<'_>> {
         let mut all: BTreeMap<&IfaceName, Announcements<'_>> = BTreeMap::new();
-        for node in self.enrolled() {
+        for node in self.world.enrolled() {
             for neighbour in node.seen.lldp().into_iter().flatten() {
                 // An empty list means that no VLAN was sent or shown, not that the port has none.
                 if let Some(port) = &neighbour.interface

@@ -12,7 +12,7 @@ impl Health<'_> {
     /// Returns the VLANs for whose lack a need has no path.
     pub(super) fn vlans_missing_for_needs(&self) -> Vec<MissingVlan> {
         let mut missing = Vec::new();
-        for node in &self.nodes {
+        for node in &self.world.nodes {
             for need in self.needs_of(node.name()) {
                 let defect = self.harmful_defect(need);
                 missing.extend(defect.and_then(|defect| missing_vlan_of_defect(node, defect)));
@@ -27,7 +27,7 @@ impl Health<'_> {
         let mut missing = Vec::new();
         for (&bridge, vlans) in tags {
             let mut sides = Vec::new();
-            for node in self.enrolled() {
+            for node in self.world.enrolled() {
                 let lacks = vlans_lacking_on_bridge(&node.seen, bridge, vlans.iter().copied());
                 sides.extend(lacks.map(|lacks| (&node.name, lacks)));
             }
@@ -49,7 +49,7 @@ impl Health<'_> {
     }
 
     fn reports_bridges(&self, name: &NodeName) -> bool {
-        let node = self.node(name);
+        let node = self.world.node(name);
         node.is_some_and(|node| node.links().is_some() && node.bridges().is_some())
     }
 }

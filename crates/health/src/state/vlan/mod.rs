@@ -97,7 +97,7 @@ impl Health<'_> {
     /// a reboot changes no comparison.
     fn guest_tags(&self) -> GuestTags<'_> {
         let mut tags = GuestTags::new();
-        for guests in self.enrolled().filter_map(|node| node.seen.guests()) {
+        for guests in self.world.enrolled().filter_map(|node| node.seen.guests()) {
             let configs = guests.here.iter().flat_map(|guest| &guest.config);
             for card in configs.flat_map(|config| &config.nets) {
                 let Some(bridge) = &card.bridge else {
@@ -113,7 +113,7 @@ impl Health<'_> {
 
     /// Counts the nodes whose network is not known yet. They could be on either side of a comparison.
     fn count_unreported_nodes(&self) -> usize {
-        let nodes = self.enrolled();
+        let nodes = self.world.enrolled();
         nodes.filter(|node| node.seen.links().is_none()).count()
     }
 }

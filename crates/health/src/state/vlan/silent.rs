@@ -47,7 +47,7 @@ impl Health<'_> {
     /// on other nodes has.
     pub(super) fn silent_vlans(&self) -> Vec<MissingVlan> {
         let mut bridges: BTreeMap<&IfaceName, Vec<Listener<'_>>> = BTreeMap::new();
-        for node in &self.nodes {
+        for node in &self.world.nodes {
             let own = node.bridges().into_iter().flatten();
             for listener in own.filter_map(|bridge| Listener::new(node, bridge)) {
                 bridges.entry(listener.bridge).or_default().push(listener);

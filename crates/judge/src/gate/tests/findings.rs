@@ -109,15 +109,15 @@ fn finding_can_replace_the_policy_for_other_nodes() {
 fn adding_a_finding_never_improves_a_verdict() {
     let mut random = Rng::with_seed(40);
     let (requests, mut explained) = (requests(), 0);
-    for rule in rule::ALL {
+    for rule in rule::all() {
         let mut fixture = ordinary(5);
         for _ in 0..12 {
             let mut found = Vec::new();
             for _ in 0..random.usize(1..=3) {
-                let other = *random.choice(rule::ALL).unwrap();
+                let other = random.choice(Vec::from_iter(rule::all())).unwrap();
                 found.push(random_finding(&mut random, other, &found));
             }
-            let added = random_finding(&mut random, *rule, &found);
+            let added = random_finding(&mut random, rule, &found);
             let all = [found.as_slice(), std::slice::from_ref(&added)].concat();
             if random.u8(0..4) == 0 {
                 try_to_accept(&mut fixture, &all, ReasonKind::Redundancy, &added.subject);
@@ -173,14 +173,14 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
 #[test]
 fn acceptance_still_applies_after_the_finding_is_reworded() {
     let mut accepted = 0;
-    for rule in rule::ALL {
+    for rule in rule::all() {
         let Some(kind) = rule.gate.counts_as() else {
             continue;
         };
         let mut fixture = ordinary(5);
         let worded = |headline| {
             [finding_of(
-                *rule,
+                rule,
                 Severity::Warning,
                 bond("pve-02"),
                 headline,
@@ -214,7 +214,7 @@ fn accepting_a_cause_covers_only_its_present_effects() {
     let cause = cause.impact([bond("pve-01"), bond("pve-02")]);
     let degraded = |of| {
         finding_of(
-            rule::bond::bond_degraded::RULE,
+            rule::faults::BOND_DEGRADED,
             Severity::Warning,
             bond(of),
             "degraded",
@@ -236,17 +236,9 @@ fn accepting_a_cause_covers_only_its_present_effects() {
 #[test]
 fn setup_weaknesses_never_prevent_a_reboot() {
     let fixture = ordinary(5);
-    for rule in rule::ALL
-        .iter()
-        .filter(|rule| rule.urgency == Urgency::WeakPoint)
-    {
+    for rule in rule::all().filter(|rule| rule.urgency == Urgency::WeakPoint) {
         for subject in [Element::Cluster, bond(TARGET), bond("pve-02")] {
-            let found = [finding_of(
-                *rule,
-                Severity::Warning,
-                subject,
-                "a weak point",
-            )];
+            let found = [finding_of(rule, Severity::Warning, subject, "a weak point")];
             let verdict = check(
                 &fixture.scene(),
                 &found,
@@ -258,7 +250,7 @@ fn setup_weaknesses_never_prevent_a_reboot() {
             let is_listed = verdict
                 .reasons
                 .iter()
-                .any(|reason| reason.rule == Some(*rule));
+                .any(|reason| reason.rule == Some(rule));
             assert_eq!(
                 is_listed,
                 rule.input != rule::RuleInput::Monitoring,
@@ -308,12 +300,12 @@ fn effect_of_every_rule_on_verdicts_matches_snapshot() {
     let fixture = ordinary(5);
     let mut table = "# A critical finding on the target | on another node. Columns: reboot, network change, corosync network down.\n".to_owned();
     let requests = requests();
-    for rule in rule::ALL {
+    for rule in rule::all() {
         let cells = |of: &str, columns: &[usize]| -> String {
-            let found = [finding_of(*rule, Severity::Critical, node(of), "a fault")];
+            let found = [finding_of(rule, Severity::Critical, node(of), "a fault")];
             let cell = |column: &usize| {
                 let reasons = check(&fixture.scene(), &found, &requests[*column]).reasons;
-                let own = reasons.iter().find(|reason| reason.rule == Some(*rule));
+                let own = reasons.iter().find(|reason| reason.rule == Some(rule));
                 format!(
                     "{:8}",
                     own.map_or("-".to_owned(), |reason| format!("{:?}", reason.answer))

@@ -20,10 +20,10 @@ use facts::text::counted;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
+use health::fault::Kind;
 use health::purpose::Purpose;
 use health::state::knet::{NodePair, is_connected, link_measures, statistic, transitions};
 use health::state::membership::{id_of, names};
-use health::state::port;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-packet-loss",
@@ -171,12 +171,15 @@ fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bo
         return false;
     };
 
-    let thresholds = scene.thresholds_for(node.name());
     need.stacks()
         .flat_map(|stack| &stack.ports)
         .filter(|member| !member.is_standby)
-        .filter_map(|member| node.link(&member.name))
-        .any(|card| port::frame_loss(node, card, &thresholds).is_some())
+        .flat_map(|member| scene.health().faults_at(node.name(), &member.name))
+        .any(|fault| match fault.kind {
+            Kind::Errors(errors) => !errors.are_rare,
+            Kind::HalfDuplex | Kind::Overflows { .. } => true,
+            _ => false,
+        })
 }
 
 /// Returns the node that takes part in at least [`BLAMED_PERCENT`] of the loss, or else the

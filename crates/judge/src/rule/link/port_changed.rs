@@ -3,11 +3,9 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::configured;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::agent::WorkingCard;
-use facts::interfaces::Interface;
 use facts::last_working::{own_mac, physical};
 use facts::link::Link;
 use facts::name::IfaceName;
@@ -17,6 +15,7 @@ use health::element::Element;
 use health::state::impact;
 use health::state::membership::lacks_quorum;
 use health::state::port::Signal;
+use health::world::configured;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-changed",
@@ -41,13 +40,9 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     };
 
-    let interfaces = configured::interfaces(node);
     let mut changed = Vec::new();
     for card in &agent.last_working {
-        if interfaces
-            .iter()
-            .any(|interface| depends_on_card(interface, card.name.as_str()))
-        {
+        if configured::has_user(node, card.name.as_str()) {
             changed.extend(detect_card_change(node, links, card));
         }
     }
@@ -56,36 +51,6 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
     vec![changed_cards_finding(node, links, &changed)]
-}
-
-/// Returns the ports that a bridge or bond lists.
-fn member_ports(interface: &Interface) -> Vec<&str> {
-    let of_bridge = interface.bridge.iter().flat_map(|bridge| &bridge.ports);
-    let of_bond = interface.bond.iter().flat_map(|bond| &bond.slaves);
-    let of_ovs = interface
-        .details
-        .iter()
-        .flat_map(|details| &details.ovs.members);
-    let all = of_bridge.chain(of_bond).chain(of_ovs);
-    all.map(String::as_str).collect()
-}
-
-/// Whether the stanza depends on a card of this name. A leftover `iface NAME inet manual` does not.
-fn depends_on_card(interface: &Interface, card: &str) -> bool {
-    let details = interface.details.as_deref();
-    let has_master = interface.bond_master.is_some()
-        || details.is_some_and(|details| details.ovs.bridge.is_some());
-    let is_needed = has_master || (interface.auto && !interface.addresses.is_empty());
-
-    (is_needed && is_card_or_its_vlan(&interface.name, card))
-        || member_ports(interface)
-            .into_iter()
-            .any(|port| is_card_or_its_vlan(port, card))
-        || details.is_some_and(|details| details.vlan_raw_device.as_deref() == Some(card))
-}
-
-fn is_card_or_its_vlan(name: &str, card: &str) -> bool {
-    name.split('.').next() == Some(card)
 }
 
 /// Returns the change if a NIC that once worked, identified by its MAC address, was renamed or is
@@ -131,7 +96,7 @@ fn emptied_masters<'a>(
             continue;
         };
 
-        let ports = member_ports(interface);
+        let ports = configured::member_ports(interface);
         let has_card = physical(links).any(|card| card.master.as_ref() == Some(&master.name));
         if !has_card
             && !ports.is_empty()

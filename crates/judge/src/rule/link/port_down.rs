@@ -1,6 +1,6 @@
 //! Finds ports that are in use and have no link, and names the needs that lose their path.
 //!
-//! The ports of a Linux bond have their own rules, unless they lead straight to another node. Both
+//! The ports of a bond have their own rules, unless they lead straight to another node. Both
 //! ends of a cable between two nodes are one finding.
 
 use std::collections::BTreeSet;
@@ -21,6 +21,7 @@ use health::state::impact;
 use health::state::membership::reforming_ms;
 use health::state::port::Signal;
 use health::topology::{FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, is_between_nodes};
+use health::world::{Bond, linux_bond_of};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-down",
@@ -148,10 +149,11 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
         let is_in_mesh =
             (was_routed(node, name) || bypassed.is_some()) && link.admin_up != Some(false);
         let is_direct_cable = peer != Peer::NotANode && carries_a_need(traced, name);
-        if is_in_mesh
-            || is_direct_cable
-            || (is_port_needed(traced, name) && !is_in_bond(node, link))
-        {
+        let is_in_bond = node
+            .links()
+            .is_some_and(|links| linux_bond_of(links, link).is_some())
+            || Bond::with_port(node, name).is_some();
+        if is_in_mesh || is_direct_cable || (is_port_needed(traced, name) && !is_in_bond) {
             ports.push(DownPort {
                 node: *node,
                 link,
@@ -171,12 +173,6 @@ fn down_port_names(node: &GraphNode) -> impl Iterator<Item = &IfaceName> {
 
 fn carries_a_need(node: &GraphNode, port: &IfaceName) -> bool {
     node.needs_on(port).next().is_some()
-}
-
-fn is_in_bond(node: &FreshNode<'_>, port: &Link) -> bool {
-    node.links().into_iter().flatten().any(|link| {
-        port.master.as_ref() == Some(&link.name) && link.kind.as_deref() == Some("bond")
-    })
 }
 
 /// Whether something in use on the node, such as a corosync link or a storage, depends on this
@@ -426,6 +422,7 @@ mod tests {
     fn member_of_an_open_vswitch_bond_is_watched() {
         let mut fixture = open_vswitch();
         pull(&mut fixture, "pve-02", "nic1");
-        expect!["warning pve-02/nic1: pve-02 nic1 lost link: its traffic takes another path, with less redundancy"].assert_eq(&alarms(&fixture));
+        expect!["warning pve-02/bond0: bond0 of pve-02 runs on 1 of 2 ports: nic1 is down"]
+            .assert_eq(&alarms(&fixture));
     }
 }

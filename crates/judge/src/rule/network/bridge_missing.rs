@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::configured;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::interfaces::Interface;
@@ -11,6 +10,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::world::configured;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bridge-missing",

@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::network::configured;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::bridge::Bridge;
@@ -16,6 +15,7 @@ use health::element::Element;
 use health::state::impact;
 use health::state::vlan::uplinks;
 use health::topology::is_nic;
+use health::world::configured;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "bridge-without-port",

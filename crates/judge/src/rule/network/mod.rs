@@ -1,6 +1,5 @@
 //! The rules about bridges, VLANs, switches and paths.
 
-pub(super) mod configured;
 pub(super) mod stack;
 pub(crate) mod test_places;
 pub(super) mod vlans;

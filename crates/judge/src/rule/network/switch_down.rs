@@ -21,11 +21,12 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, RememberedValue, witness};
 use health::element::Element;
+use health::state::impact;
 use health::state::knet::links_across;
 use health::state::membership::lacks_quorum;
 use health::state::switch::{PortSignal, SwitchPort};
-use health::state::{impact, lacp};
 use health::topology::is_nic;
+use health::world::Bond;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "switch-down",
@@ -339,9 +340,7 @@ fn speaks_lacp(port: &SwitchPort<'_>) -> bool {
         return false;
     };
 
-    node.bonds().into_iter().flatten().any(|bond| {
-        lacp::is_lacp(bond) && bond.slaves.iter().any(|slave| slave.name == *port.iface)
-    })
+    Bond::with_port(node, port.iface).is_some_and(|bond| bond.is_lacp)
 }
 
 fn lost_carrier_ms(port: &SwitchPort<'_>) -> Option<u64> {
@@ -696,6 +695,8 @@ mod tests {
         fixture.site = declared(&[("sw-c", &["*/eno3"])]);
         fixture.cluster = Cluster::default();
         fixture.edit_all(|_, report| {
+            // Only the port's own settings say whether it is in use.
+            report.interfaces = facts::reading::Reading::NeverHeard;
             dark(report, &[2]);
             edit(&mut value(&mut report.links)[2]);
         });

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::configured;
 use crate::rule::network::stack::Damage;
 use crate::rule::network::test_places::{self, Place, Selection};
 use crate::rule::network::vlans::VlanSet;
@@ -18,6 +17,7 @@ use health::element::Element;
 use health::state::vlan::{BridgeKind, MissingVlan, VlanEvidence};
 use health::state::{Health, impact};
 use health::topology::{Graph, Need};
+use health::world::configured;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "vlan-missing",
@@ -59,7 +59,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let missing = strongest_evidence(health.missing_vlans(), &tested);
     for group in group_by_subject(scene, &missing) {
         if found.iter().all(|other| other.subject != group.subject) {
-            found.push(group.finding(&health, &graph));
+            found.push(group.finding(health, &graph));
         }
     }
     found

@@ -28,7 +28,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let first = host::symptoms(&node).next();
+        let first = node.symptoms().next();
         if let Some(symptom) = first.filter(|symptom| symptom.certainty == Certainty::Certain) {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.
             found.push(symptom_finding(&node, symptom, Severity::Warning).delay(Delay::LASTING));
@@ -49,7 +49,7 @@ pub(super) fn symptom_finding(
         .identified_by([first.kind as u32])
         .remedy(format!("On {name}, {}", symptom_remedy(first)));
 
-    for symptom in host::symptoms(node) {
+    for symptom in node.symptoms() {
         // A container can choose the text of these lines, so they stay out of messages.
         let is_foreign = matches!(
             symptom.kind,

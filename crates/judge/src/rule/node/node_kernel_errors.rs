@@ -5,7 +5,6 @@ use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use facts::journal::Certainty;
-use health::state::host;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-kernel-errors",
@@ -25,7 +24,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in scene.nodes() {
-        let Some(symptom) = host::symptoms(&node).next() else {
+        let Some(symptom) = node.symptoms().next() else {
             continue;
         };
 

@@ -176,7 +176,7 @@ mod tests {
             };
             link(report, "nic2").speed_mbps = Some(speed);
         });
-        assert_eq!(causes(&fixture, RULE), ["link-slower-than-before"]);
+        assert_eq!(causes(&fixture, RULE), ["link-slow"]);
     }
 
     #[test]

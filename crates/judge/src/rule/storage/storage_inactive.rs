@@ -72,8 +72,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut by_storage: BTreeMap<&str, Vec<StorageLoss<'_>>> = BTreeMap::new();
     for node in &nodes {
-        for id in failing_storages(&health, &graph, node) {
-            if let Some(loss) = loss_if_needed(&health, &graph, node, id) {
+        for id in failing_storages(health, &graph, node) {
+            if let Some(loss) = loss_if_needed(health, &graph, node, id) {
                 by_storage.entry(id).or_default().push(loss);
             }
         }

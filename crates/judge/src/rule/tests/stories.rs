@@ -50,7 +50,7 @@ fn port_that_comes_back_slower_is_the_root_cause() {
         port_down(report, 1, true);
         value(&mut report.links)[3].carrier = Some(false);
     });
-    check(&fixture, &["bond-no-active-port"], &[]);
+    check(&fixture, &["bond-down"], &[]);
     fixture.advance_s(20);
     fixture.edit("pve-03", |report| {
         port_down(report, 0, false);
@@ -63,11 +63,7 @@ fn port_that_comes_back_slower_is_the_root_cause() {
         port.actor_churn = Some(Churn::Churned);
         port.actor_port_state = Some(7);
     });
-    check(
-        &fixture,
-        &["link-slower-than-before"],
-        &["bond-speeds-differ"],
-    );
+    check(&fixture, &["link-slow"], &[]);
 }
 
 #[test]
@@ -115,15 +111,11 @@ fn renamed_bond_ports_yield_one_root_cause() {
     };
     fixture.edit("pve-03", rename);
     // No configuration lists the bond's ports yet.
-    check(&fixture, &["bond-no-active-port"], &[]);
+    check(&fixture, &["bond-down"], &[]);
     fixture.edit("pve-03", |report| {
         super::ordinary::conf(report, &["eno1", "eno2"])
     });
-    check(
-        &fixture,
-        &["bond-ports-missing"],
-        &["bond-no-active-port", "node-would-not-return"],
-    );
+    check(&fixture, &["bond-down"], &["node-would-not-return"]);
 }
 
 #[test]

@@ -17,7 +17,7 @@ use super::*;
 
 fn subsystem_lines(fixture: &ClusterFixture) -> String {
     let mut lines = Vec::new();
-    for subsystem in cluster_health(&fixture.scene().health()).subsystems {
+    for subsystem in cluster_health(fixture.scene().health()).subsystems {
         lines.push(format!("{} {}", subsystem.name, subsystem.sentence));
     }
     lines.join("\n")
@@ -95,7 +95,7 @@ fn subsystems_turn_unknown_when_the_reports_stop() {
 /// Draws the matrix of a link: `+` working, `-` broken, `?` unknown, `.` absent.
 fn matrix(fixture: &ClusterFixture, link: usize) -> Vec<String> {
     let mut rows = Vec::new();
-    for row in &link_matrix(&fixture.scene().health()).links[link].rows {
+    for row in &link_matrix(fixture.scene().health()).links[link].rows {
         rows.push(String::from_iter(row.states().map(|state| match state {
             v1::State::Working => '+',
             v1::State::Broken => '-',
@@ -166,7 +166,7 @@ fn link_without_address_is_absent() {
 }
 
 fn membership(fixture: &ClusterFixture, node: &str) -> v1::State {
-    node_health(&fixture.scene().health(), &name(node)).membership()
+    node_health(fixture.scene().health(), &name(node)).membership()
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn peers_tell_the_membership_of_a_silent_node() {
 }
 
 fn bond_line(fixture: &ClusterFixture, node: &str) -> String {
-    let status = bonds_message(&fixture.scene().health(), &name(node));
+    let status = bonds_message(fixture.scene().health(), &name(node));
     match status.unknown_reason {
         Some(reason) => format!("unknown: {reason}"),
         None => Vec::from_iter(status.bonds.into_iter().map(|bond| bond.sentence)).join("; "),
@@ -211,7 +211,7 @@ fn bond_names_its_state_and_the_evidence() {
     expect![[r#"
         bond0 2/2 802.3ad
         bond0 1/2 802.3ad degraded: eno2 is down
-        bond0 2/2 802.3ad degraded: eno2 is not in the active LACP aggregator
+        bond0 2/2 802.3ad degraded: bond0 does not aggregate eno2
         bond0 1/2 802.3ad degraded: eno1 hangs
         bond0 ?/2 802.3ad unknown: cannot read links: denied"#]]
     .assert_eq(&lines.join("\n"));

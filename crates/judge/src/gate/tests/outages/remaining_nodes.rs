@@ -368,7 +368,7 @@ fn e1000e_cards_hung_under_the_only_ring() {
     check(
         fixture.log("pve-02", "kernel", line),
         Answer::Warn,
-        rule::link::link_hung::RULE,
+        rule::faults::LINK_HUNG,
     );
 }
 

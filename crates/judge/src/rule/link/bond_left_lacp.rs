@@ -1,52 +1,35 @@
-//! Finds ports or whole bonds whose LACP frames get no answer. The switch port is not in a link
-//! aggregation group, the group is static, or the port has stopped passing frames.
-//!
-//! Also finds the reverse: a bond that has left LACP, and has lost its network with that.
+//! Finds a bond that has left LACP, and has lost its network with that.
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::corosync::corosync_link_down::PINGS_NOTICE;
+use crate::rule::faults::REDUNDANCY;
 use crate::rule::network::stack::Damage;
 use crate::rule_spec::*;
 use crate::text::Text;
-use facts::bond::{Bond, BondMode, BondPort};
+use facts::bond::{Bond, BondMode};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::{ConnectionState, FreshNode, Node};
 use health::element::Element;
+use health::fault::LacpWait;
 use health::purpose::Purpose;
-use health::state::{impact, knet, lacp};
+use health::state::{impact, knet};
 use health::topology::{Graph, Need};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
-    name: "bond-no-lacp-partner",
-    page: include_str!("../../../../../docs/rules/bond-no-lacp-partner.md"),
-    input: RuleInput::Facts,
-    urgency: Urgency::IfItLasts,
-    maintenance: InMaintenance::Expected,
-    gate: GateEffect::Counts {
-        kind: ReasonKind::Redundancy,
-        on_target: GatePolicy::Warn(When::NetworkChanges),
-        elsewhere: GatePolicy::Warn(When::Always),
-    },
-    acceptable: true,
-    recovery: "LACP is answered again",
+    name: "bond-left-lacp",
+    page: include_str!("../../../../../docs/rules/bond-left-lacp.md"),
+    recovery: "the bond carries traffic again",
+    ..REDUNDANCY
 });
-
-/// The interval of LACP's frames at the slow rate. A restarted switch answers no sooner.
-const SLOW_RATE_MS: u64 = 30_000;
-/// A new link shows a timeout until it has a partner, which LACP gives three frames.
-const FINDS_PARTNER_MS: u64 = 3 * SLOW_RATE_MS;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     // In a maintenance, a bond can leave LACP before its switch does.
     for node in scene.nodes() {
         for bond in node.bonds().into_iter().flatten() {
-            if lacp::is_lacp(bond) {
-                found.extend(unanswered_lacp_findings(&node, bond));
-            } else if !scene.expects_downtime_of(node.name()) {
+            if bond.mode != Some(BondMode::Ieee8023ad) && !scene.expects_downtime_of(node.name()) {
                 found.extend(lost_peers_finding(scene, &node, bond));
             }
         }
@@ -69,7 +52,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 fn lost_peers_finding(scene: &Scene<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<Finding> {
     let left_ms = node.node.past.bonds.get(&bond.name)?.left_lacp_ms?;
     // Without a port that is up, the mode does not matter.
-    lacp::up(bond).next()?;
+    bond.slaves.iter().find(|port| port.is_up())?;
 
     let name = node.name();
     let graph = scene.cluster.graph(scene.now);
@@ -151,7 +134,7 @@ fn lost_agent_finding(scene: &Scene<'_>, node: &Node, bond: &IfaceName) -> Optio
 /// the mode changes, and the switch gives up on them after three frames at the latest.
 fn follows(lost_ms: u64, left_ms: u64) -> bool {
     let earliest_ms = left_ms.saturating_sub(Delay::SPREAD.ms());
-    (earliest_ms..=left_ms.saturating_add(FINDS_PARTNER_MS)).contains(&lost_ms)
+    (earliest_ms..=left_ms.saturating_add(LacpWait::ThreeFrames.ms())).contains(&lost_ms)
 }
 
 fn depends_on(need: &Need, bond: &IfaceName) -> bool {
@@ -171,7 +154,6 @@ fn left_lacp_finding(name: &NodeName, bond: &IfaceName, mode: &BondMode, effect:
         .with_symptoms([])
         .delay(PINGS_NOTICE)
         .with_evidence(name, Family::Bonds, format!("{bond}: changed to {mode}"))
-        .recovers_as(format!("{bond} of {name} carries traffic again"))
         .remedy(format!(
             "On the console of {name}, set `bond-mode 802.3ad` for {bond} in /etc/network/interfaces and run \
              `ifreload -a`. Or make the switch ports suit {mode}."
@@ -179,196 +161,19 @@ fn left_lacp_finding(name: &NodeName, bond: &IfaceName, mode: &BondMode, effect:
         .undo(format!("Set `bond-mode {mode}` again."))
 }
 
-/// Returns one finding for the bond if no port that is up has an LACP partner, or else one for each
-/// port without a partner.
-fn unanswered_lacp_findings(node: &FreshNode<'_>, bond: &Bond) -> Vec<Finding> {
-    let up: Vec<&BondPort> = lacp::up(bond).collect();
-    let alone = lacp::unanswered(bond);
-
-    if alone.len() == up.len() {
-        let Some(longest) = up.iter().map(|port| partner_wait_delay(node, port)).max() else {
-            return Vec::new();
-        };
-        return vec![unanswered_bond_finding(node, bond, &up).delay(longest)];
-    }
-
-    alone
-        .into_iter()
-        .map(|port| unanswered_port_finding(node, bond, port).delay(partner_wait_delay(node, port)))
-        .collect()
-}
-
-/// Returns how long the port may lack an LACP partner before that is reported.
-fn partner_wait_delay(node: &FreshNode<'_>, port: &BondPort) -> Delay {
-    if !lacp::is_state_known(port) {
-        return Delay::CONFIRM.after_timer(SLOW_RATE_MS);
-    }
-
-    let new_link = Delay::CONFIRM.after_timer(FINDS_PARTNER_MS);
-    let has_booted = node.node.past.boots.within(new_link.ms(), node.now) > 0;
-    let has_lost_partner = node.node.past.ports.get(&port.name).is_some_and(|past| {
-        past.lacp_partner.is_some() && !node.now.is_within(past.got_carrier_ms, new_link.ms())
-    });
-
-    // On a link that stayed up, LACP has already waited for its three frames.
-    if has_lost_partner && !has_booted {
-        Delay::SPREAD
-    } else {
-        new_link
-    }
-}
-
-fn unanswered_bond_finding(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort]) -> Finding {
-    let name = node.name();
-    let headline = format!("the switch does not answer LACP on {} of {name}", bond.name);
-    let detail = match up.len() {
-        1 => "its one working port is not aggregated".to_owned(),
-        count => format!("of its {count} ports that are up only one carries traffic"),
-    };
-    let text = Text::new(headline, detail);
-
-    let ports = lacp::elements(name, up);
-    let found = Finding::new(
-        Severity::Warning,
-        Element::Iface(name.clone(), bond.name.clone()),
-        text,
-    )
-    .with_symptoms(ports.clone())
-    .impact(ports)
-    .remedy(format!(
-        "On the switch, put the ports of {} into one LACP group; a static group does not answer. `{}` \
-         shows the partner as soon as the switch answers.",
-        lacp::names(up),
-        shell!("cat /proc/net/bonding/{}", bond.name)
-    ))
-    .undo("Take the switch ports out of the group again.");
-    found.with_evidence(
-        name,
-        Family::Bonds,
-        format!("{}: no LACP partner answers", bond.name),
-    )
-}
-
-fn unanswered_port_finding(node: &FreshNode<'_>, bond: &Bond, port: &BondPort) -> Finding {
-    let (name, port) = (node.name(), &port.name);
-    let text = Text::new(
-        format!("the switch does not answer LACP on {port} of {name}"),
-        format!(
-            "its link is up, and other ports of {} are answered, so {port} carries nothing",
-            bond.name
-        ),
-    );
-
-    let subject = Element::Iface(name.clone(), port.clone());
-    Finding::new(Severity::Warning, subject.clone(), text)
-        .impact([subject])
-        .with_evidence(name, Family::Bonds, format!("{port}: no LACP partner answers"))
-        .remedy(format!(
-            "Check the switch port of {port}: it must pass frames and be in the same LACP group as the other ports of {}, and the cable must be in the right port.",
-            bond.name
-        ))
-        .undo("Take the switch port out of the group again.")
-}
-
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::lease::testing::take;
     use crate::network_testing::{LACP, TRUNK, configuration, disconnect, trunk};
     use crate::rule::corosync::{corosync_node_left, corosync_quorum_lost};
     use crate::rule::node::node_silent;
     use crate::rule::storage::ceph_testing::causes;
-    use crate::testing::{ClusterFixture, mac, set_cmap, value};
+    use crate::testing::{ClusterFixture, set_cmap, value};
     use expect_test::expect;
-    use facts::bond::{BondMode, Churn, MiiStatus};
+    use facts::bond::BondMode;
     use facts::cmap::CmapValue;
     use health::cluster::ConnectionState;
-
-    const NOBODY: &str = "00:00:00:00:00:00";
-
-    #[test]
-    fn reports_single_port_without_lacp_partner() {
-        let mut fixture = ClusterFixture::healthy();
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            value(&mut report.bonds)[0].slaves[1].partner_mac = Some(mac(NOBODY));
-        });
-        expect!["warning pve-03/eno2: the switch does not answer LACP on eno2 of pve-03: its link is up, and other ports of bond0 are answered, so eno2 carries nothing"].assert_eq(&fixture.sentences(RULE));
-    }
-
-    #[test]
-    fn bond_without_any_lacp_partner_is_one_finding() {
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit("pve-03", |report| {
-            for port in &mut value(&mut report.bonds)[0].slaves {
-                port.partner_mac = Some(mac(NOBODY));
-            }
-        });
-        expect!["warning pve-03/bond0: the switch does not answer LACP on bond0 of pve-03: of its 2 ports that are up only one carries traffic"].assert_eq(&fixture.sentences(RULE));
-        fixture.edit("pve-03", |report| {
-            let bond = &mut value(&mut report.bonds)[0];
-            bond.partner_mac = Some(mac(NOBODY));
-            for port in &mut bond.slaves {
-                port.partner_mac = None;
-            }
-        });
-        assert_eq!(fixture.found(RULE), ["warning pve-03/bond0"]);
-    }
-
-    #[test]
-    fn ignores_down_settling_and_non_lacp_ports() {
-        let mut fixture = ClusterFixture::healthy();
-        fixture.edit("pve-03", |report| {
-            let port = &mut value(&mut report.bonds)[0].slaves[1];
-            port.partner_mac = Some(mac(NOBODY));
-            port.actor_churn = Some(Churn::Monitoring);
-        });
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            let port = &mut value(&mut report.bonds)[0].slaves[1];
-            port.actor_churn = Some(Churn::Churned);
-            port.mii_status = Some(MiiStatus::Down);
-        });
-        assert!(fixture.found(RULE).is_empty());
-        fixture.edit("pve-03", |report| {
-            let bond = &mut value(&mut report.bonds)[0];
-            bond.mode = Some(BondMode::ActiveBackup);
-            bond.slaves[1].mii_status = Some(MiiStatus::Up);
-        });
-        assert!(fixture.found(RULE).is_empty());
-    }
-
-    fn first_delay(fixture: &ClusterFixture) -> Delay {
-        crate::rule::findings_of(RULE, &fixture.scene())[0].delay
-    }
-
-    #[test]
-    fn reports_mute_port_as_soon_as_its_state_shows_it() {
-        // Expired and defaulted as the kernel shows them, and a switch that does not hear the port.
-        for (actor, partner) in [(143, 55), (71, 0), (15, 135)] {
-            let mut fixture = ClusterFixture::healthy();
-            fixture.edit("pve-03", |report| {
-                let port = &mut value(&mut report.bonds)[0].slaves[1];
-                port.actor_churn = Some(Churn::Monitoring);
-                (port.actor_port_state, port.partner_port_state) = (Some(actor), Some(partner));
-            });
-            assert_eq!(fixture.found(RULE), ["warning pve-03/eno2"]);
-            assert_eq!(first_delay(&fixture), Delay::SPREAD);
-        }
-    }
-
-    #[test]
-    fn new_link_gets_time_to_find_its_partner() {
-        let mut fixture = ClusterFixture::healthy();
-        for carrier in [false, true] {
-            fixture.edit("pve-03", |report| {
-                value(&mut report.links)[1].carrier = Some(carrier);
-                value(&mut report.bonds)[0].slaves[1].actor_port_state = Some(199);
-            });
-        }
-        assert_eq!(first_delay(&fixture).ms(), 93_000);
-    }
 
     /// Sets whether pve-03 reaches its peers, in corosync's statistics of link 0.
     fn count_as_connected(fixture: &mut ClusterFixture, is_connected: bool) {

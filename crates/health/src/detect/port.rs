@@ -1,0 +1,202 @@
+//! The faults of one port: no link, hangs, flaps, lost frames, and less speed than before.
+
+use std::collections::BTreeMap;
+
+use facts::bond::Duplex;
+use facts::journal::Meaning;
+use facts::link::Link;
+use facts::name::IfaceName;
+use facts::network::signal::Signal;
+use facts::report::{Facts as _, Family};
+
+use crate::cluster::FreshNode;
+use crate::fault::{Errors, Fault, Hang, Kind, Rate, Than};
+use crate::thresholds::NodeThresholds;
+use crate::topology::{is_nic, is_port};
+use crate::world::{World, linux_bond_of};
+
+/// The time over which a port's errors are counted.
+const ERROR_WINDOW_MS: u64 = 600_000;
+/// Their share is also taken over this time, so that earlier traffic does not hide a new fault.
+const NEW_ERRORS_MS: u64 = 120_000;
+/// Errors are rare if there are more frames than this for each.
+const FRAMES_PER_ERROR: u64 = 10_000;
+/// Short outages are counted over this many flap windows.
+const SLOW_FLAP_WINDOWS: u64 = 6;
+/// The number of reports with an overflow that is more than a burst. They are about a minute apart.
+const LASTING_OVERFLOWS: u64 = 3;
+
+pub(super) fn detect(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
+    let thresholds = world.thresholds.for_node(node.name());
+    for (card, hang) in hangs(node, thresholds) {
+        faults.push(Fault::new(
+            node.name(),
+            card,
+            Kind::Hung(hang),
+            Family::Journal,
+        ));
+    }
+
+    // A bond can have other bonds or VLANs as its ports.
+    let links = node.links().map_or(&[][..], Vec::as_slice);
+    for link in links
+        .iter()
+        .filter(|link| is_port(link) || linux_bond_of(links, link).is_some())
+    {
+        let kinds = [
+            no_link(node, link),
+            frame_loss(node, link, thresholds),
+            slowdown(node, link),
+        ];
+        for kind in kinds.into_iter().flatten() {
+            faults.push(Fault::new(node.name(), &link.name, kind, Family::Links));
+        }
+    }
+}
+
+fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<Kind> {
+    let signal = node.signal(link);
+    if !signal.is_down() {
+        return None;
+    }
+
+    let error = node
+        .symptoms()
+        .find(|symptom| symptom.card.as_ref() == Some(&link.name));
+    Some(Kind::NoLink {
+        is_disabled: signal == Signal::Disabled,
+        driver_error: error.map(|symptom| symptom.quote.clone()),
+    })
+}
+
+/// Returns why a card loses frames. Each of these causes the later ones, so only the first counts.
+fn frame_loss(node: &FreshNode<'_>, link: &Link, thresholds: NodeThresholds<'_>) -> Option<Kind> {
+    if !is_nic(link) {
+        return None;
+    }
+    if let Some(changes) = flaps(node, &link.name, thresholds) {
+        return Some(Kind::Flaps {
+            changes,
+            ports: Vec::new(),
+        });
+    }
+    if link.duplex == Some(Duplex::Half) && Signal::of(link).is_up() && knows_duplex(link) {
+        return Some(Kind::HalfDuplex);
+    }
+
+    let past = node.node.past.ports.get(&link.name)?;
+    let limit = u64::from(thresholds.interface(&link.name).port_errors());
+    let mut are_rare = true;
+    for (errors, frames) in [
+        (&past.damaged, &past.received),
+        (&past.tx_errors, &past.sent),
+    ] {
+        for window_ms in [NEW_ERRORS_MS, ERROR_WINDOW_MS] {
+            let allowed = frames.rose_within(window_ms, node.now) / FRAMES_PER_ERROR;
+            are_rare &= errors.rose_within(window_ms, node.now) < limit.max(allowed);
+        }
+    }
+
+    let (mut reports, mut dropped) = (0, 0_u64);
+    for sample in &past.overflows {
+        if node.now.is_within(Some(sample.at_ms), ERROR_WINDOW_MS) {
+            reports += 1;
+            dropped = dropped.saturating_add(sample.count);
+        }
+    }
+    if are_rare && reports >= LASTING_OVERFLOWS {
+        return Some(Kind::Overflows {
+            per_minute: dropped / reports,
+        });
+    }
+
+    let damaged = past.damaged.rose_within(ERROR_WINDOW_MS, node.now);
+    let unsent = past.tx_errors.rose_within(ERROR_WINDOW_MS, node.now);
+    (damaged.max(unsent) >= limit).then_some(Kind::Errors(Errors {
+        damaged,
+        unsent,
+        are_rare,
+    }))
+}
+
+/// Returns the recent changes of an interface's carrier, if they are too many.
+pub(super) fn flaps(
+    node: &FreshNode<'_>,
+    name: &IfaceName,
+    thresholds: NodeThresholds<'_>,
+) -> Option<Rate> {
+    let thresholds = thresholds.interface(name);
+    let past = node.node.past.ports.get(name)?;
+    let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
+    let limit = u64::from(thresholds.flaps());
+
+    // A port can flap faster than the agent reports, so the kernel's counter is used too.
+    let observed = past.carrier.within(window_ms, node.now) as u64;
+    let times = observed.max(past.carrier_changes.rose_within(window_ms, node.now));
+    if times >= limit {
+        return Some(Rate { times, window_ms });
+    }
+
+    // A port that fails every few minutes never reaches the limit within one window.
+    let goes_on = past.short_outages.within(window_ms, node.now) > 0;
+    let window_ms = window_ms * SLOW_FLAP_WINDOWS;
+    let times = 2 * past.short_outages.within(window_ms, node.now) as u64;
+    (goes_on && times > limit).then_some(Rate { times, window_ms })
+}
+
+/// The generic USB drivers cannot read the duplex mode, and report half.
+pub(super) fn knows_duplex(link: &Link) -> bool {
+    let driver = link.driver.as_deref().unwrap_or_default();
+    !driver.starts_with("cdc_") && driver != "rndis_host"
+}
+
+fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<Kind> {
+    if link.kind.is_some() || !Signal::of(link).is_up() {
+        return None;
+    }
+
+    let usual_mbps = node.node.past.ports.get(&link.name)?.best_speed_mbps?;
+    Kind::slow(link.speed_mbps?, usual_mbps, Than::Before)
+}
+
+fn hangs<'a>(
+    node: &'a FreshNode<'_>,
+    thresholds: NodeThresholds<'_>,
+) -> BTreeMap<&'a IfaceName, Hang> {
+    let events = node.journal().map_or(&[][..], |journal| &journal.events);
+    let window_ms = u64::from(thresholds.nic_hang_window_s()) * 1_000;
+
+    // The journal uses the node's clock, for which the newest entry is a lower bound.
+    let newest = events.iter().filter_map(|event| event.time).max();
+    let clock_ms = node
+        .node
+        .seen
+        .skew_ms
+        .map(|ahead| node.now.unix_ms.saturating_add(ahead));
+    let now_ms = clock_ms.max(newest.map(|time| time.as_millisecond()));
+
+    let mut hangs: BTreeMap<&IfaceName, Hang> = BTreeMap::new();
+    for event in events {
+        let (Some(card), Some(time), Some(now_ms)) = (event.of_hanging_card(), event.time, now_ms)
+        else {
+            continue;
+        };
+        let age_ms = now_ms.saturating_sub(time.as_millisecond());
+        if age_ms.unsigned_abs() > window_ms {
+            continue;
+        }
+
+        if event.meaning == Some(Meaning::CardHung) {
+            let times = 1 + hangs.get(card).map_or(0, |hang| hang.rate.times);
+            let hang = Hang {
+                rate: Rate { times, window_ms },
+                last_line: event.message.clone(),
+                reset_ago_ms: None,
+            };
+            hangs.insert(card, hang);
+        } else if let Some(hang) = hangs.get_mut(card) {
+            hang.reset_ago_ms = Some(age_ms);
+        }
+    }
+    hangs
+}

@@ -1,0 +1,92 @@
+//! Finds ports that have always been slower than the same port of other nodes.
+
+use std::collections::BTreeMap;
+
+use facts::name::NodeName;
+use facts::network::signal::Signal;
+use facts::report::{Facts as _, Family};
+
+use crate::fault::{Fault, Kind, Than};
+use crate::topology::is_nic;
+use crate::world::World;
+
+/// The number of nodes that must agree before any lower speed is a fault. Small clusters often have
+/// mixed cards and switch ports.
+const MIN_AGREE: usize = 3;
+
+/// One node's port. It keeps its speed while it or its node is down, so that the result stays the same.
+struct Port<'a> {
+    node: &'a NodeName,
+    best_mbps: u32,
+    /// Whether it is known to run at that speed now.
+    is_live: bool,
+}
+
+/// Compares the cards in use that have the same name, driver, and bond or bridge.
+pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut groups: BTreeMap<_, Vec<Port<'_>>> = BTreeMap::new();
+    let mut unknown_nodes = 0;
+    for node in world.enrolled() {
+        let is_fresh = world
+            .node(&node.name)
+            .is_some_and(|node| node.links().is_some());
+        unknown_nodes += usize::from(node.seen.links().is_none());
+
+        for link in node
+            .seen
+            .links()
+            .into_iter()
+            .flatten()
+            .filter(|link| is_nic(link))
+        {
+            let past = node.past.ports.get(&link.name);
+            let best = link
+                .speed_mbps
+                .max(past.and_then(|past| past.best_speed_mbps));
+            if let (Some(best_mbps), Some(driver)) = (best, &link.driver)
+                && world.is_in_use(node, &link.name)
+            {
+                groups
+                    .entry((&link.name, driver, &link.master))
+                    .or_default()
+                    .push(Port {
+                        node: &node.name,
+                        best_mbps,
+                        is_live: is_fresh && Signal::of(link).is_up() && link.speed_mbps == best,
+                    });
+            }
+        }
+    }
+
+    for ((name, ..), mut ports) in groups {
+        let mut counts: BTreeMap<u32, usize> = BTreeMap::new();
+        for port in &ports {
+            *counts.entry(port.best_mbps).or_default() += 1;
+        }
+        let (usual_mbps, agree) = counts
+            .into_iter()
+            .max_by_key(|(_, count)| *count)
+            .unwrap_or_default();
+
+        // A node whose ports are unknown could be as slow.
+        let total = ports.len() + unknown_nodes;
+        ports.retain(|port| port.is_live);
+        let has_witness = ports.iter().any(|port| port.best_mbps == usual_mbps);
+
+        for port in &ports {
+            let is_outvoted = agree >= MIN_AGREE && agree * 2 > total;
+            // A gigabit link falls back to this with a damaged cable.
+            let is_fallback = port.best_mbps <= 100 && usual_mbps >= 1_000 && agree * 2 >= total;
+            if has_witness
+                && (is_outvoted || is_fallback)
+                && let Some(kind) = Kind::slow(port.best_mbps, usual_mbps, Than::OtherNodes)
+            {
+                let mut fault = Fault::new(port.node, name, kind, Family::Links);
+                for other in ports.iter().filter(|other| other.node != port.node) {
+                    fault.witnesses.push((other.node.clone(), Family::Links));
+                }
+                faults.push(fault);
+            }
+        }
+    }
+}
