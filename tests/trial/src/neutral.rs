@@ -87,23 +87,23 @@ mod tests {
     use crate::recordings;
     use crate::replay::Replay;
 
-    const NO_BONDS: NeutralAnswer = ("bonds", r#""absent""#);
+    const NO_CEPH: NeutralAnswer = ("ceph", r#""absent""#);
 
     fn answer(recording: &str) -> Answer {
         let replay = Replay::run(&collector_binary().unwrap(), recording).unwrap();
         replay.verdicts[0].1.answer
     }
 
-    /// Removes the facts about bonds, as if agents had not known them.
-    fn without_bonds(value: &mut Value) {
+    /// Removes the facts about Ceph, as if agents had not known it.
+    fn without_ceph(value: &mut Value) {
         match value {
             Value::Array(items) => {
-                items.retain(|item| !is_of(item, "bonds"));
-                items.iter_mut().for_each(without_bonds);
+                items.retain(|item| !is_of(item, "ceph"));
+                items.iter_mut().for_each(without_ceph);
             }
             Value::Object(fields) => {
-                fields.retain(|_, field| !is_of(field, "bonds"));
-                fields.values_mut().for_each(without_bonds);
+                fields.retain(|_, field| !is_of(field, "ceph"));
+                fields.values_mut().for_each(without_ceph);
             }
             _ => {}
         }
@@ -113,17 +113,17 @@ mod tests {
     fn older_recordings_keep_their_go() {
         let moment = include_str!("../../../crates/judge/testdata/verdicts/healthy.jsonl");
         for real in [&recordings::read("stock-healthy").unwrap(), moment] {
-            assert_eq!(supply(real, NO_BONDS).unwrap(), None);
+            assert_eq!(supply(real, NO_CEPH).unwrap(), None);
 
             let mut older = String::new();
             for line in real.lines() {
                 let mut entry: Value = line.parse().unwrap();
-                without_bonds(&mut entry);
+                without_ceph(&mut entry);
                 older += &format!("{entry}\n");
             }
             assert_eq!(answer(&older), Answer::Unknown);
             assert_eq!(
-                answer(&supply(&older, NO_BONDS).unwrap().unwrap()),
+                answer(&supply(&older, NO_CEPH).unwrap().unwrap()),
                 Answer::Go
             );
         }
