@@ -216,7 +216,10 @@ fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String
         let is_number = text.parse::<i32>().is_ok() && aliases.is_public(place.field);
         !(is_known || is_number || is_listed("on off yes no none", text))
     } else if (place.parent, place.field) == ("unjudged", "value") {
-        // A rule reads the value of `hwaddress`.
+        // Rules read the values of `vlan-protocol` and `hwaddress`.
+        if text.eq_ignore_ascii_case("802.1ad") {
+            return text.to_owned();
+        }
         let address = text.trim_start_matches("ether ");
         match_mac_address(address).is_none_or(|(length, _)| length != address.len())
     } else {
