@@ -23,7 +23,7 @@ pub struct FreshAnswers {
     pub hanging: BTreeMap<NodeName, Hang>,
 }
 
-/// What did not answer in time on a node.
+/// The part of a node that did not answer in time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Hang {

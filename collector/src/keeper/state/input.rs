@@ -1,4 +1,4 @@
-//! What a keeper receives. A recording is a series of these inputs, and holds no conclusion.
+//! The inputs of a keeper. A recording is a series of them, and holds no conclusion.
 //!
 //! A change of their JSON form must convert the recordings in the repository, and raise
 //! [`FORMAT`] if a release has the old one.

@@ -191,7 +191,7 @@ impl Health<'_> {
         };
         problem.severity = Severity::Warning;
 
-        // That a port is gone does not say why.
+        // A bond that lacks a port is not the cause of that port's own faults.
         if effect != Effect::Latent && !matches!(fault.kind, Kind::LacksPorts(_)) {
             problem.explains.clone_from(&problem.shows_at);
         }
@@ -239,7 +239,7 @@ impl Health<'_> {
                 continue;
             }
 
-            // A need that may be lost is as urgent, but is not called lost.
+            // A need whose state is unknown raises the severity too.
             if effect.need.is_vital() || (is_ring(effect.need) && !keeps_a_ring) {
                 problem.severity = Severity::Critical;
             }
@@ -251,7 +251,7 @@ impl Health<'_> {
             }
         }
 
-        // Nobody can tell that no guest is hurt.
+        // Without these readings, the needs of guests are unknown, so assume the worst.
         if node.guests().is_none() || node.links().is_none() {
             problem.severity = Severity::Critical;
         }

@@ -79,7 +79,7 @@ impl<'a> Scene<'a> {
     }
 
     pub fn node(&self, name: &NodeName) -> Option<FreshNode<'a>> {
-        self.nodes().find(|node| node.name() == name)
+        self.health.world.node(name).copied()
     }
 
     /// Returns the id of the switch that is declared for a port, or else the last one that LLDP showed

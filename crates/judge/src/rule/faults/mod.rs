@@ -77,22 +77,12 @@ rules! {
     LINK_SLOW: "link-slow", CAPACITY, "the link runs at its usual speed";
 }
 
-/// Returns the name under which a fault is reported. `None` if `port-down` reports it, which also
-/// looks for the other end of the cable.
-fn rule_of(fault: &Fault, scene: &Scene<'_>) -> Option<RuleId> {
-    Some(match &fault.kind {
+/// Returns the name under which a fault is reported. `None` if `port-down` reports it.
+fn rule_of(kind: &Kind) -> Option<RuleId> {
+    Some(match kind {
         Kind::NoLink { .. } => return None,
-        Kind::LacksPorts(count) => {
-            let (node, ports) = (scene.node(&fault.at.0)?, fault.ports());
-            if !ports.is_empty() && ports.iter().all(|port| is_direct_cable(&node, port)) {
-                return None;
-            }
-            if count.is_enough() {
-                BOND_DEGRADED
-            } else {
-                BOND_DOWN
-            }
-        }
+        Kind::LacksPorts(count) if count.is_enough() => BOND_DEGRADED,
+        Kind::LacksPorts(_) => BOND_DOWN,
         Kind::Hung(_) => LINK_HUNG,
         Kind::Flaps { ports, .. } if ports.is_empty() => LINK_FLAPPING,
         Kind::Flaps { .. } | Kind::FailsOver(_) => BOND_FLAPPING,
@@ -109,11 +99,24 @@ pub(super) fn evaluate(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     let health = scene.health();
     let (mut found, mut subjects) = (Vec::new(), BTreeSet::new());
     for fault in health.faults() {
-        if rule_of(fault, scene) == Some(rule) && subjects.insert(&fault.at) {
+        if rule_of(&fault.kind) == Some(rule)
+            && !lacks_only_direct_cables(fault, scene)
+            && subjects.insert(&fault.at)
+        {
             found.push(finding(health.problem(fault)));
         }
     }
     found
+}
+
+/// Whether all lost ports of a bond lead straight to other nodes. `port-down` then names both ends.
+fn lacks_only_direct_cables(fault: &Fault, scene: &Scene<'_>) -> bool {
+    let (Kind::LacksPorts(_), Some(node)) = (&fault.kind, scene.node(&fault.at.0)) else {
+        return false;
+    };
+
+    let ports = fault.ports();
+    !ports.is_empty() && ports.iter().all(|port| is_direct_cable(&node, port))
 }
 
 fn finding(problem: Problem<'_>) -> Finding {
