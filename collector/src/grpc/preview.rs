@@ -52,8 +52,7 @@ impl Preview<'_> {
         }
 
         let scene = self.declared.scene(&self.view.seen, self.now);
-        let health = scene.health();
-        for (id, switch) in health.topology().switches {
+        for (id, switch) in scene.world().topology().switches.clone() {
             take_downs.push(TakeDown {
                 answer: self.judge(Request {
                     elements: [Element::Switch(id.0.clone())].into(),

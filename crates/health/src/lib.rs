@@ -3,6 +3,7 @@
 //! This crate has no I/O, clock, async or randomness. `docs/development/invariants.md` lists the invariants.
 
 pub mod cluster;
+pub mod delay;
 mod detect;
 pub mod element;
 pub mod fault;

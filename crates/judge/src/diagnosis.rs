@@ -18,7 +18,6 @@ use crate::advice::{self, Advice, Review};
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
-use crate::input::Gap;
 use crate::kind::Scope;
 use crate::merge;
 use crate::network::Overview;
@@ -107,7 +106,7 @@ impl Diagnosis {
         let review = Review::new(scene, &found);
         found.retain(|finding| !finding.is_settling);
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-        let conf = witness::nodelist(&nodes).map(|(_, conf)| conf);
+        let conf = scene.world().nodelist();
 
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
         not_checked.extend(background.not_checked);
@@ -236,7 +235,7 @@ impl Entry {
 fn cluster_members(nodes: &[FreshNode<'_>], conf: Option<&CorosyncConf>) -> BTreeSet<NodeName> {
     let mut names = BTreeSet::new();
     if let Some(conf) = conf {
-        names.extend(health::state::membership::names(conf).map(|(_, name)| name));
+        names.extend(health::world::membership::names(conf).map(|(_, name)| name));
     }
     for members in nodes.iter().filter_map(|node| node.members()) {
         names.extend(members.nodes.iter().map(|member| member.name.clone()));
@@ -328,28 +327,18 @@ fn missing_capture_entry(name: &NodeName) -> Entry {
     unread_entry(name, format!("no capture of {name}").into(), &remedy)
 }
 
-/// Returns an entry if sources of the node are stale, or if they or whole files of them could not be
-/// read. The rules find nothing in them.
+/// Returns an entry if the node has readings in which a fault can hide.
 fn unread_sources_entry(node: &FreshNode<'_>) -> Option<Entry> {
-    let (mut sources, mut reasons) = (Vec::new(), Vec::new());
-    for &family in Family::ALL {
-        reasons.push(match Gap::of(node, family) {
-            Some(Gap::NeverSent | Gap::Stale) => "the agent has no current reading".to_owned(),
-            Some(Gap::Failed(error)) => error.detail.clone(),
-            Some(Gap::Partial(problem)) if problem.line_number.is_none() => {
-                format!("{}: {}", problem.source, problem.why)
-            }
-            Some(Gap::Partial(_)) | None => continue,
-        });
-        sources.push(family.key());
-    }
+    let gaps = node.gaps();
+    let (_, first) = gaps.first()?;
+    let sources = Vec::from_iter(gaps.iter().map(|(family, _)| family.key()));
 
     let name = node.name();
     let headline = format!("cannot read {} on {name}", sources.join(", "));
     let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
     Some(unread_entry(
         name,
-        Text::new(headline, reasons.first()?),
+        Text::new(headline, first.to_string()),
         &remedy,
     ))
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::delay::Delay;
 use crate::merge;
 use crate::prediction::Prediction;
 use crate::rule_spec::{GatePolicy, InMaintenance, RuleId};
@@ -12,6 +11,7 @@ use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
+use health::delay::Delay;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::Harm;

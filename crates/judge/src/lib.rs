@@ -18,7 +18,6 @@ pub mod text;
 
 // Maintenance: modules that judge requests and track the resulting leases.
 pub mod answer;
-mod input;
 pub mod kind;
 pub mod lookup;
 pub mod request;
@@ -39,7 +38,6 @@ pub mod network_test;
 
 // Views for display.
 pub mod advice;
-pub mod delay;
 pub mod diagnosis;
 pub mod network;
 pub mod node_health;

@@ -6,12 +6,10 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use health::cluster::witness::nodelist;
-use health::state::membership::names;
+use health::world::membership::names;
 
 use crate::scene::Scene;
 use health::element::Element;
-use health::topology::Topology;
 use health::unknown_name::UnknownName;
 use health::whatif::Hypothesis;
 
@@ -31,8 +29,7 @@ pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> 
 /// Returns the nodes that have an agent or are in corosync's nodelist.
 pub(crate) fn node_names(scene: &Scene<'_>) -> BTreeSet<NodeName> {
     let mut known: BTreeSet<NodeName> = scene.cluster.nodes.keys().cloned().collect();
-    let reporting: Vec<_> = scene.nodes().collect();
-    if let Some((_, conf)) = nodelist(&reporting) {
+    if let Some(conf) = scene.world().nodelist() {
         known.extend(names(conf).map(|(_, name)| name));
     }
     known
@@ -60,7 +57,7 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
 }
 
 fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
-    let switches = Topology::from_cluster(scene.cluster, scene.now, scene.site).switches;
+    let switches = &scene.world().topology().switches;
     let mut all = switches.iter();
     if all.any(|(id, switch)| id.0 == name || switch.label == name) {
         return Ok(());

@@ -10,8 +10,8 @@ use std::ops::Deref;
 
 use serde::{Serialize, Serializer};
 
-pub(crate) use crate::delay::Delay;
 pub(crate) use crate::kind::ReasonKind;
+pub(crate) use health::delay::Delay;
 
 /// Everything about a rule except the function that evaluates it.
 #[derive(Debug)]

@@ -8,7 +8,6 @@ use std::fmt;
 use facts::name::{VlanId, is_guest_interface};
 use facts::report::Facts as _;
 use health::cluster::Node;
-use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::Guest;
@@ -185,7 +184,7 @@ pub struct NameIndex(BTreeMap<(Kind, String), NamedItem>);
 impl NameIndex {
     pub fn of(scene: &Scene<'_>) -> Self {
         let mut index = Self::default();
-        let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+        let topology = scene.world().topology();
         index.add_switches(&topology);
 
         // A maintenance can be ended even if its node or switch is gone.
@@ -210,7 +209,7 @@ impl NameIndex {
             index.add_guests(node);
         }
 
-        if let Some((_, conf)) = nodelist(&Vec::from_iter(scene.nodes()))
+        if let Some(conf) = scene.world().nodelist()
             && conf.quorum.device.is_some()
         {
             index.get_or_add(Kind::Qdevice, "qdevice", Element::Qdevice);

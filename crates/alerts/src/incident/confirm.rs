@@ -2,7 +2,7 @@
 //! because the same reading would only get older.
 
 use facts::report::Family;
-use judge::delay::Delay;
+use health::delay::Delay;
 use judge::finding::{Evidence, Finding};
 use judge::scene::Scene;
 

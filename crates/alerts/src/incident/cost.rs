@@ -14,10 +14,10 @@ use facts::ha::Armed;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
-use health::cluster::witness::nodelist;
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
-use health::state::membership::{agreed_membership, id_of};
+use health::world::membership::{agreed_membership, id_of};
+use health::world::watchdog;
 use judge::prediction::Prediction;
 use judge::scene::Scene;
 use judge::text::format_duration;
@@ -335,10 +335,10 @@ impl Absence {
         }
 
         // A guest that leaves a running member has migrated: only the agent is away.
-        let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-        let id = nodelist(&nodes).and_then(|(_, conf)| id_of(conf, name));
+        let world = scene.world();
+        let id = world.nodelist().and_then(|conf| id_of(conf, name));
         let has_migrated = self.booted_unix_ms.is_none()
-            && id.and_then(|id| agreed_membership(&nodes, id)) == Some(true);
+            && id.and_then(|id| agreed_membership(&world.nodes, id)) == Some(true);
 
         let absent_ms = scene.now.mono_ms.saturating_sub(self.last_report_ms);
         let downtime = match self.restart {
@@ -346,7 +346,7 @@ impl Absence {
             NodeRestart::Unexplained => Downtime::AtMostMs(absent_ms.cast_signed()),
         };
 
-        for node in &nodes {
+        for node in &world.nodes {
             for guest in guests_read_after(node.node, self.last_report_ms) {
                 let Some((_, recorded)) = self.guests.get_mut(&guest.id) else {
                     continue;
@@ -407,9 +407,7 @@ fn is_reset_due(node: &FreshNode<'_>) -> bool {
     let Some(lost_ms) = node.node.past.lost_quorum_ms else {
         return false;
     };
-    let is_armed = node
-        .ha()
-        .is_some_and(|ha| ha.armed(node.name()) == Armed::Yes);
+    let is_armed = watchdog::armed(&[*node], node.name()) == Armed::Yes;
     is_armed && RESET_AFTER_MS.contains(&node.now.mono_ms.saturating_sub(lost_ms))
 }
 

@@ -3,9 +3,8 @@
 
 use super::Fault;
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use health::cluster::ConnectionState;
-use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::{Health, State};
 use judge::finding::Severity;
@@ -45,7 +44,7 @@ pub(super) fn assess_recovery(
 
     let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
     let status = health.status(element);
-    if status.is_absent || status.state <= State::Assumed || health.is_unused(element) {
+    if status.is_absent || status.state <= State::Assumed || health.world.is_unused(element) {
         return works;
     }
 
@@ -132,7 +131,7 @@ fn why_unreadable(
     let Some(node) = scene.node(name) else {
         return Some(format!("{name} does not report"));
     };
-    if !has_complete_reading(&node, family) {
+    if !node.can_show_faults(family) {
         return Some(format!(
             "{name} has no complete reading of {}",
             family.key()
@@ -160,29 +159,4 @@ fn why_unreadable(
         }
     }
     None
-}
-
-/// Whether the fact has the parts in which rules look for faults. An absent fact counts, because
-/// what is not installed has no fault.
-fn has_complete_reading(node: &FreshNode<'_>, family: Family) -> bool {
-    let Some(read_state) = node.fact(family).map(|fact| fact.read_state()) else {
-        return false;
-    };
-
-    let is_whole = read_state.problems.is_empty();
-    let has_parts = match family {
-        Family::Ha => node.ha().is_none_or(|ha| ha.manager.is_some() || is_whole),
-        Family::Storage => node.storage().is_none_or(|storage| {
-            storage.inactive.is_some() || (storage.configured.is_none() && is_whole)
-        }),
-        Family::Ceph => node.ceph().is_none_or(|ceph| {
-            ceph.monitors_down().is_some()
-                && ceph.daemons.is_some()
-                && ceph.osds_down.is_some()
-                && ceph.pgmap.is_some()
-                && ceph.slow_heartbeats.is_some()
-        }),
-        _ => true,
-    };
-    read_state.failed.is_none() && has_parts
 }

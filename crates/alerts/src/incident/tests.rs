@@ -524,7 +524,7 @@ fn finding_that_keeps_returning_opens_an_incident() {
     let found = Vec::from_iter(
         found
             .into_iter()
-            .map(|finding| finding.delay(judge::delay::Delay::SPREAD)),
+            .map(|finding| finding.delay(health::delay::Delay::SPREAD)),
     );
     let flap = |watched: &mut Watched, times, absent_s| {
         for _ in 0..times {

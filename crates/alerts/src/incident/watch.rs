@@ -16,10 +16,10 @@ use super::{
     Incidents, Place, RETURN_MS, is_cluster_wide, is_recent,
 };
 use facts::name::NodeName;
+use health::delay::Delay;
 use health::element::Element;
 use health::state::Health;
 use judge::cause::Causes;
-use judge::delay::Delay;
 use judge::finding::{Finding, Severity};
 use judge::rule::{self, RuleId, RuleInput, Urgency};
 use judge::scene::Scene;

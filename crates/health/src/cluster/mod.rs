@@ -47,6 +47,7 @@ use facts::journal::Symptom;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeId, NodeName};
 use facts::network::signal::Signal;
+use facts::power::PowerState;
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
@@ -247,6 +248,11 @@ impl<'a> FreshNode<'a> {
 
     pub fn link(&self, name: &IfaceName) -> Option<&Link> {
         self.links()?.iter().find(|link| link.name == *name)
+    }
+
+    pub fn is_shutting_down(&self) -> bool {
+        self.power()
+            .is_some_and(|power| power.state == PowerState::ShuttingDown)
     }
 
     /// Judges a port by both its own state and that in its bond.

@@ -17,7 +17,7 @@ use super::{Cluster, FreshNode, Node};
 use crate::cluster::ConnectionState;
 use facts::ceph::{Ceph, DaemonKind};
 use facts::corosync_conf::CorosyncConf;
-use facts::ha::{Armed, Ha};
+use facts::ha::Ha;
 use facts::name::NodeName;
 use facts::report::{Fact, Facts as _, Family};
 use facts::shell;
@@ -278,14 +278,6 @@ pub fn ha_content(ha: &Ha) -> impl PartialEq + '_ {
     let lrms = ha.lrm.iter();
     let lrms = lrms.map(|(node, lrm)| (node, &lrm.mode, &lrm.state, lrm.is_old));
     (manager, lrms.collect::<Vec<_>>(), &ha.config, &ha.commands)
-}
-
-/// Combines several nodes' reports on whether one HA watchdog is armed. One "yes" is enough, and
-/// "unknown" is ignored.
-pub fn armed(reports: impl Iterator<Item = Armed>) -> Armed {
-    let known = reports.filter(|armed| *armed != Armed::Unknown);
-    let worst = known.max_by_key(|armed| *armed == Armed::Yes);
-    worst.unwrap_or(Armed::Unknown)
 }
 
 /// A cluster-wide fact on which witnesses can disagree.

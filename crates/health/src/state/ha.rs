@@ -2,96 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmMode, LrmState, ServiceState};
+use facts::ha::{HaNodeState, HaService, LrmMode, LrmState, ServiceState};
 use facts::journal::Meaning;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::power::PowerState;
-use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 
-use super::membership::lacks_quorum;
 use super::{Health, State, Status};
-use crate::cluster::{FreshNode, witness};
-
-/// Returns each quorate node with the HA state that it reports.
-pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {
-    let quorate = witness::quorate(nodes).into_iter();
-    quorate
-        .filter_map(|node| Some((node, node.ha()?)))
-        .collect()
-}
-
-/// Returns the state that most witnesses report, and one of them. It is for descriptions; use
-/// [`fault`] to decide whether something is wrong.
-pub fn majority_view<'a>(nodes: &'a [FreshNode<'_>]) -> Option<(&'a NodeName, &'a Ha)> {
-    if witness::are_unanimous(nodes, Family::Ha) {
-        let (node, ha) = witnesses(nodes).into_iter().next()?;
-        return Some((node.name(), ha));
-    }
-    let content = |node: &'a FreshNode<'a>| node.ha().map(witness::ha_content);
-    let accounts = witness::accounts(witness::quorate(nodes), content);
-    let node: &'a FreshNode<'a> = accounts.first()?.witnesses.first()?;
-    Some((node.name(), node.ha()?))
-}
-
-/// Returns a quorate node whose HA state satisfies `has_fault`, unless two others report no such
-/// fault.
-pub fn fault<'a>(
-    nodes: &'a [FreshNode<'_>],
-    has_fault: impl Fn(&Ha) -> bool,
-) -> Option<&'a NodeName> {
-    let all = witnesses(nodes).into_iter();
-    let (reporting, denying): (Vec<_>, Vec<_>) = all.partition(|(_, ha)| has_fault(ha));
-    let (first, _) = reporting.first()?;
-    witness::is_fault(reporting.len(), denying.len()).then(|| first.name())
-}
-
-/// Returns whether the node's watchdog is armed. One report that it is armed is enough.
-///
-/// A stopped LRM has released its watchdog. But one that is still stopping holds it, so frozen
-/// services count only once the node reports that systemd has finished.
-pub fn armed(nodes: &[FreshNode<'_>], name: &NodeName) -> Armed {
-    let own = nodes.iter().find(|node| node.name() == name);
-    let power = own.and_then(|node| node.power());
-    let is_settled = power.is_some_and(|power| power.is_unit_settled("pve-ha-lrm.service"));
-
-    witness::armed(witnesses(nodes).iter().map(|(_, ha)| {
-        if is_settled && ha.is_frozen_for_lrm_stop(name) {
-            Armed::No
-        } else {
-            ha.armed(name)
-        }
-    }))
-}
-
-/// Returns the error if pmxcfs does not answer on this node.
-///
-/// The member list is the probe, because pmxcfs generates it from memory. It does not exist yet
-/// while the node boots.
-pub fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
-    if node
-        .power()
-        .is_some_and(|power| power.state == PowerState::Booting)
-    {
-        return None;
-    }
-    node.fact(Family::Members)?.read_state().failed
-}
-
-/// Returns whether pmxcfs hangs. A dead pmxcfs has left its peers, but they still wait for one that
-/// hangs.
-pub fn pmxcfs_hangs(node: &FreshNode<'_>) -> bool {
-    pmxcfs_failure(node).is_some_and(|error| error.kind == ReadErrorKind::Timeout)
-}
-
-/// Returns whether no live master leads the cluster according to this report. The master's own node
-/// is the first to know of a hanging pmxcfs.
-pub fn lacks_master(nodes: &[FreshNode<'_>], ha: &Ha) -> bool {
-    let own = nodes.iter().find(|node| Some(node.name()) == ha.master());
-    ha.has_master() == Some(false) || own.is_some_and(pmxcfs_hangs)
-}
+use crate::cluster::FreshNode;
+use crate::world::ha::{lacks_master, majority_view, pmxcfs_failure};
+use crate::world::membership::lacks_quorum;
 
 /// Judges the node's `/etc/pve`: broken if pmxcfs has failed or does not answer, degraded if it is
 /// read-only without quorum.
@@ -256,70 +177,5 @@ fn service_state(service: &HaService) -> (State, &'static str) {
             | ServiceState::Migrate
             | ServiceState::Relocate,
         ) => (State::Working, "managed by HA"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use facts::power::{JobState, JobVerb, SystemdJob};
-    use facts::reading::Reading;
-
-    use super::*;
-    use crate::cluster::ha_testing::with_ha;
-    use crate::cluster::testing::{ClusterFixture, name, value};
-
-    /// Returns a cluster in which the LRM of pve-02 was asked to stop, and its pmxcfs then hung.
-    fn after_stop_request(service_state: &ServiceState) -> ClusterFixture {
-        let mut fixture = ClusterFixture::with_nodes(3);
-        with_ha(&mut fixture);
-        fixture.edit_all(|_, report| {
-            let ha = value(&mut report.ha);
-            ha.lrm.get_mut(&name("pve-02")).unwrap().mode = Some(LrmMode::Restart);
-            let services = ha.manager.as_mut().unwrap().service_status.as_mut();
-            services.unwrap().get_mut("vm:101").unwrap().state = Some(service_state.clone());
-        });
-        fixture.edit("pve-02", |report| {
-            report.members = Reading::Failed(ReadError::timeout("no answer"));
-            report.ha = Reading::Failed(ReadError::timeout("no answer"));
-        });
-        fixture
-    }
-
-    fn watchdog(fixture: &ClusterFixture) -> Armed {
-        let nodes = Vec::from_iter(fixture.cluster.fresh(fixture.now));
-        armed(&nodes, &name("pve-02"))
-    }
-
-    #[test]
-    fn stopped_lrm_holds_no_watchdog() {
-        let fixture = after_stop_request(&ServiceState::Freeze);
-        assert_eq!(watchdog(&fixture), Armed::No);
-    }
-
-    #[test]
-    fn lrm_holds_its_watchdog_until_it_has_stopped() {
-        let not_frozen = after_stop_request(&ServiceState::Started);
-        assert_eq!(watchdog(&not_frozen), Armed::Yes);
-
-        let mut stopping = after_stop_request(&ServiceState::Freeze);
-        stopping.edit("pve-02", |report| {
-            let systemd = value(&mut report.power).systemd.as_mut().unwrap();
-            systemd.jobs.as_mut().unwrap().listed.push(SystemdJob {
-                unit: "pve-ha-lrm.service".to_owned(),
-                verb: JobVerb::Stop,
-                state: JobState::Running,
-            });
-        });
-        assert_eq!(watchdog(&stopping), Armed::Yes);
-
-        let mut rebooting = after_stop_request(&ServiceState::Freeze);
-        rebooting.edit("pve-02", |report| {
-            value(&mut report.power).state = PowerState::ShuttingDown;
-        });
-        assert_eq!(watchdog(&rebooting), Armed::Yes);
-
-        let mut unknown = after_stop_request(&ServiceState::Freeze);
-        unknown.edit("pve-02", |report| value(&mut report.power).systemd = None);
-        assert_eq!(watchdog(&unknown), Armed::Yes);
     }
 }

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
 
-use super::membership;
 use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Failures, Need, PathState};
+use crate::world::membership;
 
 /// Returns the elements that fail together with one interface of a node.
 pub fn of_interface(node: &FreshNode<'_>, interface: &IfaceName) -> BTreeSet<Element> {

@@ -8,7 +8,6 @@ use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status, port};
 use crate::cluster::FreshNode;
-use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
 use crate::world::{Bond, linux_bond_of};
@@ -40,17 +39,6 @@ impl Health<'_> {
         }
 
         interfaces
-    }
-
-    /// Whether this is an interface that nothing is known to use, such as a spare card.
-    pub fn is_unused(&self, element: &Element) -> bool {
-        let Element::Iface(name, interface) = element else {
-            return false;
-        };
-
-        let traced = self.world.graph.nodes.get(name);
-        traced.is_some_and(|node| node.is_current && node.is_complete)
-            && !self.interfaces_of(name).contains(interface)
     }
 
     /// Judges a port by its own state, and any other interface by the ports below it.

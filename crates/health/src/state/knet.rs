@@ -10,13 +10,13 @@ use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts, Family};
 
-use super::membership::{id_of, name_of, names};
 use super::{Health, State, Status};
 use crate::cluster::witness::nodelist;
 use crate::cluster::{FreshNode, TransitionTimes, witness};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::PathState;
+use crate::world::membership::{id_of, name_of, names};
 
 /// The start of the keys of knet's statistics, such as `stats.knet.node2.link0.connected`.
 const STATISTICS: &str = "stats.knet.node";
@@ -390,7 +390,7 @@ impl Health<'_> {
                 .flat_map(peers)
                 .map(|(link, _)| link),
         );
-        if let Some((_, conf)) = nodelist(&self.world.nodes) {
+        if let Some(conf) = self.world.nodelist() {
             links.extend(configured_links(conf));
         }
         links
@@ -399,7 +399,7 @@ impl Health<'_> {
     /// Returns the configured links from a node to its peers.
     pub(super) fn knet_links_of(&self, name: &NodeName) -> Vec<Element> {
         let mut elements = Vec::new();
-        let Some((_, conf)) = nodelist(&self.world.nodes) else {
+        let Some(conf) = self.world.nodelist() else {
             return elements;
         };
 
@@ -419,7 +419,7 @@ impl Health<'_> {
             .world
             .node(name)
             .and_then(|node| node.corosync()?.node_id);
-        own_id.or_else(|| id_of(nodelist(&self.world.nodes)?.1, name))
+        own_id.or_else(|| id_of(self.world.nodelist()?, name))
     }
 
     /// Judges the corosync link from `node` to the node `to`, as `node` sees it.
@@ -433,8 +433,8 @@ impl Health<'_> {
         let id = self.corosync_id(to);
 
         let Some(connected) = id.and_then(|id| is_connected(node, id, link)) else {
-            return match nodelist(&self.world.nodes) {
-                Some((_, conf)) if !has_link(conf, from, link) || !has_link(conf, to, link) => {
+            return match self.world.nodelist() {
+                Some(conf) if !has_link(conf, from, link) || !has_link(conf, to, link) => {
                     Status::absent()
                 }
                 _ => Status::unread(node, Family::Corosync),
@@ -466,7 +466,7 @@ impl Health<'_> {
     /// Judges a corosync network by the links between the nodes whose corosync runs. A node that is
     /// down is no fault of the network.
     pub(super) fn knet_network_status(&self, link: LinkNumber) -> Status {
-        if nodelist(&self.world.nodes).is_some() && !self.knet_networks().contains(&link) {
+        if self.world.nodelist().is_some() && !self.knet_networks().contains(&link) {
             return Status::absent();
         }
 

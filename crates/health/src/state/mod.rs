@@ -5,7 +5,7 @@
 
 pub mod ceph;
 mod guest;
-pub mod ha;
+mod ha;
 mod harm;
 pub mod host;
 pub mod impact;
@@ -13,13 +13,13 @@ mod interface;
 pub mod knet;
 pub mod mac;
 mod measures;
-pub mod membership;
+mod membership;
 pub mod monitoring;
 pub mod need;
 pub mod port;
 pub mod proof;
 mod propagate;
-pub mod qdevice;
+mod qdevice;
 mod route;
 mod saved;
 mod status;
@@ -32,7 +32,7 @@ pub mod vlan;
 pub mod votes;
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use facts::name::NodeName;
 use facts::power::PowerState;
@@ -43,7 +43,7 @@ use crate::detect;
 use crate::element::Element;
 use crate::fault::Fault;
 use crate::thresholds::Thresholds;
-use crate::topology::{Failures, Site, Topology};
+use crate::topology::{Failures, Site};
 use crate::world::World;
 
 pub use guest::Guest;
@@ -77,16 +77,6 @@ impl<'a> Health<'a> {
             faults,
             world,
         }
-    }
-
-    /// Returns the graph that the states follow from, with its switches.
-    pub fn topology(&self) -> Topology {
-        Topology::of_graph(
-            Arc::clone(&self.world.graph),
-            self.world.cluster,
-            self.world.now,
-            self.world.site,
-        )
     }
 
     pub fn state(&self, element: &Element) -> State {

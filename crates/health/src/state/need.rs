@@ -49,10 +49,7 @@ impl Health<'_> {
         }
 
         let source = source_family(purpose);
-        if node
-            .fact(source)
-            .is_none_or(|fact| !fact.read_state().known)
-        {
+        if !node.is_known(source) {
             return Status::unread(node, source);
         }
         if !traced.is_complete {

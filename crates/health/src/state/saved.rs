@@ -8,11 +8,12 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use serde::{Deserialize, Serialize};
 
-use super::{Health, State, need, qdevice};
+use super::{Health, State, need};
 use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{PathState, storages};
+use crate::world::qdevice;
 
 /// Ceph's cluster-wide counters. They show when its data is as safe as before.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::FreshNode;
@@ -103,13 +103,12 @@ impl Status {
     /// Creates the status for a fact without a value: absent if the node has no such thing, and
     /// otherwise unknown, with the reason.
     pub(super) fn unread(node: &FreshNode<'_>, family: Family) -> Self {
-        let reading = node.fact(family);
-        if reading.is_some_and(|fact| *fact == family.absent()) {
+        if node.is_absent(family) {
             return Self::absent();
         }
 
         let key = family.key();
-        let words = match reading.and_then(|fact| fact.read_state().failed) {
+        let words = match node.read_error(family) {
             Some(error) => format!("cannot read {key}: {}", error.detail),
             None => format!("no recent reading of {key}"),
         };

@@ -129,16 +129,13 @@ impl<'a> Health<'a> {
         // A switch is named as declared, else by LLDP, else by its LACP system.
         let mut switches = Switches::new();
         for (past, port) in self.plugged_ports() {
-            let name = match (
-                self.world.site.switch_of(port.node, port.iface),
-                &past.chassis,
-            ) {
-                (Some(declared), _) => Some(declared.name.clone()),
-                (None, Some(chassis)) => match &chassis.name {
+            let name = match (self.world.last_switch(port.node, port.iface), &past.chassis) {
+                (Some(id), Some(chassis)) if *id == chassis.id => match &chassis.name {
                     Some(name) if ids_by_name.contains_key(name.as_str()) => Some(name.clone()),
-                    _ => Some(chassis.id.clone()),
+                    _ => Some(id.clone()),
                 },
-                (None, None) => past.lacp_partner.as_ref().map(ToString::to_string),
+                (Some(declared), _) => Some(declared.clone()),
+                (None, _) => past.lacp_partner.as_ref().map(ToString::to_string),
             };
             switches.entry(name).or_default().push(port);
         }

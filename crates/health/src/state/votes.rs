@@ -9,9 +9,9 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 
-use super::ha::pmxcfs_hangs;
-use super::membership::is_quorate;
 use crate::cluster::{Cluster, FreshNode, Now, witness};
+use crate::world::ha::pmxcfs_hangs;
+use crate::world::membership::is_quorate;
 
 /// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;

@@ -3,23 +3,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
-
 use super::mask::NodeMask;
 use crate::cluster::{Cluster, FreshNode, Now, witness};
+use crate::world::watchdog;
 
 use facts::corosync::Corosync;
-use facts::ha::{Armed, Ha};
+use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeId, NodeName};
-use facts::reading::Reading;
-use facts::report::{Fact, Facts as _, Family};
+use facts::report::Facts as _;
 use quorum::cluster::Voters;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 use quorum::observed::ObservedMembership;
-
-/// The age at which the status of a node's HA resource manager (LRM) is stale. An LRM writes it
-/// about every 10 s while its node is quorate.
-const LRM_IS_OLD_S: i64 = 60;
 
 /// The maximum number of links in corosync.
 pub(crate) const MAX_LINKS: usize = 8;
@@ -145,13 +139,12 @@ impl Present {
             .filter_map(|id| node_name(&config, *id))
             .collect();
 
-        let quorate = witness::quorate(&fresh_nodes);
         let mut present = Self {
             memberships: Vec::new(),
             links: Vec::new(),
             armed: names
                 .iter()
-                .map(|name| watchdog_state(&quorate, name))
+                .map(|name| watchdog::armed(&fresh_nodes, name))
                 .collect(),
             token_ms: fresh_nodes
                 .iter()
@@ -429,40 +422,4 @@ fn membership_reform_ms(fresh: &FreshNode<'_>) -> Option<u64> {
     let token = cmap.count("runtime.config.totem.token")?;
     let consensus = cmap.count("runtime.config.totem.consensus")?;
     Some(token.saturating_add(consensus))
-}
-
-/// Returns whether the node's watchdog is armed, according to a recent LRM status on the quorate
-/// nodes. One report that it is armed is enough.
-fn watchdog_state(quorate: &[&FreshNode<'_>], node: &NodeName) -> Armed {
-    // HA's files are cluster-wide, so the others can also speak for a node whose agent is silent.
-    if quorate.len() >= witness::NEEDED && quorate.iter().all(|fresh| has_no_ha(fresh)) {
-        return Armed::No;
-    }
-
-    witness::armed(
-        quorate
-            .iter()
-            .filter_map(|fresh| reported_watchdog(fresh, node)),
-    )
-}
-
-fn has_no_ha(node: &FreshNode<'_>) -> bool {
-    matches!(node.fact(Family::Ha), Some(Fact::Ha(Reading::Absent)))
-}
-
-/// Returns the state of the watchdog of `node` according to `reporter`, if that knows a recent one.
-fn reported_watchdog(reporter: &FreshNode<'_>, node: &NodeName) -> Option<Armed> {
-    match reporter.fact(Family::Ha)? {
-        Fact::Ha(Reading::Known { value, at, .. }) if has_recent_lrm_status(value, node, *at) => {
-            Some(value.armed(node))
-        }
-        // No HA manager on the node itself.
-        Fact::Ha(Reading::Absent) if reporter.name() == node => Some(Armed::No),
-        _ => None,
-    }
-}
-
-fn has_recent_lrm_status(ha: &Ha, node: &NodeName, read_at: Timestamp) -> bool {
-    let written = ha.lrm.get(node).and_then(|lrm| lrm.timestamp);
-    written.is_some_and(|written| read_at.as_second() - written.as_second() <= LRM_IS_OLD_S)
 }

@@ -1,17 +1,25 @@
 //! One snapshot of a cluster: what exists, what is in use, and what needs what. It judges nothing.
 
 mod bond;
+pub mod ceph;
 pub mod configured;
+pub mod ha;
+pub mod input;
+pub mod membership;
+pub mod qdevice;
+mod usage;
+pub mod watchdog;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use facts::corosync_conf::CorosyncConf;
+use facts::ha::Armed;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
-use facts::report::Facts as _;
 
-use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now};
+use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, Site};
+use crate::topology::{Graph, Site, Topology};
 
 pub use bond::Bond;
 
@@ -24,6 +32,9 @@ pub struct World<'a> {
     /// The nodes that report, ordered by name.
     pub nodes: Vec<FreshNode<'a>>,
     pub graph: Arc<Graph>,
+    /// The place in `nodes` of one that has the agreed corosync.conf.
+    nodelist: OnceLock<Option<usize>>,
+    topology: OnceLock<Arc<Topology>>,
 }
 
 impl<'a> World<'a> {
@@ -35,6 +46,8 @@ impl<'a> World<'a> {
             site,
             nodes: cluster.fresh(now).collect(),
             graph: cluster.graph(now),
+            nodelist: OnceLock::new(),
+            topology: OnceLock::new(),
         }
     }
 
@@ -49,47 +62,40 @@ impl<'a> World<'a> {
         nodes.filter(|node| node.seen.connection != ConnectionState::Revoked)
     }
 
-    /// Whether anything rests on a port or bond, by the node's last report: a need, a bridge, a
-    /// VLAN or an address. An interface that the kernel does not list counts as used.
-    pub fn is_in_use(&self, node: &Node, name: &IfaceName) -> bool {
-        let links = node.seen.links().map_or(&[][..], Vec::as_slice);
-        let Some(link) = configured::find_link(links, name.as_str()) else {
-            return true;
-        };
+    /// Returns the corosync.conf that the nodes agree on.
+    pub fn nodelist(&self) -> Option<&CorosyncConf> {
+        let place = self.nodelist.get_or_init(|| {
+            let (name, _) = witness::nodelist(&self.nodes)?;
+            self.nodes.iter().position(|node| node.name() == name)
+        });
+        witness::local_conf(self.nodes.get((*place)?)?)
+    }
 
-        // The ports of a bond are as useful as the bond.
-        let top = linux_bond_of(links, link).unwrap_or(link);
+    pub fn watchdog(&self, name: &NodeName) -> Armed {
+        watchdog::armed(&self.nodes, name)
+    }
 
-        // A link that is lost takes its routes and its leased address with it.
-        let was_routed = node
-            .past
-            .ports
-            .get(&top.name)
-            .is_some_and(|past| past.routed_ms.is_some());
-        let mut stacks = self
-            .graph
-            .needs_of(&node.name)
-            .iter()
-            .flat_map(|need| need.stacks());
-        has_user(top, links)
-            || was_routed
-            || stacks.any(|stack| stack.uses(name))
-            || configured::has_user(&node.seen, top.name.as_str())
+    /// Returns the graph with the switches that the ports are known to lead to now.
+    pub fn topology(&self) -> &Arc<Topology> {
+        self.topology.get_or_init(|| {
+            let graph = Arc::clone(&self.graph);
+            Arc::new(Topology::of_graph(graph, self.cluster, self.now, self.site))
+        })
+    }
+
+    /// Returns the id of the switch that is declared for a port, or else the last one that LLDP
+    /// showed there. This also works for a silent node.
+    pub fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
+        if let Some(declared) = self.site.switch_of(node, port) {
+            return Some(&declared.name);
+        }
+
+        let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+        Some(&past.chassis.as_ref()?.id)
     }
 }
 
 pub fn linux_bond_of<'l>(links: &'l [Link], port: &Link) -> Option<&'l Link> {
     let master = configured::find_link(links, port.master.as_ref()?.as_str())?;
     (master.kind.as_deref() == Some("bond")).then_some(master)
-}
-
-fn has_user(link: &Link, links: &[Link]) -> bool {
-    // The kernel adds a link-local address to any port that once had a link.
-    let mut addresses = link.addresses.iter().flatten();
-
-    link.master.is_some()
-        || addresses.any(|address| address.scope.as_deref() != Some("link"))
-        || links
-            .iter()
-            .any(|upper| upper.link.as_ref() == Some(&link.name))
 }

@@ -9,10 +9,9 @@ mod tests;
 
 use facts::report::Family;
 use health::cluster::{FreshNode, witness};
-use health::state::membership::names;
+use health::world::membership::names;
 
 use crate::finding::Finding;
-use crate::input::Gap;
 use crate::rule::RuleId;
 use crate::rule::corosync::{
     corosync_even_votes, corosync_links_together, corosync_margin, corosync_over_bond,
@@ -22,6 +21,7 @@ use crate::rule::node::node_versions_differ;
 use crate::scene::Scene;
 use crate::text::Text;
 use checks::Setup;
+use health::world::input::Gap;
 
 /// The address of the manual. Each node serves the same pages under `/pve-docs/`.
 pub const MANUAL: &str = "https://pve.proxmox.com/pve-docs/";

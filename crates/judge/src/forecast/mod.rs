@@ -11,7 +11,6 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::input::Gap;
 use crate::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
 use crate::scene::Scene;
 use facts::ha::{Ha, ServiceState};
@@ -20,9 +19,10 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ha::{lacks_master, majority_view};
 use health::state::{Guest, Health, State};
 use health::whatif::{Certainty, Outcome, Rank};
+use health::world::ha::{lacks_master, majority_view};
+use health::world::input::Gap;
 
 /// A crashed node's lock expires after 120 s. HA then needs a few rounds of 10 s to start its guests.
 const RECOVERY_S: u32 = 180;

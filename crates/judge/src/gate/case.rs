@@ -8,7 +8,6 @@ use std::sync::Arc;
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
 use crate::finding::Finding;
-use crate::input::{self, Gap};
 use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::placement::{Fate, Placement};
@@ -17,12 +16,13 @@ use crate::rule::link::port_unreachable;
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
-use facts::report::{Facts as _, Family};
+use facts::report::Family;
 use health::cluster::FreshNode;
-use health::cluster::witness::{self, nodelist};
+use health::cluster::witness::{self};
 use health::element::Element;
 use health::state::Health;
-use health::state::membership::{agreed_membership, names};
+use health::world::input::{Gap, Input};
+use health::world::membership::{agreed_membership, names};
 
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
@@ -40,7 +40,7 @@ pub(super) struct Case<'a> {
 impl<'a> Case<'a> {
     pub(super) fn new(scene: &'a Scene<'a>, request: &'a Request, is_holder: bool) -> Self {
         let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
-        let agreed = nodelist(&fresh_nodes).map(|(_, conf)| names(conf).collect());
+        let agreed = scene.world().nodelist().map(|conf| names(conf).collect());
         Self {
             scene,
             request,
@@ -92,7 +92,7 @@ impl<'a> Case<'a> {
     fn find_destinations(&self) -> BTreeSet<NodeName> {
         let mut destinations = BTreeSet::new();
         let quorate = witness::quorate(&self.fresh_nodes).into_iter();
-        let witness = quorate.min_by_key(|node| !self.is_fully_read(node, Family::Ha));
+        let witness = quorate.min_by_key(|node| !node.is_fully_read(Family::Ha));
         let Some(witness) = witness.filter(|_| self.request.action.stops_guests()) else {
             return destinations;
         };
@@ -185,22 +185,15 @@ impl<'a> Case<'a> {
 
     /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
     pub(super) fn describe_missing_fact(&self, node: &FreshNode<'_>, family: Family) -> Text {
-        input::describe_gap(node.name(), family, Gap::of(node, family))
-    }
-
-    /// Whether the node's data of this kind is known, fresh and completely read. An unread file
-    /// could hide a reason to refuse.
-    pub(super) fn is_fully_read(&self, node: &FreshNode<'_>, family: Family) -> bool {
-        node.fact(family).is_some_and(|fact| {
-            let read_state = fact.read_state();
-            read_state.known && read_state.problems.is_empty()
-        })
-    }
-
-    /// Whether this kind of data is known not to exist on the node. Data that failed to read, is
-    /// stale or was not reported does not count as absent.
-    pub(super) fn is_absent(&self, node: &FreshNode<'_>, family: Family) -> bool {
-        node.fact(family)
-            .is_some_and(|fact| *fact == family.absent())
+        let (name, what) = (node.name(), Input::of(family).name);
+        match Gap::of(node, family) {
+            Some(Gap::Failed(error)) => Text::new(
+                format!("{name} cannot read its {what}"),
+                error.detail.as_str(),
+            ),
+            Some(Gap::Stale) => format!("{name} last reported its {what} too long ago").into(),
+            Some(Gap::Partial(_)) => format!("{name} reports only a part of its {what}").into(),
+            Some(Gap::NeverSent) | None => format!("{name} does not report its {what}").into(),
+        }
     }
 }

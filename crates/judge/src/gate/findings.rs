@@ -147,7 +147,7 @@ fn may_run_guests(case: &Case<'_>, name: &NodeName) -> bool {
     };
 
     guests.here.iter().any(|guest| guest.running != Some(false))
-        || !case.is_fully_read(node, Family::Guests)
+        || !node.is_fully_read(Family::Guests)
 }
 
 /// Whether the finding only reports that nodes outside the membership are unreachable.

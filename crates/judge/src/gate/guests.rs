@@ -55,7 +55,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         found.extend(super::unproven::unproven_path_reasons(case, &outcomes));
         found.extend(unknown_ha_settings_warning(case, witness));
         // The gaps in an incomplete report are no cause for a warning.
-        if witness.ha().is_some() && !case.is_fully_read(witness, Family::Ha) {
+        if witness.ha().is_some() && !witness.is_fully_read(Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
         }
         results.extend(group.iter().map(|node| (node.name(), found.clone())));
@@ -67,7 +67,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 fn witnesses_by_report<'a>(case: &'a Case<'_>) -> Vec<Vec<&'a FreshNode<'a>>> {
     let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
         let storages = node.storage().map(|storage| &storage.configured);
-        let is_whole = [Family::Ha, Family::Storage].map(|family| case.is_fully_read(node, family));
+        let is_whole = [Family::Ha, Family::Storage].map(|family| node.is_fully_read(family));
         Some((witness::ha_content(node.ha()?), storages, is_whole))
     });
     Vec::from_iter(accounts.into_iter().map(|account| account.witnesses))

@@ -5,7 +5,6 @@ use super::case::Case;
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
@@ -18,9 +17,10 @@ use facts::packages::Packages;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
+use health::delay::Delay;
 use health::element::Element;
-use health::state::ha::{lacks_master, witnesses};
-use health::state::membership::is_quorate;
+use health::world::ha::{lacks_master, witnesses};
+use health::world::membership::is_quorate;
 
 /// Proof that HA's handling of every service on the targets is known, and that nothing holds up
 /// their shutdown.
@@ -59,10 +59,10 @@ pub(super) fn evaluate(
     for node in case.targets() {
         // For a node outside the membership, the report of a quorate member is enough.
         let is_reported = witnesses.iter().any(|&(witness, _)| {
-            case.is_fully_read(witness, Family::Ha)
+            witness.is_fully_read(Family::Ha)
                 && (witness.name() == node.name() || case.is_out(node.name()))
         });
-        if !is_reported && !case.is_absent(node, Family::Ha) {
+        if !is_reported && !node.is_absent(Family::Ha) {
             results.push(unknown_ha_state_reason(case, node));
         }
     }
@@ -116,8 +116,8 @@ fn disarm_note(case: &Case<'_>) -> Option<Reason> {
     }
 
     let nodes = &case.fresh_nodes;
-    let (_, ha) = health::state::ha::majority_view(nodes)?;
-    let is_armed = nodes.iter().any(|node| ha.armed(node.name()) == Armed::Yes);
+    let (_, ha) = health::world::ha::majority_view(nodes)?;
+    let is_armed = nodes.iter().any(|node| node.watchdog() == Armed::Yes);
     let can_disarm = nodes
         .iter()
         .all(|node| node.packages().and_then(Packages::ha_can_disarm) == Some(true));
@@ -137,7 +137,7 @@ fn unknown_ha_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
     let name = node.name();
     let text = if !is_quorate(node) {
         format!("{name} reports no quorum, so its HA state can be outdated").into()
-    } else if case.is_fully_read(node, Family::Ha) {
+    } else if node.is_fully_read(Family::Ha) {
         format!("no other node confirms the quorum and the HA state of {name}").into()
     } else {
         case.describe_missing_fact(node, Family::Ha)
@@ -157,7 +157,7 @@ fn check_report(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec
         reasons.extend(stalled_lrm_blocker(case, name, report, found));
     }
 
-    if !case.is_fully_read(report.witness, Family::Ha) {
+    if !report.witness.is_fully_read(Family::Ha) {
         reasons.retain(|reason| reason.answer == Answer::NoGo);
     }
     reasons
@@ -388,9 +388,9 @@ fn command_affects_node(command: &str, name: &NodeName, here: &[(&String, &HaSer
 fn armed_watchdog_warning(
     case: &Case<'_>,
     name: &NodeName,
-    HaReport { witness, ha }: HaReport<'_>,
+    HaReport { witness, .. }: HaReport<'_>,
 ) -> Option<Reason> {
-    if ha.armed(name) == Armed::No {
+    if case.scene.world().watchdog(name) == Armed::No {
         return None;
     }
     let text = Text::new(

@@ -4,7 +4,6 @@ use super::case::Case;
 use super::reliance::why_needed;
 use super::verdict::Reason;
 use crate::answer::Answer;
-use crate::input::{Dependence, Gap, Input};
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use crate::version::NewerVersion;
@@ -14,6 +13,7 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::votes::tool_disagreement;
+use health::world::input::{Dependence, Gap, Input};
 
 /// Proof that no reading is missing without which the request cannot be judged.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         }
         found.extend(truncated_guest_list_reason(node));
         if case.request.action.stops_guests() {
-            found.extend(unchecked_corosync_start_reason(case, node));
+            found.extend(unchecked_corosync_start_reason(node));
         }
     }
     for node in case.others() {
@@ -58,7 +58,7 @@ fn missing_target_fact_reason(
     use Dependence::{Advice, ForShutdown, Refusal, Required, Unused, WarnIfMissing};
 
     let (answer, kind) = match (Input::of(family).on_target, Gap::of(node, family)) {
-        (Required, _) if !case.is_fully_read(node, family) => {
+        (Required, _) if !node.is_fully_read(family) => {
             (Answer::Unknown, ReasonKind::ReturnUnknown)
         }
         (Required | Advice | Unused, _) | (_, None) => return None,
@@ -91,8 +91,8 @@ fn truncated_guest_list_reason(node: &FreshNode<'_>) -> Option<Reason> {
 }
 
 /// Returns a reason if the agent failed to check corosync's next start.
-fn unchecked_corosync_start_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let why = if case.is_absent(node, Family::CorosyncConf) {
+fn unchecked_corosync_start_reason(node: &FreshNode<'_>) -> Option<Reason> {
+    let why = if node.is_absent(Family::CorosyncConf) {
         "it has no corosync.conf".to_owned()
     } else {
         node.corosync_conf()?.start.as_ref()?.errors.join("; ")
@@ -225,7 +225,7 @@ pub(super) fn next_boot_inputs(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'
 
     let (boot, files) = (node.boot(), node.corosync_conf());
     let has_packages = node.packages().is_some_and(|all| all.unsettled.is_some())
-        || case.is_absent(node, Family::Packages);
+        || node.is_absent(Family::Packages);
     vec![
         ("kernel", boot.is_some_and(|boot| boot.kernels.is_some())),
         network,

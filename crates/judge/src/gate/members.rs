@@ -14,9 +14,10 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Topic};
 use health::element::Element;
 use health::purpose::Purpose;
+use health::state::State;
 use health::state::knet::is_cut_off;
-use health::state::{State, membership};
 use health::topology::{SwitchBasis, Topology};
+use health::world::membership;
 
 /// Proof that all reporting nodes agree on the membership of every other node.
 #[derive(Debug)]
@@ -264,7 +265,7 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
 /// corosync. Its last known paths can show that nothing gets worse, but never that they work.
 fn uses_only_other_switches(case: &Case<'_>, name: &NodeName) -> bool {
     let scene = case.scene;
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let topology = scene.world().topology();
     let Some(spared) = spared_switches(case, &topology) else {
         return false;
     };
@@ -285,7 +286,7 @@ fn uses_only_other_switches(case: &Case<'_>, name: &NodeName) -> bool {
             return false;
         }
         for port in need.stacks().flat_map(|stack| &stack.ports) {
-            let last_switch = scene.last_switch(name, &port.name);
+            let last_switch = scene.world().last_switch(name, &port.name);
             if last_switch.is_none_or(|id| !spared.contains(&id)) {
                 return false;
             }

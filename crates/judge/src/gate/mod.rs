@@ -80,7 +80,7 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
         return request.clone();
     }
 
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let topology = scene.world().topology();
     let mut elements = BTreeSet::new();
     for element in &request.elements {
         elements

@@ -17,10 +17,10 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::membership::{is_quorate, lacks_quorum};
 use health::state::votes::{self, VoteCount};
 use health::topology::{Graph, PathState};
 use health::whatif::{Certainty, Hypothesis, NetworkLoss, Outcome, Partition, WhatIf};
+use health::world::membership::{is_quorate, lacks_quorum};
 
 /// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]
@@ -288,7 +288,7 @@ fn confirmed_total_votes(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u
 }
 
 fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
-    health::state::qdevice::votes(node).unwrap_or(0)
+    health::world::qdevice::votes(node).unwrap_or(0)
 }
 
 fn unconfirmed_votes_reason(case: &Case<'_>, text: Text) -> Reason {

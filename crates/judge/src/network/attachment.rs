@@ -76,7 +76,7 @@ impl Attachment {
 #[derive(Debug)]
 pub struct Survey<'a> {
     pub health: Arc<Health<'a>>,
-    pub topology: Topology,
+    pub topology: Arc<Topology>,
     /// Sorted by name.
     pub(super) nodes: Vec<Reporter<'a>>,
     faults: Vec<&'a Finding>,
@@ -88,7 +88,7 @@ impl<'a> Survey<'a> {
         let nodes = health.world.enrolled();
 
         Self {
-            topology: health.topology(),
+            topology: Arc::clone(health.world.topology()),
             nodes: nodes
                 .map(|node| Reporter::new(scene.cluster, node, scene.now))
                 .collect(),

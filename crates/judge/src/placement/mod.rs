@@ -67,8 +67,7 @@ pub struct Placement<'a> {
 impl<'a> Placement<'a> {
     /// `nodes` are the reporting nodes. `witness` provides the cluster-wide configuration.
     pub fn new(scene: &Scene<'a>, nodes: &'a [FreshNode<'a>], witness: &'a FreshNode<'a>) -> Self {
-        let fact = witness.fact(Family::Storage);
-        let is_whole = fact.is_some_and(|fact| fact.read_state().problems.is_empty());
+        let is_whole = witness.is_fully_read(Family::Storage);
         let storage = witness.storage().filter(|_| is_whole);
         Self {
             nodes,

@@ -21,7 +21,7 @@ use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::CephCounts;
-use health::state::membership::{agreed_membership, id_of, is_quorate};
+use health::world::membership::{agreed_membership, id_of, is_quorate};
 
 pub use compare::differences;
 pub(crate) use compare::{is_accepted, regression};
@@ -58,9 +58,8 @@ pub fn before(scene: &Scene<'_>, name: &NodeName) -> HealthBefore {
 /// Whether the reporting quorate nodes list this node as a member. `None` if they disagree or none
 /// reports.
 pub(crate) fn is_member(scene: &Scene<'_>, name: &NodeName) -> Option<bool> {
-    let fresh_nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let (_, conf) = nodelist(&fresh_nodes)?;
-    agreed_membership(&fresh_nodes, id_of(conf, name)?)
+    let world = scene.world();
+    agreed_membership(&world.nodes, id_of(world.nodelist()?, name)?)
 }
 
 /// Whether the node is gone from the quorate nodes' nodelist. A revoked certificate does not count.

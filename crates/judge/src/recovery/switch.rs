@@ -3,12 +3,11 @@
 use crate::lease::LeasedSwitch;
 use crate::scene::Scene;
 use health::state::port::Signal;
-use health::topology::Topology;
 
 impl LeasedSwitch {
     /// Finds a switch by name or id. Only switches that a node is plugged into are known.
     pub fn find(scene: &Scene<'_>, called: &str) -> Option<Self> {
-        let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+        let topology = scene.world().topology();
         let mut switches = topology.switches.iter();
         let (id, switch) =
             switches.find(|(id, switch)| id.0 == called || switch.label == called)?;

@@ -2,24 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use crate::delay::Delay;
 use crate::finding::Finding;
 use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, Hindrance};
 use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::text::Text;
-use facts::ha::{Armed, Ha, LrmMode};
+use facts::ha::{Armed, Ha};
 use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::read_error::ReadErrorKind;
 use facts::report::Facts as _;
-use health::cluster::witness::nodelist;
+use health::delay::Delay;
 use health::element::Element;
-use health::state::ha::majority_view;
 use health::state::knet::links_across;
-use health::state::membership::{VoteMargin, corosync_failure, lacks_quorum};
 use health::whatif::Certainty;
+use health::world::ha::majority_view;
+use health::world::membership::{VoteMargin, corosync_failure, lacks_quorum};
 
 use super::Scene;
 use health::cluster::FreshNode;
@@ -33,7 +32,7 @@ pub(super) const RESTARTS_WITHIN_MS: u64 = 15_000;
 pub(super) fn lacks_corosync(node: &FreshNode<'_>) -> bool {
     match corosync_failure(node) {
         Some(ReadErrorKind::Crashed) => true,
-        Some(ReadErrorKind::Stopped) => !is_shutting_down(node),
+        Some(ReadErrorKind::Stopped) => !node.is_shutting_down(),
         _ => false,
     }
 }
@@ -52,38 +51,7 @@ pub(super) fn quote_exit_reason(node: &FreshNode<'_>, daemon: Daemon) -> String 
 /// Whether corosync was stopped so recently that this can be a restart.
 pub(super) fn may_be_restarting(node: &FreshNode<'_>) -> bool {
     let stopped_ms = node.node.past.stopped_corosync_ms;
-    node.now.is_within(stopped_ms, RESTARTS_WITHIN_MS) && !is_shutting_down(node)
-}
-
-pub(super) fn is_shutting_down(node: &FreshNode<'_>) -> bool {
-    node.power()
-        .is_some_and(|power| power.state == PowerState::ShuttingDown)
-}
-
-/// Like [`Ha::armed`], but for announcing a reset: an LRM that was stopped has released its
-/// watchdog, although its last status still says `active`.
-pub(super) fn watchdog_armed(ha: &Ha, node: &FreshNode<'_>) -> Armed {
-    let name = node.name();
-    let mode = ha.lrm.get(name).and_then(|lrm| lrm.mode.as_ref());
-    let manager = ha.manager.as_ref();
-    let services = manager.and_then(|manager| manager.active_services(name));
-    let has_frozen_all = mode == Some(&LrmMode::Restart) && services == Some(0);
-
-    // A shutdown stops the LRM before corosync.
-    let has_shut_down =
-        is_shutting_down(node) && corosync_failure(node) == Some(ReadErrorKind::Stopped);
-
-    if has_frozen_all || has_shut_down {
-        Armed::No
-    } else {
-        ha.armed(name)
-    }
-}
-
-/// Whether the node's own report shows a watchdog that resets it.
-pub(super) fn is_watchdog_armed(node: &FreshNode<'_>) -> bool {
-    node.ha()
-        .is_some_and(|ha| watchdog_armed(ha, node) == Armed::Yes)
+    node.now.is_within(stopped_ms, RESTARTS_WITHIN_MS) && !node.is_shutting_down()
 }
 
 /// Delays a finding about a late LRM if the node has just regained quorum or pmxcfs, because the
@@ -102,9 +70,8 @@ pub(super) fn corosync_links_of(
     scene: &Scene<'_>,
     nodes: &BTreeSet<NodeName>,
 ) -> BTreeSet<Element> {
-    let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
-    match nodelist(&reporting) {
-        Some((_, conf)) => links_across(conf, nodes),
+    match scene.world().nodelist() {
+        Some(conf) => links_across(conf, nodes),
         None => BTreeSet::new(),
     }
 }
@@ -138,7 +105,7 @@ impl<'a> Resets<'a> {
         let mut times = Vec::new();
         for node in candidates {
             if let Some(ha) = node.ha()
-                && is_watchdog_armed(node)
+                && node.watchdog() == Armed::Yes
                 && has_lost_quorum_since_boot(node, ha)
                 && let Some(due_ms) = reset_unix_ms(node, ha)
                 && due_ms >= scene.now.unix_ms

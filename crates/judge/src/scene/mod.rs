@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use crate::kind::ReasonKind;
 use crate::lease::{Lease, Leases};
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
@@ -15,6 +15,7 @@ use health::element::Element;
 use health::state::Health;
 use health::topology::Site;
 use health::whatif::{NotKnown, WhatIf};
+use health::world::World;
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
 pub use health::thresholds::{NodeThresholds, Override, Thresholds};
@@ -63,6 +64,10 @@ impl<'a> Scene<'a> {
         &self.health
     }
 
+    pub fn world(&self) -> &World<'a> {
+        &self.health.world
+    }
+
     /// Returns a simulator of failures that starts from this state.
     pub fn what_if(&self) -> Result<WhatIf, NotKnown> {
         WhatIf::new(
@@ -80,16 +85,6 @@ impl<'a> Scene<'a> {
 
     pub fn node(&self, name: &NodeName) -> Option<FreshNode<'a>> {
         self.health.world.node(name).copied()
-    }
-
-    /// Returns the id of the switch that is declared for a port, or else the last one that LLDP showed
-    /// there. This also works for a silent node.
-    pub(crate) fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
-        let declared = self.site.switch_of(node, port).map(|switch| &switch.name);
-        declared.or_else(|| {
-            let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
-            Some(&past.chassis.as_ref()?.id)
-        })
     }
 
     pub(crate) fn lease_of(&self, node: &NodeName) -> Option<&'a Lease> {

@@ -10,8 +10,7 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{Guest, Harm, State};
 use health::topology::{
-    FarEnd, GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId,
-    SwitchOf,
+    GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
 use judge::finding::Finding;
 use judge::network::{Port, Survey};
@@ -165,9 +164,7 @@ impl<'a> Builder<'a> {
             .any(|port| port.name == *name && port.is_standby);
 
         let switch = match topology.switch_of(node.name(), name) {
-            _ if !traced.is_current => {
-                self.declared_or_last_seen_switch(node.name(), name, &known.far_end)
-            }
+            _ if !traced.is_current => self.last_switch(node.name(), name),
             SwitchOf::Known(id) | SwitchOf::System(id) => Some(id.clone()),
             SwitchOf::OneOf(_) | SwitchOf::None | SwitchOf::Unknown => None,
         };
@@ -181,21 +178,14 @@ impl<'a> Builder<'a> {
         })
     }
 
-    /// Returns the switch of a port on a node that does not report: the declared one, or else the
-    /// one last seen.
-    fn declared_or_last_seen_switch(
-        &self,
-        node: &NodeName,
-        port: &IfaceName,
-        far_end: &FarEnd,
-    ) -> Option<SwitchId> {
-        let id = match (self.scene.site.switch_of(node, port), far_end) {
-            (Some(declared), _) => SwitchId(declared.name.clone()),
-            (None, FarEnd::Switch(chassis)) => SwitchId(chassis.clone()),
-            (None, _) => return None,
-        };
-        let is_known = self.survey.topology.switches.contains_key(&id);
-        is_known.then_some(id)
+    /// Returns the switch of a port on a node that does not report, if other nodes see it.
+    fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<SwitchId> {
+        let id = SwitchId(self.scene.world().last_switch(node, port)?.clone());
+        self.survey
+            .topology
+            .switches
+            .contains_key(&id)
+            .then_some(id)
     }
 
     /// Describes the state of one need of a node. Returns `None` for a network that the node lacks

@@ -131,7 +131,7 @@ fn incident_shows_guests_then_change_then_fix() {
 #[test]
 fn plots_follow_the_elements_of_an_incident() {
     let fixture = ClusterFixture::of_site("extends = \"simulated/demo\"\nnodes = 3");
-    let topology = fixture.scene().health().topology();
+    let topology = std::sync::Arc::clone(fixture.scene().world().topology());
     let (node, bridge) = (
         name("pve-02"),
         facts::name::IfaceName::new("vmbr0").unwrap(),

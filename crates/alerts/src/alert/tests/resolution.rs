@@ -182,7 +182,7 @@ impl Run {
         let scene = self.pipeline.cluster.scene();
         let health = scene.health();
         let status = health.status(element);
-        if status.is_absent || health.is_unused(element) {
+        if status.is_absent || health.world.is_unused(element) {
             return;
         }
 

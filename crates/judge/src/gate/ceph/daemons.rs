@@ -29,7 +29,7 @@ impl<'a> DaemonList<'a> {
             let Some(ceph) = node.ceph() else { continue };
             listing.daemons.extend(ceph.daemons.iter().flatten());
 
-            let gap = if case.is_fully_read(node, Family::Ceph) {
+            let gap = if node.is_fully_read(Family::Ceph) {
                 why_list_is_incomplete(ceph)
             } else {
                 Some("a part of Ceph's state could not be read".to_owned())

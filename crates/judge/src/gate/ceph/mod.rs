@@ -39,11 +39,7 @@ const FEW_PGS: usize = 5;
 pub(super) struct MayStop(());
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<MayStop> {
-    if case
-        .fresh_nodes
-        .iter()
-        .all(|node| case.is_absent(node, FAMILY))
-    {
+    if case.fresh_nodes.iter().all(|node| node.is_absent(FAMILY)) {
         return Some(MayStop(()));
     }
 
@@ -91,7 +87,7 @@ fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reaso
 
     let mut reasons = Vec::new();
     for node in case.targets() {
-        if node.ceph().is_none() && !case.is_absent(node, FAMILY) {
+        if node.ceph().is_none() && !node.is_absent(FAMILY) {
             let subject = Element::Node(node.name().clone());
             let reason = Reason::missing(
                 ReasonKind::CephNotAsked,
@@ -134,7 +130,7 @@ fn can_affect_daemons(case: &Case<'_>) -> bool {
 
     let nodes = &case.fresh_nodes;
     nodes.iter().any(|node| node.ceph().is_some())
-        || !nodes.iter().any(|node| case.is_absent(node, FAMILY))
+        || !nodes.iter().any(|node| node.is_absent(FAMILY))
 }
 
 /// Judges the answers to one question. The worst one counts, and a yes needs a second witness. A
@@ -194,7 +190,7 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     }
 
     let mut others = case.fresh_nodes.iter().filter(|node| node.name() != alone);
-    if others.any(|node| !case.is_absent(node, FAMILY)) {
+    if others.any(|node| !node.is_absent(FAMILY)) {
         let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
         reasons.push(Reason {
             answer: Answer::Warn,

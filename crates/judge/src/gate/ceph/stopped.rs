@@ -16,7 +16,7 @@ use health::cluster::witness;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
-use health::state::ceph::{count_osds_not_up, is_in_quorum, osds_down};
+use health::world::ceph::{count_osds_not_up, is_in_quorum, osds_down};
 
 pub(super) fn evaluate(
     case: &Case<'_>,

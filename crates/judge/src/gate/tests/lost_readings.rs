@@ -10,8 +10,8 @@ use fastrand::Rng;
 use serde_json::Value;
 
 use super::*;
-use crate::input::Input;
 use health::cluster::limit_ms;
+use health::world::input::Input;
 
 #[derive(Debug, Clone, Copy)]
 enum Loss {

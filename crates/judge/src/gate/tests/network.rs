@@ -7,13 +7,13 @@ mod servers;
 mod tested;
 
 use super::*;
-use crate::input::{Dependence, Input};
 use crate::network_testing::*;
 use facts::link::Link;
 use facts::read_error::ReadError;
 use facts::report::Family;
 use facts::routes::NeighbourEntry;
 use health::whatif::{Certainty, Hypothesis, Outcome, Rank, WhatIf};
+use health::world::input::{Dependence, Input};
 
 fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
     without_these(fixture, &[Element::Switch(switch.to_owned())])

@@ -129,10 +129,7 @@ fn network_problem(
 ) -> Option<Reason> {
     let is_read = has_pending_network_change(node);
     // The boot fact is read more slowly, and can still list a file that was just applied.
-    let is_whole = node.fact(Family::Interfaces).is_some_and(|fact| {
-        let read_state = fact.read_state();
-        read_state.known && read_state.problems.is_empty()
-    });
+    let is_whole = node.is_fully_read(Family::Interfaces);
     if !is_read && !is_whole && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
         let description = "a pending network change cannot be read (interfaces.new)";
         return Some((Family::Boot, description.to_owned()));

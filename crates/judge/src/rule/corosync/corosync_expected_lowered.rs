@@ -12,11 +12,10 @@ use facts::corosync_conf::CorosyncConf;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
 use health::element::Element;
 use health::state::knet::links_across;
-use health::state::membership::{has_member, is_quorate, names};
 use health::state::votes::{VoteCount, forced_quorum, listed_votes};
+use health::world::membership::{has_member, is_quorate, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-expected-lowered",
@@ -35,7 +34,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&nodes) else {
+    let Some(conf) = scene.world().nodelist() else {
         return Vec::new();
     };
 

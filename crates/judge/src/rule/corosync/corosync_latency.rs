@@ -173,10 +173,10 @@ fn latency_finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
+    use health::delay::Delay;
 
     fn takes(us: impl Fn(u32, u32) -> u32) -> ClusterFixture {
         let mut fixture = ClusterFixture::with_nodes(4);

@@ -17,8 +17,8 @@ use health::element::Element;
 use health::state::knet::{
     FaultGroup, NodePair, elements_of, groups, is_any_down, known_and_down_pairs,
 };
-use health::state::membership::reforming_ms;
 use health::state::switch::ForwardingFault;
+use health::world::membership::reforming_ms;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-link-down",

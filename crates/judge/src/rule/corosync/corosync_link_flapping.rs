@@ -16,7 +16,7 @@ use health::element::Element;
 use health::state::knet::{
     FaultGroup, NodePair, groups, statistics, transitions, unexplained_changes,
 };
-use health::state::membership::name_of;
+use health::world::membership::name_of;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-link-flapping",

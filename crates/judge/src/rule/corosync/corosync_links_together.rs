@@ -13,7 +13,7 @@ use facts::name_list::listed;
 use facts::report::Family;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::topology::{FarEnd, GraphNode, SwitchOf, Topology};
+use health::topology::{FarEnd, GraphNode, SwitchOf};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-links-together",
@@ -38,7 +38,7 @@ enum SharedHardware {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     // Naming all switches is expensive, and most clusters never need it here.
-    let topology = LazyCell::new(|| Topology::from_cluster(scene.cluster, scene.now, scene.site));
+    let topology = LazyCell::new(|| scene.world().topology());
 
     let mut by_hardware: BTreeMap<SharedHardware, Vec<NodeName>> = BTreeMap::new();
     for (name, node) in graph.current() {

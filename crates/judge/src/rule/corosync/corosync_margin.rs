@@ -8,7 +8,7 @@ use crate::text::Text;
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::membership::VoteMargin;
+use health::world::membership::VoteMargin;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-margin",

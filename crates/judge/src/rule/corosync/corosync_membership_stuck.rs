@@ -10,9 +10,8 @@ use facts::name_list::listed;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
-use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::membership::corosync_failure;
+use health::world::membership::corosync_failure;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-membership-stuck",
@@ -36,7 +35,10 @@ const QDEVICE_WAIT_MS: i64 = 30_000;
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let has_device = nodelist(&nodes).is_some_and(|(_, conf)| conf.quorum.device.is_some());
+    let has_device = scene
+        .world()
+        .nodelist()
+        .is_some_and(|conf| conf.quorum.device.is_some());
     let limit_ms = COMPLETES_WITHIN_MS + if has_device { QDEVICE_WAIT_MS } else { 0 };
 
     let mut stuck = Vec::new();

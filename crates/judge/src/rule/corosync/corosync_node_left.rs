@@ -20,11 +20,10 @@ use facts::journal::Daemon;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
-use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::state::knet::links_across;
-use health::state::membership::{
+use health::world::membership::{
     corosync_failure, has_member, lacks_quorum, names, peers_that_miss,
 };
 
@@ -44,7 +43,7 @@ pub const RULE: RuleId = RuleId::new(&Rule {
 /// its HA guests.
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&nodes) else {
+    let Some(conf) = scene.world().nodelist() else {
         return Vec::new();
     };
     let quorate = witness::quorate(&nodes);

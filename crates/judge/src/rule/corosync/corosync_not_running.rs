@@ -8,7 +8,6 @@ use crate::prediction::{Prediction, is_overdue, time_of_day};
 use crate::rule::Scene;
 use crate::rule::outage::{
     RESTARTS_WITHIN_MS, lacks_corosync, may_be_restarting, quote_exit_reason, reset_unix_ms,
-    watchdog_armed,
 };
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -20,9 +19,9 @@ use health::cluster::ConnectionState;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::state::ha::majority_view;
 use health::state::knet::links_across;
-use health::state::membership::{agreed_membership, corosync_failure, id_of};
+use health::world::ha::majority_view;
+use health::world::membership::{agreed_membership, corosync_failure, id_of};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-not-running",
@@ -70,7 +69,7 @@ fn not_running_finding(node: &FreshNode<'_>, reporting: &[FreshNode<'_>]) -> Opt
     let (state, command) = state_and_command(node, failure, is_member)?;
 
     let ha = ha_status(node, reporting)?;
-    if watchdog_armed(ha, node) != Armed::Yes {
+    if node.watchdog() != Armed::Yes {
         return None;
     }
 

@@ -23,7 +23,7 @@ use health::element::Element;
 use health::fault::Kind;
 use health::purpose::Purpose;
 use health::state::knet::{NodePair, is_connected, link_measures, statistic, transitions};
-use health::state::membership::{id_of, names};
+use health::world::membership::{id_of, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-packet-loss",
@@ -324,10 +324,10 @@ fn packet_loss_finding(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::cmap::{Cmap, CmapValue};
+    use health::delay::Delay;
 
     /// Creates four nodes with this loss from one to another on each of `links`.
     fn loses(links: &[u8], permille: impl Fn(u32, u32) -> u32) -> ClusterFixture {

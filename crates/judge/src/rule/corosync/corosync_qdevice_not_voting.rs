@@ -2,7 +2,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::outage::is_shutting_down;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::corosync_conf::CorosyncConf;
@@ -11,9 +10,9 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, nodelist};
 use health::element::Element;
-use health::state::membership::reforming_ms;
-use health::state::qdevice::{self, Fault};
 use health::topology::{ServicePlace, SharedService, place};
+use health::world::membership::reforming_ms;
+use health::world::qdevice::{self, Fault};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-qdevice-not-voting",
@@ -44,7 +43,7 @@ struct WithoutVote<'a> {
 
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     // systemd stops corosync-qdevice when a shutdown begins, and corosync only after the guests.
-    let nodes = Vec::from_iter(scene.nodes().filter(|node| !is_shutting_down(node)));
+    let nodes = Vec::from_iter(scene.nodes().filter(|node| !node.is_shutting_down()));
     let is_configured = nodelist(&nodes).is_some_and(|(_, conf)| conf.quorum.device.is_some());
 
     let mut affected = Vec::new();

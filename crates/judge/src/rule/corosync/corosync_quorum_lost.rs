@@ -27,9 +27,9 @@ use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::knet::{is_connected, known_and_down_pairs, links_across};
-use health::state::membership::{corosync_failure, has_quorum, name_of, names};
 use health::state::votes::{VoteCount, forced_quorum};
 use health::topology::tested::Loss;
+use health::world::membership::{corosync_failure, has_quorum, name_of, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-quorum-lost",
@@ -550,7 +550,6 @@ fn with_quorum_evidence(
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::rule::findings_of;
     use crate::rule::network::path_test_failed;
     use crate::testing::{ClusterFixture, value};
@@ -558,6 +557,7 @@ mod tests {
     use facts::network_tests::Delivery;
     use health::cluster::ConnectionState;
     use health::cluster::tested_testing::{bad_end, set_echoes};
+    use health::delay::Delay;
 
     fn without_quorum(fixture: &mut ClusterFixture, nodes: &[u32]) {
         for id in nodes {

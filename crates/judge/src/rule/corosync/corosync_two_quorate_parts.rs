@@ -10,9 +10,9 @@ use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::membership::{is_quorate, member};
-use health::state::qdevice;
 use health::state::votes::VoteCount;
+use health::world::membership::{is_quorate, member};
+use health::world::qdevice;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "corosync-two-quorate-parts",

@@ -14,8 +14,7 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::ha;
-use health::state::ha::{pmxcfs_failure, pmxcfs_hangs};
+use health::world::ha::{pmxcfs_failure, pmxcfs_hangs};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "pmxcfs-silent",
@@ -42,9 +41,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in &nodes {
         if let Some(error) = pmxcfs_failure(node) {
-            // Read the node's last LRM status from the other nodes.
-            let armed = ha::armed(&nodes, node.name());
-            found.push(pmxcfs_failure_finding(node, error, armed));
+            found.push(pmxcfs_failure_finding(node, error, node.watchdog()));
         }
     }
     found

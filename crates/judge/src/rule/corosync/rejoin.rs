@@ -7,7 +7,6 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::text::Text;
@@ -22,8 +21,9 @@ use facts::name_list::listed;
 use facts::report::{Fact, Facts as _, Family};
 use health::cluster::ConnectionState;
 use health::cluster::{FreshNode, Node, witness};
+use health::delay::Delay;
 use health::element::Element;
-use health::state::membership;
+use health::world::membership;
 use quorum::config::{BadQuorumConfig, QuorumConfig};
 
 /// The maximum number of problems that one finding names.
@@ -468,13 +468,9 @@ fn differing_value<'a, T: PartialEq>(file: &T, reports: &'a [T]) -> Option<&'a T
     reports.iter().find(|report| *report != file)
 }
 
-fn is_fully_read(fact: &Fact) -> bool {
-    fact.read_state().problems.is_empty()
-}
-
 /// Returns the addresses of all the node's interfaces, or `None` if any of them is unknown.
 fn interface_addresses(node: &FreshNode<'_>) -> Option<Vec<IpAddr>> {
-    if !is_fully_read(node.fact(Family::Links)?) {
+    if !node.is_fully_read(Family::Links) {
         return None;
     }
 
@@ -554,7 +550,7 @@ fn check_conf_for_next_start(
 
     // Corosync starts in both cases, but Proxmox VE does not take part in the cluster.
     let host = files.start.as_ref().and_then(|start| start.host.as_ref());
-    if host.is_some() && node.fact(Family::CorosyncConf).is_some_and(is_fully_read) {
+    if host.is_some() && node.is_fully_read(Family::CorosyncConf) {
         if conf.quorum.provider.is_none() {
             found.certain.push(Problem::NoProvider);
         }

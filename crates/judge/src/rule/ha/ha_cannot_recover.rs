@@ -14,8 +14,8 @@ use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
-use health::state::ha::majority_view;
 use health::whatif::Hypothesis;
+use health::world::ha::majority_view;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-cannot-recover",

@@ -3,9 +3,7 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{
-    delay_after_recent_outage, mark_as_fencing, watchdog_armed, with_reset_countdown,
-};
+use crate::rule::outage::{delay_after_recent_outage, mark_as_fencing, with_reset_countdown};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ha::Armed;
@@ -13,7 +11,7 @@ use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::membership::is_quorate;
+use health::world::membership::is_quorate;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-lrm-silent",
@@ -48,7 +46,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
         return Vec::new();
     }
 
-    let is_disarmed = watchdog_armed(ha, node) == Armed::No;
+    let is_disarmed = node.watchdog() == Armed::No;
     let detail = if is_disarmed {
         "its guests are not watched"
     } else {
@@ -78,7 +76,6 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::rule::findings_of;
     use crate::testing::{ClusterFixture, known, name, value};
     use expect_test::expect;
@@ -86,6 +83,7 @@ mod tests {
     use facts::report::NodeReport;
     use health::cluster::ConnectionState;
     use health::cluster::ha_testing::with_ha;
+    use health::delay::Delay;
 
     fn stops(fixture: &mut ClusterFixture) {
         fixture.edit("pve-02", |report| {

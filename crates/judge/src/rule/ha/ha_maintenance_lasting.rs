@@ -10,7 +10,7 @@ use facts::report::Family;
 use facts::shell;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
-use health::state::ha::majority_view;
+use health::world::ha::majority_view;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-maintenance-lasting",

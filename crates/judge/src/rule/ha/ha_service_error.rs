@@ -13,7 +13,7 @@ use facts::report::Family;
 use facts::shell;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
-use health::state::ha::witnesses;
+use health::world::ha::witnesses;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-service-error",

@@ -3,15 +3,14 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::outage::{
-    delay_after_recent_outage, is_watchdog_armed, lacks_corosync, with_reset_countdown,
-};
+use crate::rule::outage::{delay_after_recent_outage, lacks_corosync, with_reset_countdown};
 use crate::rule_spec::*;
+use facts::ha::Armed;
 use facts::journal::{JournalEvent, Meaning};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state::ha::pmxcfs_failure;
+use health::world::ha::pmxcfs_failure;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ha-watchdog-expiring",
@@ -40,7 +39,7 @@ pub(crate) fn evaluate(node: &FreshNode<'_>, _: &NodeThresholds<'_>) -> Vec<Find
 
     // Another finding already reports why and when the watchdog expires.
     let has_lost_quorum = node.corosync().is_some() && node.node.past.lost_quorum_ms.is_some();
-    let has_lost_corosync = lacks_corosync(node) && is_watchdog_armed(node);
+    let has_lost_corosync = lacks_corosync(node) && node.watchdog() == Armed::Yes;
     if has_lost_quorum || has_lost_corosync || pmxcfs_failure(node).is_some() {
         return Vec::new();
     }
@@ -82,10 +81,10 @@ fn late_watchdog_finding(node: &FreshNode<'_>, last: &JournalEvent) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::testing::{ClusterFixture, known};
     use expect_test::expect;
     use facts::journal::Journal;
+    use health::delay::Delay;
 
     fn log_lines(fixture: &mut ClusterFixture, lines: &[&str]) {
         let events = lines.iter().map(|line| {

@@ -13,7 +13,7 @@ use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS, Tasks};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state;
-use health::state::membership::is_quorate;
+use health::world::membership::is_quorate;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "migration-failing",

@@ -13,9 +13,9 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::impact;
-use health::state::membership::lacks_quorum;
 use health::state::port::Signal;
 use health::world::configured;
+use health::world::membership::lacks_quorum;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-changed",

@@ -18,9 +18,10 @@ use health::cluster::{FreshNode, RememberedValue};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::impact;
-use health::state::membership::reforming_ms;
 use health::state::port::Signal;
-use health::topology::{FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, is_between_nodes};
+use health::topology::{FarEnd, Graph, GraphNode, PathState, is_between_nodes};
+use health::world::World;
+use health::world::membership::reforming_ms;
 use health::world::{Bond, linux_bond_of};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
@@ -86,7 +87,11 @@ impl DownPort<'_> {
 pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let graph = scene.cluster.graph(scene.now);
     let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let mut ports = Vec::from_iter(nodes.iter().flat_map(|node| down_ports(&graph, node)));
+    let mut ports = Vec::from_iter(
+        nodes
+            .iter()
+            .flat_map(|node| down_ports(scene.world(), node)),
+    );
 
     let mut found = Vec::new();
     while !ports.is_empty() {
@@ -130,7 +135,8 @@ fn silent_peer<'a>(graph: &'a Graph, peer: Peer<'_>) -> Option<&'a NodeName> {
 }
 
 /// Returns the node's ports that are down although they are in use.
-fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>> {
+fn down_ports<'a>(world: &'a World<'_>, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>> {
+    let graph = &*world.graph;
     let Some(traced) = graph.nodes.get(node.name()) else {
         return Vec::new();
     };
@@ -153,7 +159,7 @@ fn down_ports<'a>(graph: &'a Graph, node: &'a FreshNode<'a>) -> Vec<DownPort<'a>
             .links()
             .is_some_and(|links| linux_bond_of(links, link).is_some())
             || Bond::with_port(node, name).is_some();
-        if is_in_mesh || is_direct_cable || (is_port_needed(traced, name) && !is_in_bond) {
+        if is_in_mesh || is_direct_cable || (world.needs_link(node.name(), name) && !is_in_bond) {
             ports.push(DownPort {
                 node: *node,
                 link,
@@ -173,36 +179,6 @@ fn down_port_names(node: &GraphNode) -> impl Iterator<Item = &IfaceName> {
 
 fn carries_a_need(node: &GraphNode, port: &IfaceName) -> bool {
     node.needs_on(port).next().is_some()
-}
-
-/// Whether something in use on the node, such as a corosync link or a storage, depends on this
-/// port.
-fn is_port_needed(node: &GraphNode, name: &IfaceName) -> bool {
-    for need in node.needs_on(name) {
-        if is_idle_storage(node, need) {
-            continue;
-        }
-
-        for stack in need.stacks() {
-            // A further port of a bridge can lead to anything, such as a PC that is switched off.
-            let is_dead = stack.ports.iter().all(|port| port.state == PathState::Down);
-            if stack.has_port(name) && (stack.grouping != PortGrouping::Several || is_dead) {
-                return true;
-            }
-        }
-    }
-    false
-}
-
-/// Whether nothing uses this storage now. A backup server on its own cable can sleep between jobs.
-fn is_idle_storage(node: &GraphNode, need: &Need) -> bool {
-    // Unread guests can use it, and so can a volume group that does not name its iSCSI target.
-    let has_untraced_storage = node.needs.iter().any(|other| {
-        matches!(other.purpose, Purpose::Storage(_)) && other.is_vital() && !other.is_traced()
-    });
-    let are_users_known = node.is_complete && !has_untraced_storage;
-
-    matches!(need.purpose, Purpose::Storage(_)) && are_users_known && !need.is_in_use()
 }
 
 /// Returns the node that a routed mesh of three reaches only through the third, if this idle port and

@@ -10,7 +10,7 @@ use crate::text::Text;
 use facts::report::Family;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::topology::{PortId, Topology};
+use health::topology::PortId;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-hears-nothing",
@@ -36,7 +36,7 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         return Vec::new();
     }
 
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let topology = scene.world().topology();
     let mut by_switch: BTreeMap<_, DeafPorts> = BTreeMap::new();
     for (id, networks) in deaf {
         let ports = by_switch.entry(switch_of(&topology, &id)).or_default();

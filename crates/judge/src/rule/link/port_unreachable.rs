@@ -16,8 +16,8 @@ use health::element::Element;
 use health::purpose::Purpose;
 use health::state::impact;
 use health::state::knet::is_connected;
-use health::state::membership::id_of;
 use health::topology::{GraphNode, Need, Stack};
+use health::world::membership::id_of;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "port-unreachable",

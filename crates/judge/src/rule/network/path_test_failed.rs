@@ -15,7 +15,7 @@ use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::state::State;
 use health::topology::tested::{Detour, Loss, Scope};
-use health::topology::{Graph, Need, PortId, SwitchId, Topology};
+use health::topology::{Graph, Need, PortId, SwitchId};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "path-test-failed",
@@ -340,7 +340,7 @@ fn impact_of_dead_ports(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<
 
 /// Returns the silent nodes whose corosync links all ran through the switch of these ports.
 fn nodes_behind_switch(scene: &Scene<'_>, place: &Place) -> Vec<Element> {
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let topology = scene.world().topology();
     let first = place.ports.keys().next();
     let Some(SwitchId(switch)) = first.and_then(|port| test_places::switch_of(&topology, port))
     else {
@@ -355,7 +355,7 @@ fn nodes_behind_switch(scene: &Scene<'_>, place: &Place) -> Vec<Element> {
         let mut switches = BTreeSet::new();
         for port in links.flat_map(Need::stacks).flat_map(|stack| &stack.ports) {
             if !port.is_standby {
-                switches.insert(scene.last_switch(name, &port.name));
+                switches.insert(scene.world().last_switch(name, &port.name));
             }
         }
 

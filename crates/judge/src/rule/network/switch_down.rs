@@ -18,15 +18,14 @@ use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use health::cluster::ConnectionState;
-use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, RememberedValue, witness};
 use health::element::Element;
 use health::state::impact;
 use health::state::knet::links_across;
-use health::state::membership::lacks_quorum;
 use health::state::switch::{PortSignal, SwitchPort};
 use health::topology::is_nic;
 use health::world::Bond;
+use health::world::membership::lacks_quorum;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "switch-down",
@@ -578,7 +577,7 @@ pub(crate) fn lost_with_ports<'a>(
 /// Returns the corosync networks that lose every path of the reporting nodes.
 fn lost_corosync_links(scene: &Scene<'_>, impact: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
     let reporting: Vec<FreshNode<'_>> = scene.nodes().collect();
-    let Some((_, conf)) = nodelist(&reporting) else {
+    let Some(conf) = scene.world().nodelist() else {
         return BTreeSet::new();
     };
 
@@ -601,13 +600,13 @@ fn lost_corosync_links(scene: &Scene<'_>, impact: &BTreeSet<Element>) -> BTreeSe
 #[cfg(test)]
 mod tests {
     use super::{CONNECT_MS, RULE};
-    use crate::delay::Delay;
     use crate::testing::declared;
     use crate::testing::{ClusterFixture, iface, name, value};
     use expect_test::expect;
     use facts::report::NodeReport;
     use health::cluster::ConnectionState;
     use health::cluster::{Cluster, NodeFacts};
+    use health::delay::Delay;
 
     fn dark(report: &mut NodeReport, places: &[usize]) {
         for place in places {

@@ -3,7 +3,6 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::stack::Damage;
@@ -11,6 +10,7 @@ use crate::rule::network::vlans::VlanSet;
 use crate::text::Text;
 use facts::name::{NodeName, VlanId, enumerated};
 use facts::report::{Facts as _, Family};
+use health::delay::Delay;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::impact;
@@ -280,7 +280,7 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
         return places;
     }
 
-    let topology = Topology::from_cluster(scene.cluster, scene.now, scene.site);
+    let topology = scene.world().topology();
 
     let mut by_subject: BTreeMap<Element, BTreeMap<PortId, Losses>> = BTreeMap::new();
     for (port, losses) in &ports {

@@ -1,7 +1,6 @@
 //! Finds nodes whose kernel reports an unsynchronised clock. All are one finding, because one lost
 //! time server affects them all.
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
@@ -10,6 +9,7 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::delay::Delay;
 use health::element::Element;
 
 pub const RULE: RuleId = RuleId::new(&Rule {

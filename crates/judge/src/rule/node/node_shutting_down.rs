@@ -17,7 +17,7 @@ use health::cluster::ConnectionState;
 use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node, RememberedValue};
 use health::element::Element;
-use health::state::membership::{agreed_membership, names};
+use health::world::membership::{agreed_membership, names};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-shutting-down",

@@ -12,7 +12,7 @@ use health::cluster::witness::nodelist;
 use health::cluster::{FreshNode, Node};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::membership::{agreed_membership, id_of, reforming_ms};
+use health::world::membership::{agreed_membership, id_of, reforming_ms};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "node-silent",

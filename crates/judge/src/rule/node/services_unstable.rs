@@ -146,9 +146,9 @@ fn is_recent(node: &FreshNode<'_>, line: &JournalEvent, window_ms: u64) -> bool 
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::delay::Delay;
     use crate::testing::ClusterFixture;
     use expect_test::expect;
+    use health::delay::Delay;
 
     const RETRY: &str = "[status] notice: cpg_send_message retry 10";
 

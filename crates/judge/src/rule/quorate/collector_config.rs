@@ -1,10 +1,10 @@
 //! Finds mistakes in the collector's configuration: a failed reload, and routes that match no cluster.
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use health::delay::Delay;
 use health::element::{CollectorPart, Element};
 
 pub const RULE: RuleId = RuleId::new(&Rule {

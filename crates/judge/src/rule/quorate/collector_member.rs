@@ -1,10 +1,10 @@
 //! Reports the members of a group of collectors that are down.
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::*;
 use crate::text::Text;
+use health::delay::Delay;
 use health::element::{CollectorPart, Element};
 
 pub const RULE: RuleId = RuleId::new(&Rule {

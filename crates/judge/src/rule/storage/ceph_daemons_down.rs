@@ -18,7 +18,7 @@ use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ceph::{faults, is_marked_out, osds_down};
+use health::world::ceph::{faults, is_marked_out, osds_down};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-daemons-down",

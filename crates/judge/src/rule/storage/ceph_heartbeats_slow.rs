@@ -16,7 +16,7 @@ use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ceph::faults;
+use health::world::ceph::faults;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-heartbeats-slow",

@@ -18,7 +18,7 @@ use facts::text::counted;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::ceph::{faults, osds_down, waits_for_ceph};
+use health::world::ceph::{faults, osds_down, waits_for_ceph};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-unavailable",

@@ -4,7 +4,6 @@
 use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
-use crate::input::Gap;
 use crate::rule::{NodeThresholds, Scene};
 use crate::rule_spec::*;
 use crate::text::Text;
@@ -15,6 +14,7 @@ use facts::storage::ReplicationJob;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::state::Guest;
+use health::world::input::Gap;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "replication-failing",

@@ -11,13 +11,13 @@ mod units;
 
 pub(crate) use cards::is_configured;
 
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::boot::node_would_not_return::UPGRADE_MS;
 use crate::text::Text;
 use facts::interfaces::Configuration;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
+use health::delay::Delay;
 use health::element::Element;
 
 /// The number of problems that one finding spells out.

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::settings::PING_HEADERS_BYTES;
 use super::{Faults, drops_headline};
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule::network::test_places::{self, Place, Selection};
@@ -15,6 +14,7 @@ use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
+use health::delay::Delay;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::knet;

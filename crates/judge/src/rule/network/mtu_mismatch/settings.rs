@@ -4,7 +4,6 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Faults, drops_headline};
-use crate::delay::Delay;
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
 use crate::rule_spec::{GatePolicy, When};
@@ -15,6 +14,7 @@ use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
+use health::delay::Delay;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::topology::is_uplink;

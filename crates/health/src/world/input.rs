@@ -3,16 +3,16 @@
 //! A rule finds nothing in a reading that it lacks, so its silence is no good news then. Each family
 //! of facts is declared here, and a new one does not compile until it is.
 
-use crate::text::Text;
-use facts::name::NodeName;
+use std::fmt;
+
+use crate::cluster::FreshNode;
 use facts::read_error::ReadError;
 use facts::reading::Problem;
 use facts::report::{Facts as _, Family};
-use health::cluster::FreshNode;
 
 /// How much a verdict depends on one reading of one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Dependence {
+pub enum Dependence {
     /// Every node has it, and any part of it can show that the node would not return.
     Required,
     /// Any part of it can show that the shutdown would harm guests.
@@ -29,24 +29,24 @@ pub(crate) enum Dependence {
 
 /// The declaration of a family.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Input {
+pub struct Input {
     /// The noun after "its", as in `cannot read its boot state`.
-    pub(crate) name: &'static str,
-    pub(crate) on_target: Dependence,
+    pub name: &'static str,
+    pub on_target: Dependence,
     /// The dependence on the reading of a node that stays.
-    pub(crate) elsewhere: Dependence,
+    pub elsewhere: Dependence,
     /// The family whose daemon also gives this one. A daemon that is down is one gap, not several.
-    pub(crate) parent: Option<Family>,
+    pub parent: Option<Family>,
     /// Whether its problems describe lasting limits or the past, so that the rest is current.
-    pub(crate) has_lasting_problems: bool,
+    pub has_lasting_problems: bool,
     /// Whether a healthy agent sends it only some time after its start.
-    pub(crate) is_sent_late: bool,
+    pub is_sent_late: bool,
 }
 
 impl Input {
     /// Returns how much verdicts depend on this family of facts, on a target and on other nodes.
     #[rustfmt::skip]
-    pub(crate) fn of(family: Family) -> Self {
+    pub fn of(family: Family) -> Self {
         use Dependence::{Advice, WarnIfMissing, ForShutdown, Refusal, Required, Unused};
 
         match family {
@@ -110,7 +110,7 @@ impl Input {
 
 /// The way in which a reading is missing. "Absent" is an answer, and so no gap.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Gap<'a> {
+pub enum Gap<'a> {
     NeverSent,
     Stale,
     Failed(&'a ReadError),
@@ -121,12 +121,9 @@ pub(crate) enum Gap<'a> {
 impl<'a> Gap<'a> {
     /// Returns how the node's reading of this family is missing or incomplete. `None` if it is
     /// complete, or if its parent family is missing too.
-    pub(crate) fn of(node: &'a FreshNode<'_>, family: Family) -> Option<Self> {
+    pub fn of(node: &'a FreshNode<'_>, family: Family) -> Option<Self> {
         let input = Input::of(family);
-        if input
-            .parent
-            .is_some_and(|parent| !has_known_fact(node, parent))
-        {
+        if input.parent.is_some_and(|parent| !node.is_known(parent)) {
             return None;
         }
 
@@ -154,26 +151,82 @@ impl<'a> Gap<'a> {
         Some(Self::Partial(worst))
     }
 
-    pub(crate) fn is_partial(self) -> bool {
+    pub fn is_partial(self) -> bool {
         matches!(self, Self::Partial(_))
     }
 }
 
-/// Explains why a reading is no evidence: `pve-03 does not report its tasks`.
-pub(crate) fn describe_gap(node: &NodeName, family: Family, gap: Option<Gap<'_>>) -> Text {
-    let what = Input::of(family).name;
-    match gap {
-        Some(Gap::Failed(error)) => Text::new(
-            format!("{node} cannot read its {what}"),
-            error.detail.as_str(),
-        ),
-        Some(Gap::Stale) => format!("{node} last reported its {what} too long ago").into(),
-        Some(Gap::Partial(_)) => format!("{node} reports only a part of its {what}").into(),
-        Some(Gap::NeverSent) | None => format!("{node} does not report its {what}").into(),
+impl FreshNode<'_> {
+    /// Whether the node has a fresh value of this kind, if only a part of it.
+    pub fn is_known(&self, family: Family) -> bool {
+        self.fact(family)
+            .is_some_and(|fact| fact.read_state().known)
+    }
+
+    /// Whether the value is also complete. An unread file could hide a reason to refuse.
+    pub fn is_fully_read(&self, family: Family) -> bool {
+        self.fact(family).is_some_and(|fact| {
+            let read_state = fact.read_state();
+            read_state.known && read_state.problems.is_empty()
+        })
+    }
+
+    /// Whether the node is known to have no such thing.
+    pub fn is_absent(&self, family: Family) -> bool {
+        self.fact(family) == Some(&family.absent())
+    }
+
+    /// Returns why the node could not read this kind of fact, if it says so.
+    pub fn read_error(&self, family: Family) -> Option<&ReadError> {
+        self.fact(family)?.read_state().failed
+    }
+
+    /// Whether the reading has the parts in which faults show. An absent one counts, because what
+    /// is not installed has no fault.
+    pub fn can_show_faults(&self, family: Family) -> bool {
+        let Some(read_state) = self.fact(family).map(|fact| fact.read_state()) else {
+            return false;
+        };
+
+        let is_whole = read_state.problems.is_empty();
+        let has_parts = match family {
+            Family::Ha => self.ha().is_none_or(|ha| ha.manager.is_some() || is_whole),
+            Family::Storage => self.storage().is_none_or(|storage| {
+                storage.inactive.is_some() || (storage.configured.is_none() && is_whole)
+            }),
+            Family::Ceph => self.ceph().is_none_or(|ceph| {
+                ceph.monitors_down().is_some()
+                    && ceph.daemons.is_some()
+                    && ceph.osds_down.is_some()
+                    && ceph.pgmap.is_some()
+                    && ceph.slow_heartbeats.is_some()
+            }),
+            _ => true,
+        };
+        read_state.failed.is_none() && has_parts
+    }
+
+    /// Returns the readings in which a whole fault can hide. One line that was not understood is
+    /// too little for that.
+    pub fn gaps(&self) -> Vec<(Family, Gap<'_>)> {
+        let mut gaps = Vec::new();
+        for &family in Family::ALL {
+            match Gap::of(self, family) {
+                Some(Gap::Partial(problem)) if problem.line_number.is_some() => {}
+                Some(gap) => gaps.push((family, gap)),
+                None => {}
+            }
+        }
+        gaps
     }
 }
 
-fn has_known_fact(node: &FreshNode<'_>, family: Family) -> bool {
-    node.fact(family)
-        .is_some_and(|fact| fact.read_state().known)
+impl fmt::Display for Gap<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NeverSent | Self::Stale => f.write_str("the agent has no current reading"),
+            Self::Failed(error) => f.write_str(&error.detail),
+            Self::Partial(problem) => write!(f, "{}: {}", problem.source, problem.why),
+        }
+    }
 }

@@ -1,8 +1,8 @@
-//! The classes of delay between a finding and its incident.
+//! The classes of delay between a fault and its incident.
 
-/// How long a finding must persist before it opens an incident. This hides transient states.
+/// How long a fault must persist before it opens an incident. This hides transient states.
 ///
-/// A rule picks one of the classes. Only a timer of the watched software justifies another value.
+/// Each kind of fault has one of the classes. Only a timer of the watched software justifies another value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Delay(u64);
 
