@@ -183,6 +183,14 @@ impl Element {
         }
     }
 
+    /// The node and the name of an interface.
+    pub fn interface(&self) -> Option<(&NodeName, &IfaceName)> {
+        match self {
+            Self::Iface(node, name) => Some((node, name)),
+            _ => None,
+        }
+    }
+
     /// Whether both are the same part of a node, such as `pve-01/bond0` and `pve-02/bond0`.
     pub fn is_counterpart_of(&self, other: &Self) -> bool {
         match (self, other) {

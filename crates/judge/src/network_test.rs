@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::finding::Finding;
 use crate::rule;
-use crate::rule::network::{frame_tests_stopped, mtu_mismatch, path_test_failed, vlan_missing};
+use crate::rule::network::{mtu_mismatch, path_test_failed, vlan_missing};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
@@ -166,7 +166,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         not_tested: describe_test_gaps(scene, !faults.is_empty()),
         faults,
         unneeded,
-        stops: rule::findings_of(frame_tests_stopped::RULE, scene),
+        stops: rule::findings_of(crate::rule::faults::FRAME_TESTS_STOPPED, scene),
         ports: plan(scene),
         unproven: describe_unproven_needs(scene),
         ..Summary::default()

@@ -9,15 +9,18 @@ use facts::report::Family;
 
 use super::port::{flaps, knows_duplex};
 use crate::cluster::FreshNode;
-use crate::fault::{Fault, Kind, LacpWait, PortCount, Rate, Than};
+use crate::fault::{Fault, LacpWait, LinkFault, PortCount, Rate, Than};
 use crate::world::{Bond, World, configured};
 
-pub(super) fn detect(
-    world: &World<'_>,
-    node: &FreshNode<'_>,
-    bond: &Bond,
-    faults: &mut Vec<Fault>,
-) {
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    for node in &world.nodes {
+        for bond in Bond::all(node) {
+            detect_in(world, node, &bond, faults);
+        }
+    }
+}
+
+fn detect_in(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond, faults: &mut Vec<Fault>) {
     let mut up = Vec::from_iter(&bond.ports);
     up.retain(|port| port.is_up() && !is_down(node, port));
 
@@ -28,13 +31,13 @@ pub(super) fn detect(
     faults.extend(instability(world, node, bond));
 
     if bond.is_unmonitored && bond.ports.len() > 1 {
-        found.push((&bond.name, Kind::Unmonitored));
+        found.push((&bond.name, LinkFault::Unmonitored));
     }
     for port in &up {
         found.extend(slower(node, bond, &up, port).map(|kind| (&port.name, kind)));
     }
     for (interface, kind) in found {
-        faults.push(Fault::new(node.name(), interface, kind, bond.family));
+        faults.push(Fault::of_link(node.name(), interface, kind, bond.family));
     }
 }
 
@@ -75,10 +78,10 @@ fn lacking_ports(node: &FreshNode<'_>, bond: &Bond, mut refused: Vec<IfaceName>)
     }
 
     let rests_on_file = !count.missing.is_empty();
-    let mut fault = Fault::new(
+    let mut fault = Fault::of_link(
         node.name(),
         &bond.name,
-        Kind::LacksPorts(count),
+        LinkFault::LacksPorts(count),
         bond.family,
     );
     if rests_on_file {
@@ -110,11 +113,11 @@ fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<F
     if let Some(changes) = flaps(node, &bond.name, thresholds)
         && (flapping == 0 || bond.ports.len() > 1)
     {
-        let kind = Kind::Flaps {
+        let kind = LinkFault::Flaps {
             changes,
             ports: names(&bond.ports),
         };
-        return Some(Fault::new(node.name(), &bond.name, kind, Family::Links));
+        return Some(Fault::of_link(node.name(), &bond.name, kind, Family::Links));
     }
 
     let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
@@ -124,25 +127,30 @@ fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<F
         return None;
     }
 
-    let kind = Kind::FailsOver(Rate { times, window_ms });
-    Some(Fault::new(node.name(), &bond.name, kind, bond.family))
+    let kind = LinkFault::FailsOver(Rate { times, window_ms });
+    Some(Fault::of_link(node.name(), &bond.name, kind, bond.family))
 }
 
 /// Compares a port with the others that are `up`. A standby port may be slower on purpose.
-fn slower(node: &FreshNode<'_>, bond: &Bond, up: &[&BondPort], port: &BondPort) -> Option<Kind> {
+fn slower(
+    node: &FreshNode<'_>,
+    bond: &Bond,
+    up: &[&BondPort],
+    port: &BondPort,
+) -> Option<LinkFault> {
     let has_full_duplex = up.iter().any(|other| other.duplex == Some(Duplex::Full));
     if has_full_duplex
         && port.duplex == Some(Duplex::Half)
         && node.link(&port.name).is_none_or(knows_duplex)
     {
-        return Some(Kind::HalfDuplex);
+        return Some(LinkFault::HalfDuplex);
     }
     if bond.is_active_backup {
         return None;
     }
 
     let best_mbps = up.iter().filter_map(|other| other.speed_mbps).max()?;
-    Kind::slow(port.speed_mbps?, best_mbps, Than::ItsBond)
+    LinkFault::slow(port.speed_mbps?, best_mbps, Than::ItsBond)
 }
 
 /// Each of these causes the later ones at a port, so only the first counts: no partner, another
@@ -151,7 +159,7 @@ fn lacp_faults<'a>(
     node: &FreshNode<'_>,
     bond: &'a Bond,
     up: &[&'a BondPort],
-) -> Vec<(&'a IfaceName, Kind)> {
+) -> Vec<(&'a IfaceName, LinkFault)> {
     if !bond.is_lacp {
         return Vec::new();
     }
@@ -163,14 +171,14 @@ fn lacp_faults<'a>(
         && let Some(wait) = up.iter().map(|port| lacp_wait(node, port)).max()
     {
         let ports = names(up.iter().copied());
-        return vec![(&bond.name, Kind::BondUnanswered { ports, wait })];
+        return vec![(&bond.name, LinkFault::BondUnanswered { ports, wait })];
     }
 
     let active = active_aggregator(bond, up);
     let (mut found, mut idle, mut partners) = (Vec::new(), Vec::new(), BTreeSet::new());
     for port in up {
         if port.is_unanswered() {
-            found.push((&port.name, Kind::PortUnanswered(lacp_wait(node, port))));
+            found.push((&port.name, LinkFault::PortUnanswered(lacp_wait(node, port))));
             continue;
         }
         if port.lacks_partner() {
@@ -187,14 +195,14 @@ fn lacp_faults<'a>(
             // The kernel keeps `churned` after both sides have agreed.
             && let Some(port_state) = states.find(|state| !is_passing(*state))
         {
-            found.push((&port.name, Kind::Churned { port_state }));
+            found.push((&port.name, LinkFault::Churned { port_state }));
         }
     }
 
     let has_one_speed = up.iter().all(|port| slower(node, bond, up, port).is_none());
     if partners.len() > 1 || (!idle.is_empty() && has_one_speed) {
         let partners = Vec::from_iter(partners);
-        found.push((&bond.name, Kind::LacpSplit { idle, partners }));
+        found.push((&bond.name, LinkFault::LacpSplit { idle, partners }));
     }
     found
 }

@@ -4,20 +4,28 @@
 
 mod bond;
 mod port;
+mod setting;
 mod speed;
+mod storage;
 
 use crate::fault::Fault;
-use crate::world::{Bond, World};
+use crate::world::World;
 
-pub(crate) fn faults(world: &World<'_>) -> Vec<Fault> {
+/// What a detector looks at, and its function.
+pub(crate) type Detector = (&'static str, fn(&World<'_>, &mut Vec<Fault>));
+
+pub(crate) const ALL: &[Detector] = &[
+    ("ports", port::detect),
+    ("bonds", bond::detect),
+    ("link speeds", speed::compare_nodes),
+    ("network settings", setting::detect),
+    ("storages", storage::detect),
+];
+
+pub(crate) fn faults(world: &World<'_>, detectors: &[Detector]) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for node in &world.nodes {
-        port::detect(world, node, &mut faults);
-        for bond in Bond::all(node) {
-            bond::detect(world, node, &bond, &mut faults);
-        }
+    for (_, detect) in detectors {
+        detect(world, &mut faults);
     }
-
-    speed::compare_nodes(world, &mut faults);
     faults
 }

@@ -10,7 +10,7 @@ use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
-use crate::fault::{Errors, Fault, Hang, Kind, Rate, Than};
+use crate::fault::{Errors, Fault, Hang, LinkFault, Rate, Than};
 use crate::thresholds::NodeThresholds;
 use crate::topology::{is_nic, is_port};
 use crate::world::{World, linux_bond_of};
@@ -26,13 +26,19 @@ const SLOW_FLAP_WINDOWS: u64 = 6;
 /// The number of reports with an overflow that is more than a burst. They are about a minute apart.
 const LASTING_OVERFLOWS: u64 = 3;
 
-pub(super) fn detect(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    for node in &world.nodes {
+        detect_on(world, node, faults);
+    }
+}
+
+fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
     let thresholds = world.thresholds.for_node(node.name());
     for (card, hang) in hangs(node, thresholds) {
-        faults.push(Fault::new(
+        faults.push(Fault::of_link(
             node.name(),
             card,
-            Kind::Hung(hang),
+            LinkFault::Hung(hang),
             Family::Journal,
         ));
     }
@@ -49,12 +55,12 @@ pub(super) fn detect(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<F
             slowdown(node, link),
         ];
         for kind in kinds.into_iter().flatten() {
-            faults.push(Fault::new(node.name(), &link.name, kind, Family::Links));
+            faults.push(Fault::of_link(node.name(), &link.name, kind, Family::Links));
         }
     }
 }
 
-fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<Kind> {
+fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
     let signal = node.signal(link);
     if !signal.is_down() {
         return None;
@@ -63,25 +69,29 @@ fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<Kind> {
     let error = node
         .symptoms()
         .find(|symptom| symptom.card.as_ref() == Some(&link.name));
-    Some(Kind::NoLink {
+    Some(LinkFault::NoLink {
         is_disabled: signal == Signal::Disabled,
         driver_error: error.map(|symptom| symptom.quote.clone()),
     })
 }
 
 /// Returns why a card loses frames. Each of these causes the later ones, so only the first counts.
-fn frame_loss(node: &FreshNode<'_>, link: &Link, thresholds: NodeThresholds<'_>) -> Option<Kind> {
+fn frame_loss(
+    node: &FreshNode<'_>,
+    link: &Link,
+    thresholds: NodeThresholds<'_>,
+) -> Option<LinkFault> {
     if !is_nic(link) {
         return None;
     }
     if let Some(changes) = flaps(node, &link.name, thresholds) {
-        return Some(Kind::Flaps {
+        return Some(LinkFault::Flaps {
             changes,
             ports: Vec::new(),
         });
     }
     if link.duplex == Some(Duplex::Half) && Signal::of(link).is_up() && knows_duplex(link) {
-        return Some(Kind::HalfDuplex);
+        return Some(LinkFault::HalfDuplex);
     }
 
     let past = node.node.past.ports.get(&link.name)?;
@@ -105,14 +115,14 @@ fn frame_loss(node: &FreshNode<'_>, link: &Link, thresholds: NodeThresholds<'_>)
         }
     }
     if are_rare && reports >= LASTING_OVERFLOWS {
-        return Some(Kind::Overflows {
+        return Some(LinkFault::Overflows {
             per_minute: dropped / reports,
         });
     }
 
     let damaged = past.damaged.rose_within(ERROR_WINDOW_MS, node.now);
     let unsent = past.tx_errors.rose_within(ERROR_WINDOW_MS, node.now);
-    (damaged.max(unsent) >= limit).then_some(Kind::Errors(Errors {
+    (damaged.max(unsent) >= limit).then_some(LinkFault::Errors(Errors {
         damaged,
         unsent,
         are_rare,
@@ -150,13 +160,13 @@ pub(super) fn knows_duplex(link: &Link) -> bool {
     !driver.starts_with("cdc_") && driver != "rndis_host"
 }
 
-fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<Kind> {
+fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
     if link.kind.is_some() || !Signal::of(link).is_up() {
         return None;
     }
 
     let usual_mbps = node.node.past.ports.get(&link.name)?.best_speed_mbps?;
-    Kind::slow(link.speed_mbps?, usual_mbps, Than::Before)
+    LinkFault::slow(link.speed_mbps?, usual_mbps, Than::Before)
 }
 
 fn hangs<'a>(

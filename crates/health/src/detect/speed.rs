@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
-use crate::fault::{Fault, Kind, Than};
+use crate::fault::{Fault, LinkFault, Than};
 use crate::topology::is_nic;
 use crate::world::World;
 
@@ -79,9 +79,9 @@ pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
             let is_fallback = port.best_mbps <= 100 && usual_mbps >= 1_000 && agree * 2 >= total;
             if has_witness
                 && (is_outvoted || is_fallback)
-                && let Some(kind) = Kind::slow(port.best_mbps, usual_mbps, Than::OtherNodes)
+                && let Some(kind) = LinkFault::slow(port.best_mbps, usual_mbps, Than::OtherNodes)
             {
-                let mut fault = Fault::new(port.node, name, kind, Family::Links);
+                let mut fault = Fault::of_link(port.node, name, kind, Family::Links);
                 for other in ports.iter().filter(|other| other.node != port.node) {
                     fault.witnesses.push((other.node.clone(), Family::Links));
                 }

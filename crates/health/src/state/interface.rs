@@ -8,6 +8,7 @@ use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status, port};
 use crate::cluster::FreshNode;
+use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
 use crate::world::{Bond, linux_bond_of};
@@ -126,7 +127,8 @@ impl Health<'_> {
         let needed = stack.bond().map_or(1, |bond| bond.at_least);
         let mut status = Status::redundant(ports, usize::try_from(needed).unwrap_or(usize::MAX));
         if let Some(bond) = stack.bond() {
-            self.apply_faults(node.name(), &bond.bond, &mut status);
+            let bond = Element::Iface(node.name().clone(), bond.bond.clone());
+            self.apply_link_faults(&bond, &mut status);
         }
         status
     }
@@ -159,7 +161,8 @@ impl Health<'_> {
             }
             status = Status::worst([status, Status::redundant(cards, 1)]);
         }
-        self.apply_faults(node.name(), name, &mut status);
+        let port = Element::Iface(node.name().clone(), name.clone());
+        self.apply_link_faults(&port, &mut status);
 
         let past = node.node.past.ports.get(name);
         let since_ms = match status.state {
@@ -189,8 +192,7 @@ impl Health<'_> {
     }
 }
 
-/// Judges an interface that does not exist: broken if the node's configuration brings it up at
-/// boot, and otherwise absent.
+/// Returns the status of an interface that does not exist. If it should, that is a fault.
 fn missing_interface_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
     // The kernel does not list the bonds of Open vSwitch.
     if node.has_failed(Family::Ovs) {
@@ -201,10 +203,12 @@ fn missing_interface_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
     };
 
     match files.interface(name.as_str()) {
-        Some(interface) if interface.auto => {
-            let words = Defect::Missing(name.clone()).to_string();
-            Status::seen(State::Broken, node, Family::Links, words)
-        }
+        Some(interface) if interface.auto && interface.is_ovs => Status::seen(
+            State::Unknown,
+            node,
+            Family::Ovs,
+            format!("Open vSwitch does not list {name}"),
+        ),
         _ => Status::absent(),
     }
 }

@@ -15,7 +15,7 @@ pub mod mac;
 mod measures;
 mod membership;
 pub mod monitoring;
-pub mod need;
+mod need;
 pub mod port;
 pub mod proof;
 mod propagate;
@@ -41,9 +41,8 @@ use facts::report::{Facts as _, Family};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::detect;
 use crate::element::Element;
-use crate::fault::Fault;
 use crate::thresholds::Thresholds;
-use crate::topology::{Failures, Site};
+use crate::topology::Site;
 use crate::world::World;
 
 pub use guest::Guest;
@@ -59,9 +58,7 @@ pub use status::{Observation, State, Status};
 #[derive(Debug)]
 pub struct Health<'a> {
     pub world: World<'a>,
-    faults: Vec<Fault>,
-    faults_by_interface: propagate::FaultIndex,
-    mute_ports: Failures,
+    found: OnceLock<propagate::Found>,
     /// For each reporting node, what its bridges have learnt.
     traffic: Vec<OnceLock<proof::NodeTraffic>>,
 }
@@ -69,14 +66,19 @@ pub struct Health<'a> {
 impl<'a> Health<'a> {
     pub fn of(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
         let world = World::new(cluster, now, thresholds, site);
-        let faults = detect::faults(&world);
         Self {
-            faults_by_interface: propagate::index(&faults),
-            mute_ports: propagate::mute_ports(&faults),
+            found: OnceLock::new(),
             traffic: vec![OnceLock::new(); world.nodes.len()],
-            faults,
             world,
         }
+    }
+
+    fn found(&self) -> &propagate::Found {
+        self.found.get_or_init(|| {
+            let mut found = propagate::Found::default();
+            found.add(&self.world, detect::faults(&self.world, detect::ALL));
+            found
+        })
     }
 
     pub fn state(&self, element: &Element) -> State {
@@ -84,6 +86,13 @@ impl<'a> Health<'a> {
     }
 
     pub fn status(&self, element: &Element) -> Status {
+        let mut status = self.observe(element);
+        self.apply_faults(element, &mut status);
+        status
+    }
+
+    /// Returns what the readings say about an element, and the state of what it rests on.
+    fn observe(&self, element: &Element) -> Status {
         match element {
             Element::Cluster => self.quorum_status(),
             Element::Margin => self.margin_status(),

@@ -1,9 +1,7 @@
 //! The health of a need: its paths inside the node, its tests, and whether the far end answers.
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
-use facts::routes::NeighbourEntry;
 
 use super::{Health, State, Status, knet};
 use crate::cluster::FreshNode;
@@ -11,6 +9,7 @@ use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::tested::Loss;
 use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, guest_need};
+use crate::world::need::failed_neighbour;
 
 impl Health<'_> {
     /// Returns the node's needs, with the storages in use that have no path of their own.
@@ -39,7 +38,7 @@ impl Health<'_> {
         if let Purpose::Storage(id) = purpose
             && traced.storage(id).is_some()
         {
-            return pvestatd_status(node, id);
+            return self.storage_answer(node, id);
         }
         if matches!(purpose, Purpose::Guests { .. })
             && let Some(need) = guest_need(node, purpose)
@@ -60,7 +59,15 @@ impl Health<'_> {
 
     /// Judges one need of a reporting node.
     pub fn need_status(&self, node: &FreshNode<'_>, need: &Need) -> Status {
-        let answer = Self::far_end_status(node, need);
+        let mut status = self.path_status(node, need);
+        let element = Element::Need(node.name().clone(), need.purpose.clone());
+        self.apply_faults(&element, &mut status);
+        status
+    }
+
+    /// Judges a need by its paths, their tests, and the answers of the far end.
+    fn path_status(&self, node: &FreshNode<'_>, need: &Need) -> Status {
+        let answer = self.far_end_status(node, need);
         if need.basis != Basis::Traced || need.paths.is_empty() {
             let words = "the path cannot be traced to a port";
             return answer.unwrap_or_else(|| Status::new(State::Unknown, words));
@@ -88,7 +95,7 @@ impl Health<'_> {
             && self
                 .world
                 .graph
-                .state_after(node.name(), need, &self.mute_ports)
+                .state_after(node.name(), need, &self.found().mute_ports)
                 == PathState::Down
         {
             status.add(State::Broken, "no working path is left");
@@ -114,36 +121,8 @@ impl Health<'_> {
         status
     }
 
-    /// Returns the defect that breaks all paths of a need, unless it is intended or harmless.
-    pub fn harmful_defect<'n>(&self, need: &'n Need) -> Option<&'n Defect> {
-        let defect = need.stacks().next()?.defect.as_ref()?;
-        if need.stacks().any(|stack| stack.defect.is_none()) {
-            return None;
-        }
-
-        let is_harmful = match defect {
-            // A mesh has no routes while the other nodes are down.
-            Defect::NoRoute if need.purpose.is_between_nodes() => false,
-            _ if need.is_vital() || need.purpose.is_between_nodes() => true,
-            // A bridge or an SDN zone can be limited to some nodes on purpose.
-            Defect::Missing(_) => false,
-            _ => need.arriving_guest.is_some() && self.serves_guests_elsewhere(need),
-        };
-        is_harmful.then_some(defect)
-    }
-
-    /// Whether guests on some node use the same network or storage over a path without a defect.
-    fn serves_guests_elsewhere(&self, need: &Need) -> bool {
-        self.world
-            .graph
-            .current()
-            .filter_map(|(_, node)| node.need(&need.purpose))
-            .filter(|other| !other.guests.is_empty())
-            .any(|other| other.stacks().any(|stack| stack.defect.is_none()))
-    }
-
     /// Returns whether the other end of a need answers, according to ARP, corosync or pvestatd.
-    fn far_end_status(node: &FreshNode<'_>, need: &Need) -> Option<Status> {
+    fn far_end_status(&self, node: &FreshNode<'_>, need: &Need) -> Option<Status> {
         if let Some(entry) = failed_neighbour(node, need) {
             let words = format!("{} does not answer", entry.address);
             return Some(Status::seen(State::Broken, node, Family::Routes, words));
@@ -151,9 +130,16 @@ impl Health<'_> {
 
         match &need.purpose {
             Purpose::Corosync(link) => knet::link_reach_status(node, *link),
-            Purpose::Storage(id) => Some(pvestatd_status(node, id)),
+            Purpose::Storage(id) => Some(self.storage_answer(node, id)),
             _ => None,
         }
+    }
+
+    fn storage_answer(&self, node: &FreshNode<'_>, id: &str) -> Status {
+        let mut status = pvestatd_status(node, id).unwrap_or_else(Status::without_evidence);
+        let need = Element::Need(node.name().clone(), Purpose::Storage(id.to_owned()));
+        self.apply_faults(&need, &mut status);
+        status
     }
 
     /// Describes where active tests lose the traffic of a path, also on standby ports.
@@ -207,14 +193,6 @@ impl Health<'_> {
         ))
     }
 
-    /// Whether all servers of a storage have stopped answering the node: its tests and TCP, or ARP.
-    pub fn is_unanswered(&self, node: &FreshNode<'_>, need: &Need) -> bool {
-        let tested = &self.world.graph.tested;
-        let is_lost = |path| tested.server_answer(node.name(), need, path) == Some(Delivery::Lost);
-        failed_neighbour(node, need).is_some()
-            || (!need.paths.is_empty() && need.paths.iter().all(is_lost))
-    }
-
     /// Judges a storage by the answers that the reporting nodes get from it.
     pub(super) fn storage_status(&self, id: &str) -> Status {
         let mut answers = Vec::new();
@@ -235,7 +213,7 @@ impl Health<'_> {
                 {
                     answers.push(self.need_status(node, need));
                 }
-                Some(need) => answers.extend(Self::far_end_status(node, need)),
+                Some(need) => answers.extend(self.far_end_status(node, need)),
                 None if node.storage().is_none() => {
                     answers.push(Status::unread(node, Family::Storage));
                 }
@@ -273,33 +251,18 @@ impl Health<'_> {
     }
 }
 
-/// If the first hop of every path to a server fails to answer ARP, returns one of them.
-pub fn failed_neighbour<'a>(node: &'a FreshNode<'_>, need: &Need) -> Option<&'a NeighbourEntry> {
-    if need.purpose.is_between_nodes() {
-        return None;
-    }
-
-    let mut first = None;
-    for path in &need.paths {
-        let entry = path
-            .neighbour(node.routes()?)
-            .filter(|entry| entry.has_failed)?;
-        first.get_or_insert(entry);
-    }
-    first
-}
-
-/// Returns whether pvestatd on the node reports this storage as active.
-pub(super) fn pvestatd_status(node: &FreshNode<'_>, id: &str) -> Status {
+/// Returns what pvestatd on the node says for this storage. `None` if it has stopped reporting it,
+/// which is a fault.
+pub(super) fn pvestatd_status(node: &FreshNode<'_>, id: &str) -> Option<Status> {
     let Some(storage) = node.storage() else {
-        return Status::unread(node, Family::Storage);
+        return Some(Status::unread(node, Family::Storage));
     };
 
     // `inactive` is unknown for the first minutes of a boot, when only successes are recorded.
     let booted_at = node.power().and_then(|power| power.booted_at);
     let mut successes = storage.seen.iter().flatten();
     let (state, words) = match &storage.inactive {
-        Some(inactive) if inactive.iter().any(|name| name == id) => (State::Broken, "is inactive"),
+        Some(inactive) if inactive.iter().any(|name| name == id) => return None,
         Some(_) => (State::Working, "is active"),
         None if successes
             .any(|row| row.node == *node.name() && row.storage == id && row.at >= booted_at) =>
@@ -308,13 +271,12 @@ pub(super) fn pvestatd_status(node: &FreshNode<'_>, id: &str) -> Status {
         }
         None => (State::Assumed, "is not reported active yet"),
     };
-
-    Status::seen(
+    Some(Status::seen(
         state,
         node,
         Family::Storage,
         format!("storage {id} {words}"),
-    )
+    ))
 }
 
 /// Returns the kind of fact that says whether a node has a need with this purpose.

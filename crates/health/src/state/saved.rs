@@ -187,9 +187,9 @@ fn runs_guest(node: &FreshNode<'_>, id: u32) -> bool {
 /// Whether the storage is active on the node. In the first minutes of a boot pvestatd says nothing,
 /// so a guest that runs from the storage counts instead.
 fn is_storage_active(node: &FreshNode<'_>, id: &str) -> bool {
-    match need::pvestatd_status(node, id).state {
-        State::Working => true,
-        State::Assumed => running_guests(node)
+    match need::pvestatd_status(node, id).map(|status| status.state) {
+        Some(State::Working) => true,
+        Some(State::Assumed) => running_guests(node)
             .flat_map(storages)
             .any(|used| used == id),
         _ => false,

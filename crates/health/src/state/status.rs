@@ -68,7 +68,7 @@ pub struct Observation {
 }
 
 impl Status {
-    /// Creates a status. There is none without evidence.
+    /// Creates a status with one piece of evidence.
     pub(super) fn new(state: State, words: impl Into<String>) -> Self {
         Self {
             state,
@@ -90,6 +90,16 @@ impl Status {
         words: impl Into<String>,
     ) -> Self {
         Self::new(state, words).read_from(node.name(), family)
+    }
+
+    /// Creates the status of an element that only its faults describe.
+    pub(super) fn without_evidence() -> Self {
+        Self {
+            state: State::Working,
+            evidence: Vec::new(),
+            since_ms: None,
+            is_absent: false,
+        }
     }
 
     /// Creates the status of an element that the cluster is known not to have.

@@ -12,7 +12,7 @@ use super::port::{self, Signal};
 use super::{Health, State, Status};
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::element::Element;
-use crate::fault::Kind;
+use crate::fault::{Kind, LinkFault};
 use crate::purpose::Purpose;
 use crate::topology::{Need, PortId};
 
@@ -200,7 +200,7 @@ impl<'a> Health<'a> {
                 let mut servers = need.paths.iter().filter_map(|path| path.destination);
                 if need.purpose.is_storage()
                     && servers.any(|server| outage.can_explain_silence_of(server))
-                    && self.is_unanswered(node, need)
+                    && self.world.is_unanswered(node, need)
                     && self.need_status(node, need).state == State::Broken
                 {
                     storages.push(Element::Need(port.node.clone(), need.purpose.clone()));
@@ -328,14 +328,15 @@ impl<'a> Health<'a> {
             (Some(_), _) => PortSignal::NoCarrier(past.lost_carrier_ms),
         };
 
+        let element = Element::Iface(node.name.clone(), link.name.clone());
         let port = SwitchPort {
             node: &node.name,
             fresh,
             iface: &link.name,
             signal,
-            flaps: self
-                .faults_at(&node.name, &link.name)
-                .any(|fault| matches!(fault.kind, Kind::Flaps { .. })),
+            flaps: self.faults_on(&element).any(|(fault, _)| {
+                fault.at == element && matches!(fault.kind, Kind::Link(LinkFault::Flaps { .. }))
+            }),
         };
         Some((past, port))
     }

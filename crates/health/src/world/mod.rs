@@ -6,12 +6,14 @@ pub mod configured;
 pub mod ha;
 pub mod input;
 pub mod membership;
+pub mod need;
 pub mod qdevice;
 mod usage;
 pub mod watchdog;
 
 use std::sync::{Arc, OnceLock};
 
+use facts::bridge::{Bridge, BridgePort};
 use facts::corosync_conf::CorosyncConf;
 use facts::ha::Armed;
 use facts::link::Link;
@@ -19,7 +21,7 @@ use facts::name::{IfaceName, NodeName};
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, Site, Topology};
+use crate::topology::{Graph, Site, Topology, is_uplink};
 
 pub use bond::Bond;
 
@@ -98,4 +100,17 @@ impl<'a> World<'a> {
 pub fn linux_bond_of<'l>(links: &'l [Link], port: &Link) -> Option<&'l Link> {
     let master = configured::find_link(links, port.master.as_ref()?.as_str())?;
     (master.kind.as_deref() == Some("bond")).then_some(master)
+}
+
+/// Returns the ports of a bridge that lead out of the node, and not to a guest.
+pub fn uplinks<'a>(links: &'a [Link], bridge: &'a Bridge) -> Vec<(&'a BridgePort, &'a Link)> {
+    let mut uplinks = Vec::new();
+    for port in &bridge.ports {
+        if let Some(link) = links.iter().find(|link| link.name == port.name)
+            && is_uplink(link)
+        {
+            uplinks.push((port, link));
+        }
+    }
+    uplinks
 }

@@ -62,6 +62,10 @@ mod tests {
     use facts::power::{JobState, JobVerb, SystemdJob};
     use facts::reading::Reading;
 
+    use facts::ha::{LrmMode, ServiceState};
+    use facts::power::PowerState;
+    use facts::read_error::ReadError;
+
     use super::*;
     use crate::cluster::ha_testing::with_ha;
     use crate::cluster::testing::{ClusterFixture, name, value};

@@ -41,18 +41,12 @@ enum RuleFn {
     Node(fn(&FreshNode<'_>, &NodeThresholds<'_>) -> Vec<Finding>),
     /// Called once for the whole cluster.
     Cluster(fn(&Scene<'_>) -> Vec<Finding>),
-    /// The diagnosis has found them already.
-    Faults,
 }
 
 /// Returns every rule, first those that name the faults of the diagnosis.
 pub fn all() -> impl Iterator<Item = RuleId> + Clone {
-    functions().map(|(rule, _)| rule)
-}
-
-fn functions() -> impl Iterator<Item = (RuleId, RuleFn)> + Clone {
-    let of_faults = faults::ALL.iter().map(|rule| (*rule, RuleFn::Faults));
-    of_faults.chain(FUNCTIONS.iter().copied())
+    let of_rules = FUNCTIONS.iter().map(|(rule, _)| rule);
+    faults::ALL.iter().chain(of_rules).copied()
 }
 
 /// Looks a rule up by its name.
@@ -60,17 +54,24 @@ pub fn named(name: &str) -> Option<RuleId> {
     all().find(|rule| rule.name == name)
 }
 
-/// Evaluates every rule.
+/// Returns the faults of the diagnosis, and what the rules find.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    functions()
-        .flat_map(|(rule, function)| evaluate(rule, function, scene))
-        .collect()
+    let mut found = limit_findings(faults::evaluate(scene));
+    for (rule, function) in FUNCTIONS {
+        found.extend(evaluate(*rule, *function, scene));
+    }
+    found
 }
 
-/// Evaluates one rule.
+/// Returns the findings with one name.
 pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
-    let function = functions().find(|(id, _)| *id == rule);
-    function.map_or_else(Vec::new, |(_, function)| evaluate(rule, function, scene))
+    if let Some((_, function)) = FUNCTIONS.iter().find(|(id, _)| *id == rule) {
+        return evaluate(rule, *function, scene);
+    }
+
+    let mut found = limit_findings(faults::evaluate(scene));
+    found.retain(|finding| finding.rule == rule);
+    found
 }
 
 /// Whether a fault may still be there although the rule no longer finds it in fresh facts, because
@@ -109,7 +110,6 @@ fn evaluate(rule: RuleId, function: RuleFn, scene: &Scene<'_>) -> Vec<Finding> {
             .flat_map(|node| evaluate(&node, &scene.thresholds_for(node.name())))
             .collect(),
         RuleFn::Cluster(evaluate) => evaluate(scene),
-        RuleFn::Faults => faults::evaluate(rule, scene),
     };
 
     limit_findings(found)
@@ -125,7 +125,7 @@ fn limit_findings(mut found: Vec<Finding>) -> Vec<Finding> {
         let mut counts = std::collections::BTreeMap::new();
         found.retain(|finding| {
             let reporters: Vec<_> = finding.reporters().into_iter().cloned().collect();
-            let count = counts.entry(reporters).or_insert(0);
+            let count = counts.entry((finding.rule, reporters)).or_insert(0);
             *count += 1;
             *count <= MAX_FINDINGS
         });
@@ -133,7 +133,7 @@ fn limit_findings(mut found: Vec<Finding>) -> Vec<Finding> {
     found
 }
 
-/// Sets the rule of a finding, and the fields that the rule left empty.
+/// Sets the rule of a finding, and the fields that were left empty.
 fn with_rule_defaults(rule: RuleId, mut finding: Finding) -> Finding {
     finding.rule = rule;
     if finding.recovery.is_empty() {
@@ -191,19 +191,13 @@ registry! {
     Cluster(link::bond_left_lacp),
     Cluster(network::bridge_loop),
     Cluster(network::mtu_mismatch),
-    Node(network::bridge_without_port),
-    Node(network::bridge_missing),
     Cluster(network::vlan_missing),
-    Cluster(network::path_broken),
     Cluster(network::path_test_failed),
-    Node(network::frame_tests_stopped),
     Cluster(network::address_duplicate),
     Cluster(network::gateway_down),
     Cluster(storage::ceph_unavailable),
     Cluster(storage::ceph_daemons_down),
     Cluster(storage::ceph_heartbeats_slow),
-    Cluster(storage::storage_inactive),
-    Cluster(network::switch_contradicted),
     Cluster(node::cluster_out_of_sight),
     Cluster(node::late_history),
     Cluster(corosync::corosync_not_running),
@@ -242,7 +236,6 @@ registry! {
     Cluster(corosync::corosync_packet_loss),
     Cluster(corosync::corosync_link_flapping),
     Cluster(corosync::corosync_latency),
-    Cluster(corosync::corosync_route_diverted),
     Cluster(corosync::corosync_over_bond),
     Cluster(corosync::corosync_single_link),
     Node(link::link_offload_risky),

@@ -162,10 +162,7 @@ fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
 
 #[test]
 fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
-    let cause = (
-        rule::corosync::corosync_route_diverted::RULE,
-        Severity::Warning,
-    );
+    let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
     let both = cause_and_effect(
         cause,
         (
@@ -245,10 +242,7 @@ fn muted_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
 
 #[test]
 fn muting_a_cause_stops_reminders_of_its_worst_effect() {
-    let cause = (
-        rule::corosync::corosync_route_diverted::RULE,
-        Severity::Warning,
-    );
+    let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
     let both = cause_and_effect(
         cause,
         (

@@ -276,7 +276,7 @@ fn muted_incident_still_sends_worse_news() {
 fn switch_and_storage(guests: &[u32]) -> [Finding; 2] {
     let (switch, nas) = (Element::Switch("a".into()), Element::Storage("nas".into()));
     let cause = rule::network::switch_down::RULE;
-    let effect = rule::storage::storage_inactive::RULE;
+    let effect = judge::rule::faults::STORAGE_INACTIVE;
 
     let mut both = [
         finding_of(cause, Severity::Critical, switch, "switch a is down").impact([nas.clone()]),

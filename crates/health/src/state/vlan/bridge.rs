@@ -14,7 +14,7 @@ impl Health<'_> {
         let mut missing = Vec::new();
         for node in &self.world.nodes {
             for need in self.needs_of(node.name()) {
-                let defect = self.harmful_defect(need);
+                let defect = self.world.harmful_defect(need);
                 missing.extend(defect.and_then(|defect| missing_vlan_of_defect(node, defect)));
             }
         }

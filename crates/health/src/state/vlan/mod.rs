@@ -8,13 +8,13 @@ mod silent;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bridge::{Bridge, BridgePort};
+use facts::bridge::BridgePort;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::Facts as _;
 
 use super::Health;
-use crate::topology::is_uplink;
+use crate::world::uplinks;
 
 /// One VLAN that is missing at one interface.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,19 +120,6 @@ impl Health<'_> {
 
 /// The VLANs that guests use, by the name of their bridge.
 type GuestTags<'a> = BTreeMap<&'a str, BTreeSet<VlanId>>;
-
-/// Returns the ports of a bridge that lead out of the node, and not to a guest.
-pub fn uplinks<'a>(links: &'a [Link], bridge: &'a Bridge) -> Vec<(&'a BridgePort, &'a Link)> {
-    let mut uplinks = Vec::new();
-    for port in &bridge.ports {
-        if let Some(link) = links.iter().find(|link| link.name == port.name)
-            && is_uplink(link)
-        {
-            uplinks.push((port, link));
-        }
-    }
-    uplinks
-}
 
 /// Whether an uplink is a member of the VLAN. `None` if that is unknown.
 fn is_carried(uplinks: &[(&BridgePort, &Link)], vlan: VlanId) -> Option<bool> {

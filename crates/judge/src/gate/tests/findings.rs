@@ -151,7 +151,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
     };
     let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
     let down = of(rule::corosync::corosync_link_down::RULE).with_symptoms([link.clone()]);
-    let cause = of(rule::corosync::corosync_route_diverted::RULE).impact([link]);
+    let cause = of(crate::rule::faults::ROUTE_DIVERTED).impact([link]);
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -165,7 +165,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         .collect();
     assert_eq!(
         rules,
-        [rule::corosync::corosync_route_diverted::RULE],
+        [crate::rule::faults::ROUTE_DIVERTED],
         "one reason for one cause"
     );
 }

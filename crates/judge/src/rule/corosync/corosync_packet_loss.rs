@@ -20,7 +20,7 @@ use facts::text::counted;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
-use health::fault::Kind;
+use health::fault::{Kind, LinkFault};
 use health::purpose::Purpose;
 use health::state::knet::{NodePair, is_connected, link_measures, statistic, transitions};
 use health::world::membership::{id_of, names};
@@ -174,10 +174,11 @@ fn has_bad_port(scene: &Scene<'_>, node: &FreshNode<'_>, link: LinkNumber) -> bo
     need.stacks()
         .flat_map(|stack| &stack.ports)
         .filter(|member| !member.is_standby)
-        .flat_map(|member| scene.health().faults_at(node.name(), &member.name))
-        .any(|fault| match fault.kind {
-            Kind::Errors(errors) => !errors.are_rare,
-            Kind::HalfDuplex | Kind::Overflows { .. } => true,
+        .map(|member| Element::Iface(node.name().clone(), member.name.clone()))
+        .flat_map(|port| scene.health().faults_on(&port))
+        .any(|(fault, _)| match fault.kind {
+            Kind::Link(LinkFault::Errors(errors)) => !errors.are_rare,
+            Kind::Link(LinkFault::HalfDuplex | LinkFault::Overflows { .. }) => true,
             _ => false,
         })
 }

@@ -23,7 +23,6 @@ pub mod corosync_qdevice_not_voting;
 pub mod corosync_quorum_lost;
 pub mod corosync_rejoin_risk;
 pub mod corosync_retransmits;
-pub mod corosync_route_diverted;
 pub mod corosync_shared_path;
 pub mod corosync_single_link;
 pub mod corosync_slow_reforming;

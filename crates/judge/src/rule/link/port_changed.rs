@@ -190,7 +190,6 @@ mod tests {
 
     use super::*;
     use crate::rule::findings_of;
-    use crate::rule::network::bridge_without_port;
     use crate::testing::{ClusterFixture, iface, known, mac, value};
 
     const BRIDGED: &str = "auto vmbr0\niface vmbr0 inet manual\n bridge-ports enp2s0\n";
@@ -233,8 +232,8 @@ mod tests {
         let fixture = node(BRIDGED, &[("enp3s0", 1)]);
         expect!["critical pve-03: vmbr0 of pve-03 has no port: enp2s0 is now called enp3s0"]
             .assert_eq(&fixture.sentences(RULE));
-        let [cause, effect] =
-            [RULE, bridge_without_port::RULE].map(|rule| findings_of(rule, &fixture.scene()));
+        let [cause, effect] = [RULE, crate::rule::faults::BRIDGE_WITHOUT_PORT]
+            .map(|rule| findings_of(rule, &fixture.scene()));
         assert!(cause[0].explains(&effect[0]));
     }
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::network::stack::unreachable_server_symptom;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::{IfaceName, NodeName};
@@ -104,7 +103,7 @@ fn gateway_down_finding(scene: &Scene<'_>, gateway: IpAddr, witnesses: &[Witness
     );
     let symptoms = witnesses
         .iter()
-        .map(|witness| unreachable_server_symptom(scene, witness.name, witness.need));
+        .map(|witness| scene.world().server_or_need(witness.name, witness.need));
     let mut found = found.with_symptoms(symptoms).remedy(remedy);
 
     for witness in witnesses {

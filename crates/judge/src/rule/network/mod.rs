@@ -6,13 +6,8 @@ pub(super) mod vlans;
 
 pub mod address_duplicate;
 pub mod bridge_loop;
-pub mod bridge_missing;
-pub mod bridge_without_port;
-pub mod frame_tests_stopped;
 pub mod gateway_down;
 pub mod mtu_mismatch;
-pub mod path_broken;
 pub mod path_test_failed;
-pub mod switch_contradicted;
 pub mod switch_down;
 pub mod vlan_missing;

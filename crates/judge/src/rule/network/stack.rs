@@ -7,20 +7,6 @@ use health::element::Element;
 use health::purpose::{self, Purpose};
 use health::topology::{Failures, Graph, GraphNode, Need, PathState, Stack};
 
-/// Returns what a finding about an unreachable server reports as lost: the silent node that runs
-/// the server, or else the need.
-pub(crate) fn unreachable_server_symptom(
-    scene: &Scene<'_>,
-    name: &NodeName,
-    need: &Need,
-) -> Element {
-    let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
-    match hosts.find(|host| scene.node(&host.node).is_none()) {
-        Some(host) => Element::Node(host.node.clone()),
-        None => Element::Need(name.clone(), need.purpose.clone()),
-    }
-}
-
 /// The needs of one node that a fault breaks.
 #[derive(Default)]
 pub(crate) struct Damage<'a>(pub(crate) Vec<&'a Need>);

@@ -286,7 +286,7 @@ impl MissingVlanGroup<'_> {
 
     /// Whether the lack of one of these VLANs breaks the need.
     fn breaks(&self, health: &Health<'_>, need: &Need) -> bool {
-        let defect = health.harmful_defect(need);
+        let defect = health.world.harmful_defect(need);
         let Some((interface, vlan)) = defect.and_then(|defect| defect.vlan()) else {
             return false;
         };

@@ -8,4 +8,3 @@ pub mod ceph_daemons_down;
 pub mod ceph_heartbeats_slow;
 pub mod ceph_unavailable;
 pub mod replication_failing;
-pub mod storage_inactive;

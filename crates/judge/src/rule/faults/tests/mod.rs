@@ -2,6 +2,8 @@
 
 mod bonds;
 mod ports;
+mod settings;
+mod storages;
 
 use facts::report::NodeReport;
 

@@ -1,26 +1,13 @@
-//! Faults: what is wrong, where, and who saw it.
-//!
-//! A fault has no severity and no effects. [`crate::state`] derives those, and [`crate::words`]
-//! describes it.
+//! The faults of ports and bonds.
 
 use facts::hardware_address::HardwareAddress;
-use facts::name::{IfaceName, NodeName};
-use facts::report::Family;
+use facts::name::IfaceName;
 
 use crate::cluster::RememberedValue;
-use crate::element::Element;
-use crate::topology::PortId;
+use crate::delay::Delay;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Fault {
-    pub at: PortId,
-    pub kind: Kind,
-    /// The readings that show it. It is over only when they have been repeated.
-    pub witnesses: Vec<(NodeName, Family)>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Kind {
+pub enum LinkFault {
     /// `driver_error` quotes the kernel, if the card's driver has complained.
     NoLink {
         is_disabled: bool,
@@ -127,57 +114,53 @@ pub enum LacpWait {
     ThreeFrames,
 }
 
-impl Fault {
-    pub(crate) fn new(node: &NodeName, interface: &IfaceName, kind: Kind, seen_in: Family) -> Self {
-        Self {
-            at: (node.clone(), interface.clone()),
-            kind,
-            witnesses: vec![(node.clone(), seen_in)],
-        }
-    }
-
-    pub fn element(&self) -> Element {
-        let (node, interface) = self.at.clone();
-        Element::Iface(node, interface)
-    }
-
+impl LinkFault {
     /// Returns the ports at which a fault of a bond shows.
     pub fn ports(&self) -> Vec<&IfaceName> {
-        match &self.kind {
-            Kind::LacksPorts(count) => count
+        match self {
+            Self::LacksPorts(count) => count
                 .down
                 .iter()
                 .chain(&count.refused)
                 .chain(&count.missing)
                 .collect(),
-            Kind::Flaps { ports, .. }
-            | Kind::BondUnanswered { ports, .. }
-            | Kind::LacpSplit { idle: ports, .. } => ports.iter().collect(),
+            Self::Flaps { ports, .. }
+            | Self::BondUnanswered { ports, .. }
+            | Self::LacpSplit { idle: ports, .. } => ports.iter().collect(),
             _ => Vec::new(),
         }
     }
 
     /// Returns what a collector must remember to find the fault again after its restart.
-    pub fn remembered_value(&self) -> Option<RememberedValue> {
-        let (_, name) = self.at.clone();
-        match self.kind {
-            Kind::Slow {
+    pub fn remembered_value(&self, interface: &IfaceName) -> Option<RememberedValue> {
+        match *self {
+            Self::Slow {
                 usual_mbps,
                 than: Than::Before,
                 ..
             } => Some(RememberedValue::Speed {
-                port: name,
+                port: interface.clone(),
                 best_mbps: usual_mbps,
             }),
-            Kind::LacksPorts(PortCount { all: most, .. }) => {
-                Some(RememberedValue::Ports { bond: name, most })
-            }
+            Self::LacksPorts(PortCount { all: most, .. }) => Some(RememberedValue::Ports {
+                bond: interface.clone(),
+                most,
+            }),
             _ => None,
         }
     }
-}
 
-impl Kind {
+    pub(super) fn delay(&self) -> Delay {
+        match self {
+            Self::PortUnanswered(wait) | Self::BondUnanswered { wait, .. } => match wait {
+                LacpWait::Over => Delay::SPREAD,
+                _ => Delay::CONFIRM.after_timer(wait.ms()),
+            },
+            Self::LacksPorts(count) if !count.refused.is_empty() => Delay::SPREAD,
+            _ => Delay::CONFIRM,
+        }
+    }
+
     /// Returns the fault if the port is slower than usual.
     pub(crate) fn slow(mbps: u32, usual_mbps: u32, than: Than) -> Option<Self> {
         (mbps < usual_mbps).then_some(Self::Slow {

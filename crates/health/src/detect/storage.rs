@@ -1,0 +1,62 @@
+//! Finds storages that are inactive or unreachable, one fault for each storage.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::report::{Facts as _, Family};
+
+use crate::element::Element;
+use crate::fault::{Fault, Kind, StorageFault, StorageOutage};
+use crate::purpose::Purpose;
+use crate::world::World;
+use crate::world::need::failed_neighbour;
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut by_storage: BTreeMap<&String, StorageFault> = BTreeMap::new();
+    for node in &world.nodes {
+        let inactive = node.storage().and_then(|storage| storage.inactive.as_ref());
+        let mut ids = BTreeSet::from_iter(inactive.into_iter().flatten());
+
+        // pvestatd can hang on a dead server, and then reports nothing at all.
+        for need in world.graph.needs_of(node.name()) {
+            if let Purpose::Storage(id) = &need.purpose
+                && world.is_unanswered(node, need)
+            {
+                ids.insert(id);
+            }
+        }
+
+        for id in ids {
+            let traced = world.graph.nodes.get(node.name());
+            let need = traced.and_then(|traced| traced.storage(id));
+            let neighbour = need.and_then(|need| failed_neighbour(node, need));
+
+            let fault = by_storage.entry(id).or_default();
+            fault.server = fault
+                .server
+                .or(need.and_then(|need| need.paths.first()?.destination));
+            fault.outages.push(StorageOutage {
+                node: node.name().clone(),
+                is_unanswered: need.is_some_and(|need| world.is_unanswered(node, need)),
+                silent_hop: neighbour.map(|entry| (entry.address, entry.interface.clone())),
+                was_active: need.is_some_and(|need| !need.guests.is_empty()),
+            });
+        }
+    }
+
+    for (id, fault) in by_storage {
+        let mut witnesses = Vec::new();
+        for outage in &fault.outages {
+            let family = if outage.is_unanswered {
+                Family::Routes
+            } else {
+                Family::Storage
+            };
+            witnesses.push((outage.node.clone(), family));
+        }
+        faults.push(Fault {
+            at: Element::Storage(id.clone()),
+            kind: Kind::Storage(fault),
+            witnesses,
+        });
+    }
+}

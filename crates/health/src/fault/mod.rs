@@ -1,0 +1,79 @@
+//! Faults: what is wrong, where, and who saw it.
+//!
+//! A fault has no severity and no effects. [`crate::state`] derives those, and [`crate::words`]
+//! describes it.
+
+mod link;
+mod setting;
+mod storage;
+
+use facts::name::{IfaceName, NodeName};
+use facts::report::Family;
+
+use crate::delay::Delay;
+use crate::element::Element;
+
+pub use link::*;
+pub use setting::*;
+pub use storage::*;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    pub at: Element,
+    pub kind: Kind,
+    /// The readings that show it. It is over only when they have been repeated.
+    pub witnesses: Vec<(NodeName, Family)>,
+}
+
+/// What is wrong, by subject.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Kind {
+    Link(LinkFault),
+    Setting(SettingFault),
+    Storage(StorageFault),
+}
+
+impl Fault {
+    pub fn new(at: Element, kind: Kind) -> Self {
+        Self {
+            at,
+            kind,
+            witnesses: Vec::new(),
+        }
+    }
+
+    /// Creates a fault of a node as a whole, which the node itself has read.
+    pub(crate) fn on_node(node: &NodeName, kind: Kind, seen_in: Family) -> Self {
+        Self::new(Element::Node(node.clone()), kind).seen_by([node], seen_in)
+    }
+
+    pub(crate) fn of_link(
+        node: &NodeName,
+        interface: &IfaceName,
+        kind: LinkFault,
+        seen_in: Family,
+    ) -> Self {
+        let at = Element::Iface(node.clone(), interface.clone());
+        Self::new(at, Kind::Link(kind)).seen_by([node], seen_in)
+    }
+
+    #[must_use]
+    pub(crate) fn seen_by<'a>(
+        mut self,
+        nodes: impl IntoIterator<Item = &'a NodeName>,
+        family: Family,
+    ) -> Self {
+        self.witnesses
+            .extend(nodes.into_iter().map(|node| (node.clone(), family)));
+        self
+    }
+
+    /// Returns how long the fault must last before it counts.
+    pub fn delay(&self) -> Delay {
+        match &self.kind {
+            Kind::Setting(fault) => fault.delay(),
+            Kind::Storage(fault) => fault.delay(),
+            Kind::Link(fault) => fault.delay(),
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! What each kind of fault does to its own element.
+
+use crate::element::Element;
+use crate::fault::*;
+use crate::purpose::Purpose;
+use crate::state::State;
+use crate::topology::PortFailure;
+use crate::world::World;
+
+/// The time that everything on top of a card needs to recover after its reset.
+const RETURNS_MS: i64 = 60_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Effect {
+    Harmless,
+    /// Nothing yet, but it would spoil a failover or other work.
+    Latent,
+    Impairs,
+    /// The interface passes traffic now, but has lately been cut.
+    Interrupts,
+    /// The element does not do its job. For a port, its bond has taken it out of use.
+    Breaks,
+    /// The interface passes nothing.
+    Cuts(PortFailure),
+}
+
+impl Effect {
+    pub(super) fn of(kind: &Kind) -> Self {
+        match kind {
+            Kind::Link(fault) => Self::of_link(fault),
+
+            Kind::Setting(fault) => match fault {
+                SettingFault::TestsStopped(_) => Self::Harmless,
+                SettingFault::LacksPorts(ports) if ports.has_uplink => Self::Impairs,
+                SettingFault::LacksPorts(_) => Self::Cuts(PortFailure::NoCarrier),
+                SettingFault::Missing { .. } | SettingFault::Defect(_) => Self::Breaks,
+                SettingFault::Diverted { .. } | SettingFault::Contradicted(_) => Self::Impairs,
+                SettingFault::ShutByTest => Self::Interrupts,
+            },
+            Kind::Storage(_) => Self::Breaks,
+        }
+    }
+
+    fn of_link(fault: &LinkFault) -> Self {
+        match fault {
+            LinkFault::Errors(errors) if errors.are_rare => Self::Harmless,
+            LinkFault::Unmonitored => Self::Latent,
+            LinkFault::Flaps { .. } => Self::Interrupts,
+            LinkFault::Hung(hang) => match hang.reset_ago_ms {
+                None => Self::Cuts(PortFailure::NoTraffic),
+                Some(..RETURNS_MS) => Self::Interrupts,
+                Some(_) => Self::Impairs,
+            },
+            LinkFault::LacksPorts(count) if count.is_enough() => Self::Impairs,
+            LinkFault::PortUnanswered(_) | LinkFault::Churned { .. } => Self::Breaks,
+            LinkFault::NoLink { .. } | LinkFault::LacksPorts(_) => {
+                Self::Cuts(PortFailure::NoCarrier)
+            }
+            LinkFault::HalfDuplex
+            | LinkFault::Errors(_)
+            | LinkFault::Overflows { .. }
+            | LinkFault::Slow { .. }
+            | LinkFault::FailsOver(_)
+            | LinkFault::BondUnanswered { .. }
+            | LinkFault::LacpSplit { .. } => Self::Impairs,
+        }
+    }
+
+    pub(super) fn state(self) -> State {
+        match self {
+            Self::Harmless | Self::Latent => State::Working,
+            Self::Impairs | Self::Interrupts => State::Degraded,
+            Self::Breaks | Self::Cuts(_) => State::Broken,
+        }
+    }
+
+    /// Whether it is worth a warning, if the element is in use.
+    pub(super) fn matters(self) -> bool {
+        !matches!(self, Self::Harmless)
+    }
+}
+
+/// Returns the elements whose state a fault lowers, and to which. Whatever rests on them follows.
+pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
+    let state = Effect::of(&fault.kind).state();
+    if state == State::Working {
+        return Vec::new();
+    }
+
+    let mut marks = vec![(fault.at.clone(), state)];
+    match (&fault.kind, &fault.at) {
+        (Kind::Link(kind), Element::Iface(node, _)) => {
+            for port in kind.ports() {
+                marks.push((Element::Iface(node.clone(), port.clone()), state));
+            }
+        }
+        // The paths with the defect are broken. The rest of the node or the interface can work.
+        (Kind::Setting(SettingFault::Defect(_)), _) => marks.clear(),
+        (Kind::Setting(SettingFault::Diverted { links, .. }), Element::Iface(node, _)) => {
+            for link in links {
+                marks.push((Element::Need(node.clone(), link.clone()), state));
+            }
+        }
+        (Kind::Setting(SettingFault::LacksPorts(_)), Element::Iface(node, bridge)) => {
+            for need in world.graph.needs_of(node) {
+                if need.stacks().any(|stack| stack.uses(bridge)) {
+                    marks.push((Element::Need(node.clone(), need.purpose.clone()), state));
+                }
+            }
+        }
+        // Other nodes can still reach the storage.
+        (Kind::Storage(storage), Element::Storage(id)) => {
+            marks.clear();
+            for outage in &storage.outages {
+                marks.push((
+                    Element::Need(outage.node.clone(), Purpose::Storage(id.clone())),
+                    state,
+                ));
+            }
+        }
+        _ => {}
+    }
+    marks
+}

@@ -1,0 +1,184 @@
+//! Derives everything else from the faults: states, what fails with each, and how severe that is.
+
+mod effect;
+mod spread;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+
+use facts::name::NodeName;
+use facts::report::Family;
+use serde::{Deserialize, Serialize};
+
+use super::{Health, HurtGuest, State, Status};
+use crate::element::Element;
+use crate::fault::{Fault, Kind, LinkFault};
+use crate::topology::{Failures, Need, PortFailure};
+use crate::words;
+use crate::world::World;
+use effect::Effect;
+
+/// The severity of a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Severity {
+    /// Worth knowing, but notifies nobody.
+    Info,
+    /// Something is worse than it should be; nothing has stopped.
+    Warning,
+    /// Guests, quorum or a node are lost, or the next failure loses them.
+    Critical,
+}
+
+impl fmt::Display for Severity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Info => "info",
+            Self::Warning => "warning",
+            Self::Critical => "critical",
+        })
+    }
+}
+
+/// A fault with its consequences.
+#[derive(Debug)]
+pub struct Problem<'a> {
+    pub fault: &'a Fault,
+    pub severity: Severity,
+    /// The elements at which it shows. Whatever explains all of them is its cause.
+    pub shows_at: BTreeSet<Element>,
+    /// The elements whose trouble it explains.
+    pub explains: BTreeSet<Element>,
+    /// The needs that it leaves without a path or a server.
+    pub lost_needs: Vec<(&'a NodeName, &'a Need)>,
+    pub hurt: Vec<HurtGuest>,
+    /// The nodes that suffer, unless the fault's element tells.
+    pub nodes: BTreeSet<&'a NodeName>,
+}
+
+/// The faults of one snapshot, and the elements whose state they lower.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Found {
+    faults: Vec<Fault>,
+    /// For each element, the places of its faults, each with the state that it leaves.
+    marks: BTreeMap<Element, Vec<(usize, State)>>,
+    /// The ports that keep their link and pass nothing. The graph alone takes them for working.
+    pub(super) mute_ports: Failures,
+}
+
+impl Found {
+    pub(super) fn add(&mut self, world: &World<'_>, faults: Vec<Fault>) {
+        for fault in faults {
+            for (element, state) in effect::marks(world, &fault) {
+                self.marks
+                    .entry(element)
+                    .or_default()
+                    .push((self.faults.len(), state));
+            }
+
+            if let Some((node, port)) = fault.at.interface()
+                && Effect::of(&fault.kind) == Effect::Cuts(PortFailure::NoTraffic)
+            {
+                self.mute_ports.fail(node, port, PortFailure::NoTraffic);
+            }
+            self.faults.push(fault);
+        }
+    }
+}
+
+impl Health<'_> {
+    pub fn faults(&self) -> &[Fault] {
+        &self.found().faults
+    }
+
+    /// Returns the faults that touch an element, each with the state that it leaves.
+    pub fn faults_on(&self, element: &Element) -> impl Iterator<Item = (&Fault, State)> + use<'_> {
+        let found = self.found();
+        let marks = found.marks.get(element).into_iter().flatten();
+        marks.filter_map(|(place, state)| Some((found.faults.get(*place)?, *state)))
+    }
+
+    /// Works out what one of the [`Self::faults`] does to the cluster.
+    pub fn problem<'h>(&'h self, fault: &'h Fault) -> Problem<'h> {
+        let mut problem = Problem {
+            fault,
+            severity: Severity::Info,
+            shows_at: BTreeSet::from([fault.at.clone()]),
+            explains: BTreeSet::new(),
+            lost_needs: Vec::new(),
+            hurt: Vec::new(),
+            nodes: BTreeSet::new(),
+        };
+        let effect = Effect::of(&fault.kind);
+        if effect.matters() {
+            problem.severity = Severity::Warning;
+        }
+        self.spread(effect, &mut problem);
+
+        if effect.state() == State::Broken {
+            let mut lost = Vec::from_iter(problem.explains.iter().cloned());
+            lost.push(fault.at.clone());
+            for (node, need) in &problem.lost_needs {
+                lost.push(Element::Need((*node).clone(), need.purpose.clone()));
+            }
+            problem.hurt = self.hurt_by(&lost);
+        }
+
+        let loses_vital_need = problem.lost_needs.iter().any(|(_, need)| need.is_vital());
+        if loses_vital_need || !problem.hurt.is_empty() {
+            problem.severity = Severity::Critical;
+        }
+        problem
+    }
+
+    /// Lowers the `status` of a port or bond by its own faults, which all its traffic suffers.
+    pub(super) fn apply_link_faults(&self, element: &Element, status: &mut Status) {
+        for (fault, state) in self.faults_on(element) {
+            let Kind::Link(kind) = &fault.kind else {
+                continue;
+            };
+
+            // A fault of both a bond and its ports is named only where it adds something.
+            if state > status.state || kind.ports().is_empty() {
+                status.include(status_of(fault, state));
+            }
+            if let LinkFault::NoLink {
+                driver_error: Some(line),
+                ..
+            } = kind
+                && let Some(node) = element.node()
+            {
+                status.include(Status::new(state, line).read_from(node, Family::Journal));
+            }
+        }
+    }
+
+    /// Lowers the `status` of an element by all other faults that touch it.
+    pub(super) fn apply_faults(&self, element: &Element, status: &mut Status) {
+        for (fault, state) in self.faults_on(element) {
+            if matches!(fault.kind, Kind::Link(_)) {
+                continue;
+            }
+
+            let part = status_of(fault, state);
+            if status.is_absent && fault.at == *element {
+                *status = part;
+            } else if !status.is_absent
+                && !part
+                    .evidence
+                    .iter()
+                    .all(|seen| status.evidence.contains(seen))
+            {
+                status.include(part);
+            }
+        }
+    }
+}
+
+fn status_of(fault: &Fault, state: State) -> Status {
+    let status = Status::new(state, words::describe(fault).clause);
+    match fault.witnesses.first() {
+        Some((witness, family)) => status.read_from(witness, *family),
+        None => status,
+    }
+}

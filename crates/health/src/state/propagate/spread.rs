@@ -1,0 +1,229 @@
+//! How far a fault reaches: where it shows, and what fails with it.
+
+use facts::name::IfaceName;
+use facts::report::Facts as _;
+
+use super::effect::Effect;
+use super::{Problem, Severity};
+use crate::cluster::FreshNode;
+use crate::element::Element;
+use crate::fault::*;
+use crate::purpose::Purpose;
+use crate::state::{Health, State, impact};
+use crate::topology::{Failures, Need, PathState, PortFailure};
+use crate::world::Bond;
+
+impl Health<'_> {
+    pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Problem<'h>) {
+        match &problem.fault.kind {
+            Kind::Link(fault) => self.spread_link(fault, effect, problem),
+            Kind::Setting(fault) => self.spread_setting(fault, effect, problem),
+            Kind::Storage(fault) => self.spread_storage(fault, problem),
+        }
+    }
+
+    fn spread_link<'h>(&'h self, fault: &LinkFault, effect: Effect, problem: &mut Problem<'h>) {
+        let Some((name, interface)) = problem.fault.at.interface() else {
+            return;
+        };
+        let ports = fault.ports();
+        if !ports.is_empty() {
+            let element = |port: &IfaceName| Element::Iface(name.clone(), port.clone());
+            problem.shows_at = ports.into_iter().map(element).collect();
+        }
+
+        let node = self.world.node(name);
+        let Some(node) = node.filter(|node| self.world.is_in_use(node.node, interface)) else {
+            problem.severity = Severity::Info;
+            return;
+        };
+        if matches!(effect, Effect::Harmless | Effect::Latent) {
+            return;
+        }
+
+        // A bond that lacks a port is not the cause of that port's own faults.
+        if !matches!(fault, LinkFault::LacksPorts(_)) {
+            problem.explains.clone_from(&problem.shows_at);
+        }
+        match effect {
+            Effect::Interrupts => problem
+                .explains
+                .extend(impact::of_interface(node, interface)),
+            Effect::Cuts(failure) => self.add_losses(node, interface, failure, problem),
+            _ => {}
+        }
+    }
+
+    fn spread_setting<'h>(
+        &'h self,
+        fault: &SettingFault,
+        effect: Effect,
+        problem: &mut Problem<'h>,
+    ) {
+        let at = &problem.fault.at;
+        let Some(node) = at.node().and_then(|name| self.world.node(name)) else {
+            return;
+        };
+        let name = node.name();
+
+        match (fault, effect, at.interface()) {
+            (SettingFault::Missing { is_bridge: false }, ..) => problem.severity = Severity::Info,
+            (SettingFault::Diverted { links, .. }, ..) => {
+                for need in self
+                    .needs_of(name)
+                    .filter(|need| links.contains(&need.purpose))
+                {
+                    problem.explains.extend(impact::of_need(node, name, need));
+                }
+            }
+            (_, Effect::Interrupts, Some((_, port))) => {
+                problem.explains = impact::of_interface(node, port)
+            }
+            (_, Effect::Cuts(failure), Some((_, bridge))) => {
+                self.add_losses(node, bridge, failure, problem)
+            }
+            (_, Effect::Breaks, _) => {
+                if let SettingFault::Missing { .. } = fault {
+                    problem.explains.insert(at.clone());
+                }
+                for need in self.world.graph.needs_of(name) {
+                    if self
+                        .world
+                        .blamed_setting(name, need)
+                        .is_some_and(|(blamed, _)| blamed == *at)
+                    {
+                        problem.explains.extend(impact::of_need(node, name, need));
+                        problem.lost_needs.push((name, need));
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn spread_storage<'h>(&'h self, fault: &'h StorageFault, problem: &mut Problem<'h>) {
+        let at = &problem.fault.at;
+        problem.shows_at.clear();
+        for (outage, need) in self.needed_outages(at, fault) {
+            problem.shows_at.insert(self.first_suspect(outage, need));
+            problem.lost_needs.push((&outage.node, need));
+            problem.nodes.insert(&outage.node);
+        }
+        if problem.lost_needs.is_empty() {
+            problem.severity = Severity::Info;
+        }
+
+        // The storages of one server fail together. The first one stands for the others.
+        let mut neighbours = Vec::new();
+        for other in self.faults() {
+            if let Kind::Storage(storage) = &other.kind
+                && storage.server.is_some()
+                && storage.server == fault.server
+                && !self.needed_outages(&other.at, storage).is_empty()
+            {
+                neighbours.push(other.at.clone());
+            }
+        }
+        match neighbours.split_first() {
+            Some((first, others)) if first == at => problem.explains.extend(others.iter().cloned()),
+            Some(_) => problem.shows_at = [at.clone()].into(),
+            None => {}
+        }
+    }
+
+    /// Returns the outages of a storage on the nodes that use it, each with its need there.
+    fn needed_outages<'h>(
+        &'h self,
+        storage: &Element,
+        fault: &'h StorageFault,
+    ) -> Vec<(&'h StorageOutage, &'h Need)> {
+        let mut needed = Vec::new();
+        for outage in &fault.outages {
+            if let Element::Storage(id) = storage
+                && let Some(traced) = self.world.graph.nodes.get(&outage.node)
+                && let Some(need) = traced.storage(id).filter(|need| need.is_in_use())
+            {
+                needed.push((outage, need));
+            }
+        }
+        needed
+    }
+
+    /// Returns the element whose failure would explain that a node has lost a storage.
+    fn first_suspect(&self, outage: &StorageOutage, storage: &Need) -> Element {
+        let (graph, name) = (&self.world.graph, &outage.node);
+        let mut need = graph.need(name, &storage.purpose);
+        if need.is_none() && self.state(&Element::CephCluster) != State::Broken {
+            let ceph = graph.need(name, &Purpose::CephPublic);
+            need = ceph.filter(|ceph| {
+                storage
+                    .guests
+                    .iter()
+                    .any(|guest| ceph.guests.contains(guest))
+            });
+        }
+
+        let need = need.unwrap_or(storage);
+        if outage.silent_hop.is_some() && need.paths.iter().all(|path| path.gateway.is_some()) {
+            return Element::Need(name.clone(), Purpose::Gateway);
+        }
+        self.world.server_or_need(name, need)
+    }
+
+    /// Adds what stops together with an interface.
+    fn add_losses<'h>(
+        &'h self,
+        node: &FreshNode<'h>,
+        interface: &IfaceName,
+        failure: PortFailure,
+        problem: &mut Problem<'h>,
+    ) {
+        let name = node.name();
+        problem
+            .explains
+            .extend(impact::of_interface(node, interface));
+
+        // Failing a bond itself would also fail a bridge that has another way out.
+        let mut failures = Failures::default();
+        for port in Bond::find(node, interface)
+            .iter()
+            .flat_map(|bond| &bond.ports)
+        {
+            failures.fail(name, &port.name, failure);
+        }
+        if failures.interfaces.is_empty() {
+            failures.fail(name, interface, failure);
+        }
+
+        let graph = &self.world.graph;
+        let mut rings = self.needs_of(name).filter(|need| is_ring(need));
+        let keeps_a_ring =
+            rings.any(|ring| graph.state_after(name, ring, &failures) == PathState::Up);
+        for effect in graph.evaluate(&failures) {
+            let still_works = effect.after == PathState::Up && effect.lost_peers.is_empty();
+            if effect.node != name || still_works {
+                continue;
+            }
+
+            // A need whose state is unknown raises the severity too.
+            if effect.need.is_vital() || (is_ring(effect.need) && !keeps_a_ring) {
+                problem.severity = Severity::Critical;
+            }
+            if effect.after == PathState::Down {
+                problem
+                    .explains
+                    .extend(impact::of_need(node, name, effect.need));
+                problem.lost_needs.push((name, effect.need));
+            }
+        }
+
+        // Without these readings, the needs of guests are unknown, so assume the worst.
+        if node.guests().is_none() || node.links().is_none() {
+            problem.severity = Severity::Critical;
+        }
+    }
+}
+
+fn is_ring(need: &Need) -> bool {
+    matches!(need.purpose, Purpose::Corosync(_))
+}

@@ -1,0 +1,150 @@
+//! The name under which each kind of fault is reported, and how it counts in alerts and verdicts.
+
+use crate::rule_spec::*;
+use health::fault::*;
+use health::state::Problem;
+
+/// Something in use has fewer or worse paths, which matters for work on any other node.
+pub(in crate::rule) const REDUNDANCY: Rule = Rule {
+    name: "",
+    page: "",
+    recovery: "",
+    input: RuleInput::Facts,
+    urgency: Urgency::IfItLasts,
+    maintenance: InMaintenance::Expected,
+    gate: GateEffect::Counts {
+        kind: ReasonKind::Redundancy,
+        on_target: GatePolicy::Warn(When::NetworkChanges),
+        elsewhere: GatePolicy::Warn(When::Always),
+    },
+    acceptable: true,
+};
+/// The same, counted over some minutes. It cannot be accepted, because it can get worse unnoticed.
+const UNSTABLE: Rule = Rule {
+    input: RuleInput::Rates,
+    acceptable: false,
+    ..REDUNDANCY
+};
+const CAPACITY: Rule = Rule {
+    gate: warns_elsewhere(When::TrafficMoves),
+    ..REDUNDANCY
+};
+const FAILOVER: Rule = Rule {
+    urgency: Urgency::WeakPoint,
+    gate: warns_elsewhere(When::PathGoesDown),
+    ..REDUNDANCY
+};
+
+/// A path is broken, which matters when traffic has to take it.
+const PATH: Rule = Rule {
+    input: RuleInput::Guests,
+    ..CAPACITY
+};
+const STORAGE: Rule = Rule {
+    maintenance: InMaintenance::ExpectedOnTarget,
+    ..PATH
+};
+const ROUTE: Rule = Rule {
+    gate: counts(
+        ReasonKind::Fault,
+        GatePolicy::Warn(When::NetworkChanges),
+        GatePolicy::Warn(When::Always),
+    ),
+    ..REDUNDANCY
+};
+/// Forecasts for a switch are only as good as its known cabling.
+const CABLING: Rule = Rule {
+    gate: warns_elsewhere(When::PathGoesDown),
+    acceptable: false,
+    ..REDUNDANCY
+};
+/// The faults of the port and its bond count in a verdict.
+const TEST: Rule = Rule {
+    urgency: Urgency::AtOnce,
+    maintenance: InMaintenance::NeverExpected,
+    gate: GateEffect::Note(ReasonKind::WeakPoint),
+    ..CABLING
+};
+
+const fn counts(kind: ReasonKind, on_target: GatePolicy, elsewhere: GatePolicy) -> GateEffect {
+    GateEffect::Counts {
+        kind,
+        on_target,
+        elsewhere,
+    }
+}
+
+const fn warns_elsewhere(when: When) -> GateEffect {
+    counts(ReasonKind::Fault, GatePolicy::Note, GatePolicy::Warn(when))
+}
+
+macro_rules! rules {
+    ($($id:ident: $name:literal, $class:ident, $recovery:literal;)+) => {
+        $(pub const $id: RuleId = RuleId::new(&Rule {
+            name: $name,
+            page: include_str!(concat!("../../../../../docs/rules/", $name, ".md")),
+            recovery: $recovery,
+            ..$class
+        });)+
+
+        pub(in crate::rule) const ALL: &[RuleId] = &[$($id,)+];
+    };
+}
+
+rules! {
+    BOND_DOWN: "bond-down", REDUNDANCY, "the bond carries traffic again";
+    BOND_FLAPPING: "bond-flapping", UNSTABLE, "the bond is stable again";
+    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", REDUNDANCY, "LACP is answered again";
+    BOND_LACP_MISMATCH: "bond-lacp-mismatch", REDUNDANCY, "LACP is in sync again";
+    BOND_DEGRADED: "bond-degraded", REDUNDANCY, "all ports are up again";
+    BOND_NO_MONITORING: "bond-no-monitoring", FAILOVER, "the bond monitors its ports";
+    LINK_HUNG: "link-hung", REDUNDANCY, "the card has stopped hanging";
+    LINK_FLAPPING: "link-flapping", UNSTABLE, "the link is stable again";
+    LINK_ERRORS: "link-errors", UNSTABLE, "the errors have stopped";
+    LINK_SLOW: "link-slow", CAPACITY, "the link runs at its usual speed";
+
+    BRIDGE_MISSING: "bridge-missing", PATH, "the bridge is back";
+    BRIDGE_WITHOUT_PORT: "bridge-without-port", REDUNDANCY, "the bridge has its ports again";
+    PATH_BROKEN: "path-broken", PATH, "the path works again (or is no longer needed)";
+    ROUTE_DIVERTED: "corosync-route-diverted", ROUTE, "corosync's route is right again";
+    SWITCH_CONTRADICTED: "switch-contradicted", CABLING, "the cabling matches collector.toml again";
+    FRAME_TESTS_STOPPED: "frame-tests-stopped", TEST, "frame tests are no longer stopped";
+    STORAGE_INACTIVE: "storage-inactive", STORAGE, "it is active again (or no longer needed)";
+}
+
+/// Returns the name under which a problem is reported. `None` if it only shows as a state.
+pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
+    Some(match &problem.fault.kind {
+        Kind::Link(fault) => match fault {
+            // `port-down` reports it, together with the other end of the cable.
+            LinkFault::NoLink { .. } => return None,
+            LinkFault::LacksPorts(count) if count.is_enough() => BOND_DEGRADED,
+            LinkFault::LacksPorts(_) => BOND_DOWN,
+            LinkFault::Hung(_) => LINK_HUNG,
+            LinkFault::Flaps { ports, .. } if ports.is_empty() => LINK_FLAPPING,
+            LinkFault::Flaps { .. } | LinkFault::FailsOver(_) => BOND_FLAPPING,
+            LinkFault::HalfDuplex | LinkFault::Errors(_) | LinkFault::Overflows { .. } => {
+                LINK_ERRORS
+            }
+            LinkFault::Slow { .. } => LINK_SLOW,
+            LinkFault::Unmonitored => BOND_NO_MONITORING,
+            LinkFault::PortUnanswered(_) | LinkFault::BondUnanswered { .. } => BOND_NO_LACP_PARTNER,
+            LinkFault::LacpSplit { .. } | LinkFault::Churned { .. } => BOND_LACP_MISMATCH,
+        },
+
+        Kind::Setting(fault) => match fault {
+            // If a path needs the interface, that path has a defect.
+            SettingFault::Missing { is_bridge: false } => return None,
+            SettingFault::Missing { .. } => BRIDGE_MISSING,
+            SettingFault::LacksPorts(_) => BRIDGE_WITHOUT_PORT,
+            SettingFault::Defect(_) => PATH_BROKEN,
+            SettingFault::Diverted { .. } => ROUTE_DIVERTED,
+            SettingFault::Contradicted(_) => SWITCH_CONTRADICTED,
+            SettingFault::ShutByTest | SettingFault::TestsStopped(_) => FRAME_TESTS_STOPPED,
+        },
+
+        // A backup server can sleep between jobs.
+        Kind::Storage(_) if problem.lost_needs.is_empty() => return None,
+        Kind::Storage(_) => STORAGE_INACTIVE,
+    })
+}
