@@ -415,7 +415,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
         let is_lost = Finding::new(Severity::Warning, Element::Guest(guest), "it is lost");
         let is_lost = is_lost.with_evidence(&name("pve-01"), Family::Bonds, "down");
         Finding {
-            rule: rule::ha::ha_service_error::RULE,
+            rule: judge::rule::faults::HA_SERVICE_ERROR,
             ..is_lost
         }
     };

@@ -3,7 +3,10 @@
 //! A detector reads only fresh facts, and finds nothing in those that are unknown.
 
 mod bond;
+mod ceph;
+mod ha;
 mod port;
+mod qdevice;
 mod setting;
 mod speed;
 mod storage;
@@ -20,6 +23,9 @@ pub(crate) const ALL: &[Detector] = &[
     ("link speeds", speed::compare_nodes),
     ("network settings", setting::detect),
     ("storages", storage::detect),
+    ("Ceph", ceph::detect),
+    ("HA", ha::detect),
+    ("the QDevice", qdevice::detect),
 ];
 
 pub(crate) fn faults(world: &World<'_>, detectors: &[Detector]) -> Vec<Fault> {

@@ -3,7 +3,10 @@
 //! A fault has no severity and no effects. [`crate::state`] derives those, and [`crate::words`]
 //! describes it.
 
+mod ceph;
+mod ha;
 mod link;
+mod qdevice;
 mod setting;
 mod storage;
 
@@ -13,7 +16,10 @@ use facts::report::Family;
 use crate::delay::Delay;
 use crate::element::Element;
 
+pub use ceph::*;
+pub use ha::*;
 pub use link::*;
+pub use qdevice::*;
 pub use setting::*;
 pub use storage::*;
 
@@ -31,6 +37,9 @@ pub enum Kind {
     Link(LinkFault),
     Setting(SettingFault),
     Storage(StorageFault),
+    Ceph(CephFault),
+    Ha(HaFault),
+    Qdevice(QdeviceFault),
 }
 
 impl Fault {
@@ -73,6 +82,9 @@ impl Fault {
         match &self.kind {
             Kind::Setting(fault) => fault.delay(),
             Kind::Storage(fault) => fault.delay(),
+            Kind::Ceph(fault) => fault.delay(),
+            Kind::Ha(fault) => fault.delay(),
+            Kind::Qdevice(fault) => fault.delay(),
             Kind::Link(fault) => fault.delay(),
         }
     }

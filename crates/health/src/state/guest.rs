@@ -272,7 +272,7 @@ impl Health<'_> {
             }
             status.include(self.need_status(node, need));
             if need.purpose == Purpose::CephPublic {
-                status.include(self.ceph_status());
+                status.include(self.status(&Element::CephCluster));
             }
         }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use facts::ha::{HaNodeState, HaService, LrmMode, LrmState, ServiceState};
-use facts::journal::Meaning;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
@@ -11,19 +10,15 @@ use facts::text::counted;
 
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
-use crate::world::ha::{lacks_master, majority_view, pmxcfs_failure};
+use crate::element::Element;
+use crate::fault::{HaFault, Kind, Stuck};
+use crate::world::ha::{majority_view, pmxcfs_failure};
 use crate::world::membership::lacks_quorum;
 
-/// Judges the node's `/etc/pve`: broken if pmxcfs has failed or does not answer, degraded if it is
+/// Judges the node's `/etc/pve`: broken if pmxcfs does not answer, degraded if it is
 /// read-only without quorum.
 pub(super) fn pmxcfs_status(node: &FreshNode<'_>) -> Status {
     let name = node.name();
-    if let Some(line) = node
-        .journal()
-        .and_then(|journal| journal.failure(&Meaning::PmxcfsFailed))
-    {
-        return Status::seen(State::Broken, node, Family::Journal, &line.message);
-    }
     if let Some(error) = pmxcfs_failure(node) {
         let words = format!("pmxcfs on {name} does not answer: {}", error.detail);
         return Status::seen(State::Broken, node, Family::Members, words);
@@ -91,26 +86,28 @@ impl Health<'_> {
 
         let mut status = Status::new(State::Working, counted(ha.services().count(), "guest"));
 
-        let mut troubled: BTreeMap<&str, usize> = BTreeMap::new();
-        for (_, service) in ha.services() {
-            let (state, words) = service_state(service);
-            if state != State::Working {
-                *troubled.entry(words).or_default() += 1;
+        let mut stuck: BTreeMap<Stuck, usize> = BTreeMap::new();
+        for fault in self.faults() {
+            if let Kind::Ha(HaFault::Service { state, .. }) = fault.kind {
+                *stuck.entry(state).or_default() += 1;
             }
         }
-        for (words, count) in troubled {
-            status.add(State::Degraded, format!("{count} {words}"));
+        for (state, count) in stuck {
+            status.add(State::Degraded, format!("{count} {state}"));
+        }
+
+        let unknown = ha.services().filter(|(_, service)| !is_understood(service));
+        if let count @ 1.. = unknown.count() {
+            status.add(State::Unknown, format!("{count} in an unknown state"));
+        }
+
+        match ha.master() {
+            _ if self.faults_on(&Element::Ha).next().is_some() => {}
+            Some(master) => status.add(State::Working, format!("master {master}")),
+            None => status.add(State::Unknown, "no master is reported"),
         }
 
         let manager = ha.manager.as_ref();
-        match manager.and_then(|manager| manager.master_node.as_ref()) {
-            _ if ha.is_disarmed() || ha.is_disarming() => status.add(State::Degraded, "disarmed"),
-            Some(master) if !lacks_master(&self.world.nodes, ha) => {
-                status.add(State::Working, format!("master {master}"));
-            }
-            _ => status.add(State::Broken, "no master"),
-        }
-
         let mut away: BTreeMap<(State, &str), Vec<&NodeName>> = BTreeMap::new();
         for (name, state) in manager.iter().flat_map(|manager| &manager.node_status) {
             let key = match state {
@@ -155,27 +152,14 @@ impl Health<'_> {
             return Status::absent();
         };
 
-        let (state, words) = service_state(service);
-        Status::new(state, format!("{id} is {words}")).read_from(witness, Family::Ha)
+        let status = match is_understood(service) {
+            true => Status::new(State::Working, format!("{id} is managed by HA")),
+            false => Status::new(State::Unknown, format!("{id} is in an unknown state")),
+        };
+        status.read_from(witness, Family::Ha)
     }
 }
 
-/// Maps the state of an HA service to a health state and a phrase for display.
-fn service_state(service: &HaService) -> (State, &'static str) {
-    match &service.state {
-        Some(ServiceState::Error) => (State::Broken, "in error"),
-        Some(ServiceState::Fence) => (State::Broken, "waiting for a fence"),
-        Some(ServiceState::Recovery) => (State::Broken, "waiting for a node"),
-        Some(ServiceState::Freeze) => (State::Degraded, "frozen"),
-        Some(ServiceState::Other(_)) | None => (State::Unknown, "in an unknown state"),
-        Some(
-            ServiceState::Started
-            | ServiceState::Stopped
-            | ServiceState::RequestStart
-            | ServiceState::RequestStartBalance
-            | ServiceState::RequestStop
-            | ServiceState::Migrate
-            | ServiceState::Relocate,
-        ) => (State::Working, "managed by HA"),
-    }
+fn is_understood(service: &HaService) -> bool {
+    !matches!(service.state, Some(ServiceState::Other(_)) | None)
 }

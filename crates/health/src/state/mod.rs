@@ -3,7 +3,7 @@
 //! The states of ports and bonds follow from their faults, in `propagate`. Each other module decides
 //! one kind of element, and also offers the typed details that rules put into words.
 
-pub mod ceph;
+mod ceph;
 mod guest;
 mod ha;
 mod harm;
@@ -131,7 +131,7 @@ impl<'a> Health<'a> {
             Element::Guest(id) => self.guest_status(*id),
 
             Element::CephCluster => self.ceph_status(),
-            Element::Ceph(name) => self.ceph_part_status(name),
+            Element::Ceph(_) => self.ceph_part_status(element),
 
             Element::Agent(name) => self.agent_status(name),
             Element::Collector(part) => self.collector_status(part),

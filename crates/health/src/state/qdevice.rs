@@ -5,34 +5,23 @@ use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status};
 use crate::cluster::witness;
-use crate::world::qdevice::{fault, votes};
+use crate::element::Element;
+use crate::world::qdevice::votes;
 
 impl Health<'_> {
-    /// Judges the QDevice by which of the reporting nodes get its vote.
+    /// Names the nodes that get the QDevice's vote.
     pub(super) fn qdevice_status(&self) -> Status {
         if !self.has_qdevice() {
             return self.absent_if_read(Family::CorosyncConf);
         }
-
-        let (mut with, mut without) = (Vec::new(), Vec::new());
-        for node in &self.world.nodes {
-            let Some(corosync) = node.corosync() else {
-                continue;
-            };
-            if votes(node) > Some(0) && fault(corosync, true).is_none() {
-                with.push(node.name());
-            } else {
-                without.push(node.name());
-            }
+        if self.faults_on(&Element::Qdevice).next().is_some() {
+            return Status::without_evidence();
         }
 
-        match (with.is_empty(), without.is_empty()) {
-            (true, true) => Status::new(State::Unknown, "no node reports its vote"),
-            (false, true) => Status::new(State::Working, format!("votes for {}", listed(with))),
-            (true, false) => Status::new(State::Broken, format!("no vote for {}", listed(without))),
-            (false, false) => {
-                Status::new(State::Degraded, format!("no vote for {}", listed(without)))
-            }
+        let voted = self.world.nodes.iter().filter(|node| votes(node) > Some(0));
+        match Vec::from_iter(voted.map(|node| node.name())).as_slice() {
+            [] => Status::new(State::Unknown, "no node reports its vote"),
+            nodes => Status::new(State::Working, format!("votes for {}", listed(nodes))),
         }
     }
 

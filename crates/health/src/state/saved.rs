@@ -13,6 +13,7 @@ use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{PathState, storages};
+use crate::world::ceph::daemon_element;
 use crate::world::qdevice;
 
 /// Ceph's cluster-wide counters. They show when its data is as safe as before.
@@ -72,7 +73,7 @@ impl Health<'_> {
             .flat_map(|ceph| ceph.daemons.iter().flatten())
         {
             if daemon.kind == DaemonKind::Mon && daemon.is_on(name) {
-                elements.insert(Element::Ceph(super::ceph::daemon_name(daemon)));
+                elements.insert(daemon_element(&daemon.kind, &daemon.id));
             }
         }
 

@@ -1,6 +1,9 @@
 //! Puts faults into words. Nothing here decides anything, and no code reads the result.
 
+mod ceph;
+mod ha;
 mod link;
+mod qdevice;
 mod setting;
 mod storage;
 
@@ -25,6 +28,9 @@ pub fn describe(fault: &Fault) -> Words {
     match &fault.kind {
         Kind::Setting(kind) => setting::describe(&fault.at, kind),
         Kind::Storage(kind) => storage::describe(&fault.at, kind),
+        Kind::Ceph(kind) => ceph::describe(&fault.at, kind),
+        Kind::Ha(kind) => ha::describe(&fault.at, kind),
+        Kind::Qdevice(kind) => qdevice::describe(kind),
         Kind::Link(kind) => link::describe(&fault.at, kind),
     }
 }

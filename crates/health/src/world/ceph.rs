@@ -2,14 +2,56 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ceph::Ceph;
+use facts::ceph::{Ceph, DaemonKind, HealthCheck, HealthStatus};
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
-use facts::storage::StorageKind;
+use facts::storage::{StorageConfig, StorageKind};
 
+use super::World;
 use super::ha::pmxcfs_failure;
 use crate::cluster::{FreshNode, witness};
+use crate::element::Element;
+use crate::purpose::Purpose;
+use crate::topology::Need;
+
+/// Health checks that often last for months and cost no redundancy
+/// (`doc/rados/operations/health-checks.rst`). They include all that Proxmox VE ignores in its own
+/// rolling restart of Ceph.
+const USUAL: &[&str] = &[
+    "AUTH_INSECURE_GLOBAL_ID_RECLAIM",
+    "AUTH_INSECURE_GLOBAL_ID_RECLAIM_ALLOWED",
+    "BLUEFS_SPILLOVER",
+    "BLUESTORE_DISK_SIZE_MISMATCH",
+    "BLUESTORE_NO_PER_PG_OMAP",
+    "BLUESTORE_NO_PER_POOL_OMAP",
+    "BLUESTORE_SLOW_OP_ALERT",
+    "LARGE_OMAP_OBJECTS",
+    "MON_CLOCK_SKEW",
+    "MON_MSGR2_NOT_ENABLED",
+    "OSD_UPGRADE_FINISHED",
+    "PG_NOT_DEEP_SCRUBBED",
+    "PG_NOT_SCRUBBED",
+    "POOL_APP_NOT_ENABLED",
+    "POOL_TOO_FEW_PGS",
+    "POOL_TOO_MANY_PGS",
+    "RECENT_CRASH",
+    "RECENT_MGR_MODULE_CRASH",
+    "TELEMETRY_CHANGED",
+    "TOO_FEW_PGS",
+];
+
+/// Flags that are set before a maintenance, or that only pause scrubbing or cache tiering.
+const USUAL_FLAGS: &[&str] = &[
+    "noout",
+    "norebalance",
+    "noscrub",
+    "nodeep-scrub",
+    "notieragent",
+];
+
+/// The time that Ceph's daemons get to return after a boot or a network outage.
+pub const RETURNS_MS: u64 = 300_000;
 
 /// Returns the Ceph faults that `read` extracts from the newest reports, each with the nodes that
 /// report it. A fault that two nodes deny is left out.
@@ -50,14 +92,6 @@ pub fn is_in_quorum(ceph: &Ceph, monitor: &str) -> Option<bool> {
     )
 }
 
-/// Whether Ceph has stopped waiting for an OSD that is down.
-pub fn is_marked_out(ceph: &Ceph, id: &str) -> bool {
-    ceph.osds_down
-        .iter()
-        .flatten()
-        .any(|osd| osd.is_out && id.parse() == Ok(osd.id))
-}
-
 /// Whether Ceph timed out on a node that has a storage on it. A ceph.conf alone can be left over.
 pub fn waits_for_ceph(node: &FreshNode<'_>) -> bool {
     let error = node.read_error(Family::Ceph);
@@ -70,12 +104,102 @@ pub fn waits_for_ceph(node: &FreshNode<'_>) -> bool {
         return false;
     }
 
-    let storages = node
+    storages(node).next().is_some()
+}
+
+/// Whether a storage is on the cluster's own Ceph.
+fn is_on_own_ceph(storage: &StorageConfig) -> bool {
+    matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs)
+        && storage.server.is_none()
+        && !storage.disabled
+}
+
+/// Returns the ids of the node's storages on the cluster's own Ceph.
+pub(crate) fn storages<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a String> {
+    let configured = node
         .storage()
         .and_then(|storage| storage.configured.as_ref());
-    storages.into_iter().flatten().any(|storage| {
-        matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs)
-            && storage.server.is_none()
-            && !storage.disabled
-    })
+    let own = configured
+        .into_iter()
+        .flatten()
+        .filter(|storage| is_on_own_ceph(storage));
+    own.map(|storage| &storage.id)
+}
+
+/// Whether a raised health check is muted, or a usual and harmless warning.
+pub fn is_usual(name: &str, check: &HealthCheck) -> bool {
+    let has_usual_flags = name == "OSDMAP_FLAGS"
+        && check
+            .flags()
+            .is_some_and(|flags| flags.iter().all(|flag| USUAL_FLAGS.contains(flag)));
+    check.muted
+        || (check.severity == HealthStatus::Warn && (has_usual_flags || USUAL.contains(&name)))
+}
+
+pub(crate) fn daemon_element(kind: &DaemonKind, id: &str) -> Element {
+    Element::Ceph(format!("{kind}.{id}"))
+}
+
+/// Returns the host's need for this Ceph network, so that a fault of the node or the network
+/// explains the failure of its daemons. A host outside the cluster stands for itself.
+pub fn need_of_host(host: &Element, network: Purpose) -> Element {
+    match host {
+        Element::Node(node) => Element::Need(node.clone(), network),
+        other => other.clone(),
+    }
+}
+
+impl World<'_> {
+    /// Returns the node of a daemon, by the first of these witnesses that lists the daemons. For one
+    /// outside the cluster it returns its host or its own name.
+    pub fn ceph_host(
+        &self,
+        witnesses: &BTreeSet<&NodeName>,
+        kind: &DaemonKind,
+        id: &str,
+    ) -> Element {
+        let daemons = witnesses
+            .iter()
+            .find_map(|name| self.node(name)?.ceph()?.daemons.as_ref());
+        let mut daemons = daemons.into_iter().flatten();
+        let Some(daemon) = daemons.find(|daemon| daemon.kind == *kind && daemon.id == id) else {
+            return daemon_element(kind, id);
+        };
+
+        match self.cluster.nodes.keys().find(|node| daemon.is_on(node)) {
+            Some(node) => Element::Node(node.clone()),
+            None => Element::Ceph(format!("host {}", daemon.host)),
+        }
+    }
+
+    /// Whether a node has booted, or got its quorum or a port of Ceph back, within `window_ms`. Ceph
+    /// recovers more slowly than that outage's incident ends.
+    pub fn has_returned_to_ceph(&self, name: &NodeName, window_ms: u64) -> bool {
+        let Some(node) = self.cluster.nodes.get(name) else {
+            return false;
+        };
+        if node.past.boots.within(window_ms, self.now) > 0
+            || self.now.is_within(node.past.regained_quorum_ms, window_ms)
+        {
+            return true;
+        }
+
+        for purpose in [Purpose::CephPublic, Purpose::CephCluster] {
+            let stacks = self
+                .graph
+                .need(name, &purpose)
+                .into_iter()
+                .flat_map(Need::stacks);
+            for port in stacks.flat_map(|stack| &stack.ports) {
+                let past = node.past.ports.get(&port.name);
+                if self
+                    .now
+                    .is_within(past.and_then(|past| past.got_carrier_ms), window_ms)
+                {
+                    return true;
+                }
+            }
+        }
+        false
+    }
 }

@@ -21,7 +21,7 @@ use facts::name::{IfaceName, NodeName};
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, Site, Topology, is_uplink};
+use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink, place};
 
 pub use bond::Bond;
 
@@ -66,11 +66,19 @@ impl<'a> World<'a> {
 
     /// Returns the corosync.conf that the nodes agree on.
     pub fn nodelist(&self) -> Option<&CorosyncConf> {
-        let place = self.nodelist.get_or_init(|| {
+        let index = self.nodelist.get_or_init(|| {
             let (name, _) = witness::nodelist(&self.nodes)?;
             self.nodes.iter().position(|node| node.name() == name)
         });
-        witness::local_conf(self.nodes.get((*place)?)?)
+        witness::local_conf(self.nodes.get((*index)?)?)
+    }
+
+    /// Returns the node on which the QDevice's server or the collector runs, if it is one of ours.
+    pub fn host_of(&self, service: SharedService) -> Option<NodeName> {
+        match place(self.cluster, self.now, self.site, service)? {
+            ServicePlace::Node(node) => Some(node),
+            _ => None,
+        }
     }
 
     pub fn watchdog(&self, name: &NodeName) -> Armed {

@@ -183,7 +183,7 @@ fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
 #[test]
 fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
     let all = [
-        of_cluster(rule::storage::ceph_unavailable::RULE),
+        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
         on(
             "pve-02",
             rule::node::node_overloaded::RULE,
@@ -194,7 +194,7 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
             rule::corosync::pmxcfs_silent::RULE,
             Severity::Critical,
         ),
-        of_cluster(rule::ha::ha_no_master::RULE),
+        of_cluster(judge::rule::faults::HA_NO_MASTER),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&all[..1], &[0, 4, 16]);
@@ -216,7 +216,7 @@ fn cluster_wide_fault_that_returns_after_resolved_notifies() {
     let left = rule::corosync::corosync_node_left::RULE;
     let both = [
         on("pve-02", left, Severity::Critical),
-        of_cluster(rule::storage::ceph_unavailable::RULE),
+        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4, 16]);
@@ -235,7 +235,7 @@ fn cluster_wide_fault_on_no_route_hides_nothing() {
     let dead = rule::faults::BOND_DOWN;
     let flapping = rule::faults::BOND_FLAPPING;
     let all = [
-        of_cluster(rule::storage::ceph_unavailable::RULE),
+        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
         on("pve-01", dead, Severity::Critical),
         on("pve-02", flapping, Severity::Critical),
     ];

@@ -1,11 +1,14 @@
 //! What each kind of fault does to its own element.
 
+use facts::ceph::DaemonKind;
+
 use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
 use crate::state::State;
 use crate::topology::PortFailure;
 use crate::world::World;
+use crate::world::ceph::{self, daemon_element};
 
 /// The time that everything on top of a card needs to recover after its reset.
 const RETURNS_MS: i64 = 60_000;
@@ -13,6 +16,8 @@ const RETURNS_MS: i64 = 60_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Effect {
     Harmless,
+    /// The element is not as it should be, but needs nobody yet.
+    Minor,
     /// Nothing yet, but it would spoil a failover or other work.
     Latent,
     Impairs,
@@ -38,6 +43,21 @@ impl Effect {
                 SettingFault::ShutByTest => Self::Interrupts,
             },
             Kind::Storage(_) => Self::Breaks,
+
+            Kind::Ceph(fault) if fault.stops_io() => Self::Breaks,
+            Kind::Ceph(CephFault::Complains {
+                is_error: false, ..
+            }) => Self::Minor,
+            Kind::Ceph(_) => Self::Impairs,
+
+            Kind::Ha(HaFault::Service {
+                state: Stuck::Frozen,
+                ..
+            }) => Self::Minor,
+            Kind::Ha(HaFault::Disarmed) => Self::Impairs,
+            Kind::Ha(_) => Self::Breaks,
+            Kind::Qdevice(fault) if fault.votes_for_others => Self::Impairs,
+            Kind::Qdevice(_) => Self::Breaks,
         }
     }
 
@@ -69,14 +89,14 @@ impl Effect {
     pub(super) fn state(self) -> State {
         match self {
             Self::Harmless | Self::Latent => State::Working,
-            Self::Impairs | Self::Interrupts => State::Degraded,
+            Self::Minor | Self::Impairs | Self::Interrupts => State::Degraded,
             Self::Breaks | Self::Cuts(_) => State::Broken,
         }
     }
 
     /// Whether it is worth a warning, if the element is in use.
     pub(super) fn matters(self) -> bool {
-        !matches!(self, Self::Harmless)
+        !matches!(self, Self::Harmless | Self::Minor)
     }
 }
 
@@ -116,6 +136,28 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
                     Element::Need(outage.node.clone(), Purpose::Storage(id.clone())),
                     state,
                 ));
+            }
+        }
+        (Kind::Ceph(CephFault::DaemonsDown(down)), _) => {
+            marks.push((Element::CephCluster, state));
+            for id in &down.monitors {
+                marks.push((daemon_element(&DaemonKind::Mon, id), State::Broken));
+            }
+            for id in &down.osds {
+                marks.push((
+                    daemon_element(&DaemonKind::Osd, &id.to_string()),
+                    State::Broken,
+                ));
+            }
+        }
+        (Kind::Ceph(fault), _) if fault.stops_io() => {
+            for node in &world.nodes {
+                for id in ceph::storages(node) {
+                    marks.push((
+                        Element::Need(node.name().clone(), Purpose::Storage(id.clone())),
+                        state,
+                    ));
+                }
             }
         }
         _ => {}

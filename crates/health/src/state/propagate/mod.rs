@@ -52,6 +52,8 @@ pub struct Problem<'a> {
     /// The needs that it leaves without a path or a server.
     pub lost_needs: Vec<(&'a NodeName, &'a Need)>,
     pub hurt: Vec<HurtGuest>,
+    /// Whether its cause has just ended, so that it should pass by itself.
+    pub is_recovering: bool,
     /// The nodes that suffer, unless the fault's element tells.
     pub nodes: BTreeSet<&'a NodeName>,
 }
@@ -107,6 +109,7 @@ impl Health<'_> {
             explains: BTreeSet::new(),
             lost_needs: Vec::new(),
             hurt: Vec::new(),
+            is_recovering: false,
             nodes: BTreeSet::new(),
         };
         let effect = Effect::of(&fault.kind);

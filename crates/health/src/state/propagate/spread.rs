@@ -1,6 +1,6 @@
 //! How far a fault reaches: where it shows, and what fails with it.
 
-use facts::name::IfaceName;
+use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use super::effect::Effect;
@@ -10,8 +10,8 @@ use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
 use crate::state::{Health, State, impact};
-use crate::topology::{Failures, Need, PathState, PortFailure};
-use crate::world::Bond;
+use crate::topology::{Failures, Need, PathState, PortFailure, SharedService};
+use crate::world::{Bond, ceph};
 
 impl Health<'_> {
     pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Problem<'h>) {
@@ -19,6 +19,20 @@ impl Health<'_> {
             Kind::Link(fault) => self.spread_link(fault, effect, problem),
             Kind::Setting(fault) => self.spread_setting(fault, effect, problem),
             Kind::Storage(fault) => self.spread_storage(fault, problem),
+            Kind::Ceph(fault) => self.spread_ceph(fault, problem),
+
+            Kind::Ha(HaFault::Service { node, .. }) => problem.nodes.extend(node),
+            // The node can neither start a guest nor keep its HA lock.
+            Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
+            Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
+            Kind::Qdevice(_) => {
+                problem.explains.insert(Element::Qdevice);
+                if let Some(host) = self.world.host_of(SharedService::Qdevice)
+                    && self.world.node(&host).is_none()
+                {
+                    problem.shows_at = [Element::Node(host)].into();
+                }
+            }
         }
     }
 
@@ -168,6 +182,65 @@ impl Health<'_> {
             return Element::Need(name.clone(), Purpose::Gateway);
         }
         self.world.server_or_need(name, need)
+    }
+
+    fn spread_ceph<'h>(&'h self, fault: &'h CephFault, problem: &mut Problem<'h>) {
+        let world = &self.world;
+        let public = |node: &NodeName| Element::Need(node.clone(), Purpose::CephPublic);
+        match fault {
+            CephFault::DaemonsDown(down) => {
+                let network = match down.monitors.is_empty() {
+                    true => Purpose::CephCluster,
+                    false => Purpose::CephPublic,
+                };
+                problem.shows_at = [ceph::need_of_host(&problem.fault.at, network)].into();
+            }
+            CephFault::Blocked { hosts, .. } => {
+                let needs = hosts
+                    .iter()
+                    .map(|host| ceph::need_of_host(host, Purpose::CephCluster));
+                problem.shows_at = needs.collect();
+                problem.explains.clone_from(&problem.shows_at);
+            }
+            CephFault::Unanswered { nodes, .. } => {
+                // If half of the nodes are gone, they took the monitors' quorum with them.
+                let mut causes = Vec::from_iter(world.cluster.nodes.keys());
+                causes.retain(|name| world.node(name).is_none());
+                if causes.len() < world.nodes.len() {
+                    causes = Vec::from_iter(nodes);
+                }
+                problem.shows_at = causes.iter().copied().map(public).collect();
+                problem.explains = causes.into_iter().chain(nodes).map(public).collect();
+            }
+            CephFault::Complains { .. } => {}
+        }
+
+        // An outage that has only partly ended, such as one of two lost nodes, is still an outage.
+        let involved = problem.shows_at.iter().filter_map(Element::node);
+        problem
+            .nodes
+            .extend(involved.filter_map(|name| Some(&world.cluster.nodes.get(name)?.name)));
+        if !problem.nodes.is_empty()
+            && problem
+                .nodes
+                .iter()
+                .all(|name| world.has_returned_to_ceph(name, ceph::RETURNS_MS))
+        {
+            problem.severity = Severity::Info;
+            problem.is_recovering = true;
+            problem.explains.clear();
+        } else if fault.stops_io() {
+            // Ceph can have clients that no node reports.
+            problem.severity = Severity::Critical;
+            for node in &world.nodes {
+                for id in ceph::storages(node) {
+                    problem.explains.insert(Element::Need(
+                        node.name().clone(),
+                        Purpose::Storage(id.clone()),
+                    ));
+                }
+            }
+        }
     }
 
     /// Adds what stops together with an interface.

@@ -57,6 +57,9 @@ fn finding(problem: Problem<'_>) -> Finding {
         let lost = problem.lost_needs.iter().map(|(_, need)| *need);
         text = text.and(&Damage(lost.collect()).describe());
     }
+    if problem.is_recovering {
+        text = text.and("the node or its network has just come back");
+    }
     text.hurt = problem.hurt;
 
     let mut found = Finding::new(problem.severity, fault.at.clone(), text)
@@ -67,6 +70,8 @@ fn finding(problem: Problem<'_>) -> Finding {
         .delay(fault.delay())
         .remedy_in_steps(words.fix)
         .undo(words.undo);
+    // The nodes take turns to ask Ceph.
+    found.is_over_by_any = matches!(fault.kind, Kind::Ceph(_));
     if problem.severity == Severity::Info {
         found = found.counts_elsewhere(GatePolicy::Note);
     }

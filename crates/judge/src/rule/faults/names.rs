@@ -2,7 +2,7 @@
 
 use crate::rule_spec::*;
 use health::fault::*;
-use health::state::Problem;
+use health::state::{Problem, Severity};
 
 /// Something in use has fewer or worse paths, which matters for work on any other node.
 pub(in crate::rule) const REDUNDANCY: Rule = Rule {
@@ -66,6 +66,44 @@ const TEST: Rule = Rule {
     ..CABLING
 };
 
+/// The gate reads the same facts itself, or no action depends on them.
+const UNGATED: Rule = Rule {
+    gate: GateEffect::Ignore,
+    acceptable: false,
+    ..REDUNDANCY
+};
+/// The same, and planned work never predicts it.
+const OUTAGE: Rule = Rule {
+    maintenance: InMaintenance::NeverExpected,
+    ..UNGATED
+};
+const HA: Rule = Rule {
+    input: RuleInput::Quorate,
+    ..OUTAGE
+};
+const HA_SETTING: Rule = Rule {
+    input: RuleInput::Quorate,
+    ..UNGATED
+};
+const VOTE: Rule = Rule {
+    gate: counts(
+        ReasonKind::Redundancy,
+        GatePolicy::Warn(When::Always),
+        GatePolicy::Warn(When::Always),
+    ),
+    ..UNGATED
+};
+/// A shutdown needs pmxcfs to stop or move the guests.
+const PMXCFS: Rule = Rule {
+    urgency: Urgency::AtOnce,
+    gate: counts(
+        ReasonKind::NodeUnwell,
+        GatePolicy::Warn(When::Always),
+        GatePolicy::Block(When::Always),
+    ),
+    ..OUTAGE
+};
+
 const fn counts(kind: ReasonKind, on_target: GatePolicy, elsewhere: GatePolicy) -> GateEffect {
     GateEffect::Counts {
         kind,
@@ -110,6 +148,15 @@ rules! {
     SWITCH_CONTRADICTED: "switch-contradicted", CABLING, "the cabling matches collector.toml again";
     FRAME_TESTS_STOPPED: "frame-tests-stopped", TEST, "frame tests are no longer stopped";
     STORAGE_INACTIVE: "storage-inactive", STORAGE, "it is active again (or no longer needed)";
+
+    CEPH_UNAVAILABLE: "ceph-unavailable", OUTAGE, "it is available again";
+    CEPH_DAEMONS_DOWN: "ceph-daemons-down", UNGATED, "no Ceph daemon is down any more";
+    CEPH_ERROR: "ceph-error", OUTAGE, "it reports no error any more";
+    HA_NO_MASTER: "ha-no-master", HA, "it has a master again";
+    HA_SERVICE_ERROR: "ha-service-error", HA, "the HA error is gone";
+    HA_DISARMED: "ha-disarmed", HA_SETTING, "it is armed again";
+    PMXCFS_FAILED: "pmxcfs-failed", PMXCFS, "it was restarted";
+    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", VOTE, "it votes again";
 }
 
 /// Returns the name under which a problem is reported. `None` if it only shows as a state.
@@ -146,5 +193,25 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
         // A backup server can sleep between jobs.
         Kind::Storage(_) if problem.lost_needs.is_empty() => return None,
         Kind::Storage(_) => STORAGE_INACTIVE,
+
+        Kind::Ceph(fault) => match fault {
+            CephFault::DaemonsDown(_) => CEPH_DAEMONS_DOWN,
+            CephFault::Blocked { .. } | CephFault::Unanswered { .. } => CEPH_UNAVAILABLE,
+            // Ceph warns during each recovery, and `ceph health` is the place for that.
+            CephFault::Complains { .. } if problem.severity == Severity::Info => return None,
+            CephFault::Complains { .. } => CEPH_ERROR,
+        },
+        Kind::Ha(fault) => match fault {
+            HaFault::NoMaster => HA_NO_MASTER,
+            HaFault::Disarmed => HA_DISARMED,
+            HaFault::Service {
+                state: Stuck::InError,
+                ..
+            } => HA_SERVICE_ERROR,
+            // The service waits for its node, whose absence is the news.
+            HaFault::Service { .. } => return None,
+            HaFault::PmxcfsFailed { .. } => PMXCFS_FAILED,
+        },
+        Kind::Qdevice(_) => QDEVICE_NOT_VOTING,
     })
 }

@@ -1,11 +1,8 @@
 //! The rules about the HA stack.
 
 pub mod ha_cannot_recover;
-pub mod ha_disarmed;
 pub mod ha_lrm_lost_lock;
 pub mod ha_lrm_silent;
 pub mod ha_maintenance_lasting;
-pub mod ha_no_master;
-pub mod ha_service_error;
 pub mod ha_watchdog_expiring;
 pub mod migration_failing;

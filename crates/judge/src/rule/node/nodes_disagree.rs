@@ -3,7 +3,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::storage::ceph_view::RETURNS_MS;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name::enumerated;
@@ -11,6 +10,7 @@ use facts::name_list::listed;
 use health::cluster::FreshNode;
 use health::cluster::witness::{Dispute, Topic};
 use health::element::Element;
+use health::world::ceph::RETURNS_MS;
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "nodes-disagree",
@@ -87,7 +87,6 @@ fn topic_name(topic: Topic) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::RULE;
-    use crate::rule::ha::ha_no_master;
     use crate::testing::{ClusterFixture, value};
     use expect_test::expect;
     use facts::report::NodeReport;
@@ -104,7 +103,7 @@ mod tests {
         with_ha(&mut fixture);
         fixture.edit("pve-02", without_master);
         expect!["warning the cluster: pve-02 contradicts the other nodes: about HA (pve-01, pve-03 against pve-02)"].assert_eq(&fixture.sentences(RULE));
-        assert!(fixture.found(ha_no_master::RULE).is_empty());
+        assert!(fixture.found(crate::rule::faults::HA_NO_MASTER).is_empty());
         fixture.connection("pve-02", ConnectionState::Revoked);
         assert!(fixture.found(RULE).is_empty());
     }
@@ -118,7 +117,10 @@ mod tests {
             "warning the cluster: the nodes contradict each other: about HA (pve-01 against pve-02)"
         ]
         .assert_eq(&fixture.sentences(RULE));
-        assert_eq!(fixture.found(ha_no_master::RULE), ["critical the cluster"]);
+        assert_eq!(
+            fixture.found(crate::rule::faults::HA_NO_MASTER),
+            ["critical the cluster"]
+        );
     }
 
     #[test]

@@ -4,9 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::storage::ceph_view::{
-    ceph_report_of, daemon_host, daemon_symptom, has_recently_returned,
-};
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::ceph::DaemonKind;
@@ -16,7 +13,7 @@ use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::world::ceph::faults;
+use health::world::ceph::{faults, need_of_host};
 
 pub const RULE: RuleId = RuleId::new(&Rule {
     name: "ceph-heartbeats-slow",
@@ -49,14 +46,15 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 
     let mut slow = SlowHeartbeats::default();
     for (heartbeat, witnesses) in faults(&nodes, |ceph| ceph.slow_heartbeats.clone()) {
-        let ceph = ceph_report_of(&nodes, &witnesses);
-        let hosts = heartbeat
-            .osds
-            .map(|id| daemon_host(scene, ceph, &DaemonKind::Osd, &id.to_string()));
+        let hosts = heartbeat.osds.map(|id| {
+            scene
+                .world()
+                .ceph_host(&witnesses, &DaemonKind::Osd, &id.to_string())
+        });
         let is_aftermath = hosts
             .iter()
             .flat_map(Element::nodes)
-            .any(|node| has_recently_returned(scene, node, AFTERMATH_MS));
+            .any(|node| scene.world().has_returned_to_ceph(node, AFTERMATH_MS));
         if is_aftermath {
             continue;
         }
@@ -101,7 +99,7 @@ fn slow_heartbeats_finding(scene: &Scene<'_>, slow: &SlowHeartbeats<'_>) -> Find
     for host in &suspects {
         for network in &slow.networks {
             let card = card_in_network(scene, host, network);
-            symptoms.push(card.unwrap_or_else(|| daemon_symptom(host, network.clone())));
+            symptoms.push(card.unwrap_or_else(|| need_of_host(host, network.clone())));
         }
     }
 

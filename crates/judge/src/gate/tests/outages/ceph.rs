@@ -4,7 +4,6 @@ use crate::gate::tests::{expect, reboot, request};
 use crate::gate::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_questions};
 use crate::network_testing::{ClusterFixture, alarms, pull, value};
 use crate::rule::boot::boot_at_risk;
-use crate::rule::storage::ceph_daemons_down;
 use crate::rule::storage::ceph_testing::{stop, with_ceph};
 use crate::testing::name;
 use facts::ceph::{DaemonKind, LocalCeph, OkToStop};
@@ -62,7 +61,10 @@ fn routed_mesh_fails_after_an_upgrade_while_all_links_are_up() {
     fixture.reboot("pve-03").advance_s(301);
     assert!(alarms(&fixture).is_empty());
     stop(&mut fixture, &[], &[4, 5]);
-    assert_eq!(fixture.found(ceph_daemons_down::RULE), ["warning pve-03"]);
+    assert_eq!(
+        fixture.found(crate::rule::faults::CEPH_DAEMONS_DOWN),
+        ["warning pve-03"]
+    );
 }
 
 /// Returns a cluster in which pve-03 knows its own daemons, which all run, and then has `change`.

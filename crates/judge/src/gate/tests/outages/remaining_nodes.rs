@@ -145,7 +145,7 @@ fn pmxcfs_left_the_cluster_after_a_database_error_days_ago() {
     check(
         fixture.advance_s(3 * 86_400),
         Answer::NoGo,
-        rule::corosync::pmxcfs_failed::RULE,
+        crate::rule::faults::PMXCFS_FAILED,
     );
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Warn);
     check_healthy(fixture.log("pve-02", "kernel", "Linux version 6.14.8-2-pve"));
@@ -424,6 +424,6 @@ fn firewall_kept_a_new_qdevice_from_voting() {
     check(
         &fixture,
         Answer::NoGo,
-        rule::corosync::corosync_qdevice_not_voting::RULE,
+        crate::rule::faults::QDEVICE_NOT_VOTING,
     );
 }

@@ -1,6 +1,8 @@
 //! Tables of facts, and the faults that they show.
 
 mod bonds;
+mod ceph;
+mod ha;
 mod ports;
 mod settings;
 mod storages;

@@ -1,7 +1,6 @@
 //! Storages that are down.
 
 use expect_test::expect;
-use facts::report::Facts as _;
 
 use crate::network_testing::*;
 use crate::rule::faults::*;

@@ -1,0 +1,76 @@
+//! The faults of Ceph.
+
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
+
+use crate::delay::Delay;
+use crate::element::Element;
+use crate::world::ceph::RETURNS_MS;
+
+/// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
+/// a restart is not reported.
+const RESTARTS_MS: u64 = 50_000;
+/// Nodes take turns to ask Ceph, 30 s apart at most. The last one's timeout comes within this time,
+/// so that a lost quorum is critical from the first message.
+const TURN_MS: u64 = 35_000;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CephFault {
+    DaemonsDown(DownDaemons),
+    /// Placement groups have too few OSDs, because those of these hosts are down.
+    Blocked {
+        groups: u64,
+        hosts: BTreeSet<Element>,
+    },
+    /// The monitors answer none of these nodes. Without a quorum they cannot report that themselves.
+    Unanswered {
+        nodes: Vec<NodeName>,
+        answers_others: bool,
+    },
+    /// Ceph's own health checks, without the usual ones. It can also give no reason.
+    Complains {
+        checks: Vec<Complaint>,
+        is_error: bool,
+    },
+}
+
+/// The daemons of one host that are down.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DownDaemons {
+    pub monitors: BTreeSet<String>,
+    pub osds: BTreeSet<u32>,
+    /// Whether Ceph has stopped waiting for one of the OSDs.
+    pub is_out: bool,
+    /// Whether `noout` is set, which announces work such as an upgrade.
+    pub is_announced: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Complaint {
+    pub name: String,
+    pub message: String,
+    /// Whether Ceph then accepts no writes at all.
+    pub stops_writes: bool,
+}
+
+impl CephFault {
+    /// Whether the disks of guests hang.
+    pub fn stops_io(&self) -> bool {
+        match self {
+            Self::DaemonsDown(_) => false,
+            Self::Blocked { .. } => true,
+            Self::Unanswered { answers_others, .. } => !answers_others,
+            Self::Complains { checks, .. } => checks.iter().any(|check| check.stops_writes),
+        }
+    }
+
+    pub(super) fn delay(&self) -> Delay {
+        match self {
+            Self::DaemonsDown(down) if down.is_announced => Delay::timer(RETURNS_MS),
+            Self::Unanswered { .. } => Delay::timer(TURN_MS),
+            Self::Complains { .. } if self.stops_io() => Delay::SPREAD,
+            _ => Delay::timer(RESTARTS_MS),
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! A QDevice that casts no vote. The cluster looks complete, but has fewer votes.
+
+use facts::name::NodeName;
+
+use crate::delay::Delay;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct QdeviceFault {
+    /// The nodes on which corosync-qdevice does not run.
+    pub stopped: Vec<NodeName>,
+    /// The nodes on which it runs, and gets no vote.
+    pub unheard: Vec<NodeName>,
+    pub votes_for_others: bool,
+    /// Whether no node gets the vote, although a partition deserves it.
+    pub is_server_down: bool,
+    pub server: Option<String>,
+    /// The time that corosync needs to drop a failed node.
+    pub reforming_ms: u64,
+}
+
+impl QdeviceFault {
+    /// If the QDevice fails with its host, its loss is noticed before the node's.
+    pub(super) fn delay(&self) -> Delay {
+        Delay::SPREAD.after_timer(self.reforming_ms)
+    }
+}

@@ -1,0 +1,55 @@
+//! The words for HA and pmxcfs.
+
+use std::fmt;
+
+use facts::name::enumerated;
+use facts::shell;
+
+use super::Words;
+use crate::element::Element;
+use crate::fault::{HaFault, Stuck};
+
+pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
+    match kind {
+        HaFault::NoMaster => Words::new("no HA manager leads the cluster", "guests are not recovered when a node fails")
+            .in_short("no master")
+            .seen("manager_status is no longer updated")
+            .fix("`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master."),
+        HaFault::Disarmed => Words::new("HA is disarmed", "no guest is recovered when a node fails")
+            .in_short("disarmed")
+            .seen("manager_status: disarm")
+            .fix("`ha-manager crm-command arm-ha`")
+            .undo("`ha-manager crm-command disarm-ha freeze`"),
+        HaFault::Service { state: Stuck::InError, node } => {
+            let place = node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+            let disable = shell!("ha-manager set {} --state disabled", at);
+            Words::new(format!("HA has given up on {at}{place}"), "it is in state error, and is not restarted or moved any more")
+                .seen(format!("manager_status: {at} error"))
+                .fix(format!(
+                    "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then \
+                     `{disable}` and `{}`.",
+                    shell!("ha-manager set {} --state started", at)
+                ))
+                .undo(format!("`{disable}` leaves it stopped."))
+        }
+        HaFault::Service { state, .. } => Words::new(format!("{at} is {state}"), ""),
+        HaFault::PmxcfsFailed { line } => Words::new(format!("{at} has failed, and accepts no changes"), line)
+            .seen(line)
+            .fix(format!(
+                "On {}, check the disk: `df /var/lib/pve-cluster` and `journalctl -k -p err`. Free space if it is full.",
+                enumerated(at.nodes())
+            ))
+            .fix("Run `systemctl restart pve-cluster`. Guests and corosync keep running."),
+    }
+}
+
+impl fmt::Display for Stuck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Frozen => "frozen",
+            Self::InError => "in error",
+            Self::AwaitsFence => "waiting for a fence",
+            Self::AwaitsNode => "waiting for a node",
+        })
+    }
+}
