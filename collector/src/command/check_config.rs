@@ -5,7 +5,7 @@ use super::ConfigArg;
 use crate::config::Config;
 use crate::exit::{note, print};
 use crate::identity::Identities;
-use judge::rule::quorate::collector_config::unmatched_route;
+use health::words::unmatched_route;
 
 /// Checks the configuration
 #[derive(Debug, clap::Args)]
@@ -58,8 +58,8 @@ fn warn_about_routes(config: &Config) {
         let found = unmatched_route(&pattern);
         note(format!(
             "warning: {}. {}",
-            found.text,
-            found.remedy.join(" ")
+            found.headline,
+            found.fix.join(" ")
         ));
     }
 }

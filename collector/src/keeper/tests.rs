@@ -467,7 +467,7 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
     let incidents = harness.view().incidents;
     assert!(
         incidents
-            .about(quorate::agent_problem::RULE, &subject)
+            .about(judge::rule::faults::AGENT_PROBLEM, &subject)
             .is_some()
     );
 }
@@ -508,7 +508,7 @@ fn newer_agents_stay_connected_and_get_one_finding() {
     let found = harness.view().found;
     let rules = found.iter().map(|finding| finding.rule);
     let own = rules.filter(|rule| rule.input == judge::rule::RuleInput::Monitoring);
-    assert_eq!(Vec::from_iter(own), [quorate::collector_upkeep::RULE]);
+    assert_eq!(Vec::from_iter(own), [judge::rule::faults::COLLECTOR_UPKEEP]);
 }
 
 #[test]

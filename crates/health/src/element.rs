@@ -83,6 +83,8 @@ pub enum CollectorPart {
     Version,
     /// The files, tokens and backups that a person must renew.
     Renewals,
+    /// The code that finds faults.
+    Diagnosis,
 }
 
 impl fmt::Display for CollectorPart {
@@ -95,6 +97,7 @@ impl fmt::Display for CollectorPart {
             Self::Receiver(name) => write!(f, "receiver {name}"),
             Self::Version => f.write_str("the collector's version"),
             Self::Renewals => f.write_str("renewals"),
+            Self::Diagnosis => f.write_str("the diagnosis"),
         }
     }
 }

@@ -166,3 +166,9 @@ pub fn finding_of(rule: RuleId, severity: Severity, subject: Element, headline: 
     found.rule = rule;
     found
 }
+
+pub fn disk_errors(fixture: &mut ClusterFixture, node: &str, times: u32) {
+    for _ in 0..times {
+        fixture.log(node, "kernel", "I/O error, dev sda, sector 2048");
+    }
+}

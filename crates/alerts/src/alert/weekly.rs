@@ -9,8 +9,6 @@ use jiff::{Timestamp, ToSpan as _};
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, Incident};
-use judge::rule::node::node_kernel_errors;
-use judge::rule::quorate::collector_upkeep;
 use judge::text::Text;
 
 /// The hour on Monday at which the message is sent, in the collector's local time.
@@ -77,7 +75,10 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
         if incident.is_weak_point() {
             let is_new = incident.opened_unix_ms() >= week.since_unix_ms;
             // Upkeep has its own lines. A container can choose the text of a kernel error.
-            let left_out = [collector_upkeep::RULE, node_kernel_errors::RULE];
+            let left_out = [
+                judge::rule::faults::COLLECTOR_UPKEEP,
+                judge::rule::faults::KERNEL_ERRORS,
+            ];
             if incident.is_open() && is_new && !left_out.contains(&incident.lead.rule) {
                 weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
             }
@@ -117,7 +118,7 @@ fn ended_without_alert(incident: &Incident<'_>, week: &Week) -> bool {
 fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
     let mut reminders = Vec::new();
     for found in input.findings {
-        if found.rule == collector_upkeep::RULE {
+        if found.rule == judge::rule::faults::COLLECTOR_UPKEEP {
             reminders.extend(found.remedy.iter().cloned());
         }
     }

@@ -49,6 +49,7 @@ use facts::name::{IfaceName, NodeId, NodeName};
 use facts::network::signal::Signal;
 use facts::power::PowerState;
 use facts::report::{Fact, Facts, Family, NodeReport};
+use facts::tasks::Task;
 
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
 pub const MAX_NODES: usize = 256;
@@ -267,7 +268,20 @@ impl<'a> FreshNode<'a> {
             .journal()
             .into_iter()
             .flat_map(|journal| &journal.symptoms);
-        all.filter(|symptom| symptom.until.is_none_or(|until| self.age_ms(until) < 0))
+        all.filter(|symptom| self.is_recent(symptom))
+    }
+
+    pub(crate) fn is_recent(&self, symptom: &Symptom) -> bool {
+        symptom.until.is_none_or(|until| self.age_ms(until) < 0)
+    }
+
+    /// Returns the tasks that are listed as running, except those whose process is known to be dead.
+    pub fn running_tasks(&self) -> impl Iterator<Item = &Task> {
+        self.tasks()
+            .into_iter()
+            .flat_map(|tasks| &tasks.running)
+            .filter(|running| running.alive != Some(false))
+            .map(|running| &running.task)
     }
 
     /// Returns the fact of this kind if it is fresh.

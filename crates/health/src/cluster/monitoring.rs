@@ -42,6 +42,26 @@ pub struct AgentRecord {
     pub earlier_report: Option<Timestamp>,
 }
 
+impl AgentRecord {
+    pub(crate) fn has_fault(&self) -> bool {
+        self.rival.is_some()
+            || self.reused_event.is_some()
+            || self.is_unanswered
+            || self.other_cluster_name.is_some()
+            || !self.unreadable.is_empty()
+            || self.unexpected_families() > 0
+            || self.lost_events > 0
+    }
+
+    /// Counts the unknown families, unless the agent is newer and can be expected to have some.
+    pub(crate) fn unexpected_families(&self) -> u32 {
+        match self.newer_version {
+            Some(_) => 0,
+            None => self.unknown_families,
+        }
+    }
+}
+
 /// A collector that an agent takes for the one in charge of its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RivalCollector {

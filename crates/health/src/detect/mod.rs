@@ -5,6 +5,8 @@
 mod bond;
 mod ceph;
 mod ha;
+mod host;
+mod own;
 mod port;
 mod qdevice;
 mod setting;
@@ -26,6 +28,8 @@ pub(crate) const ALL: &[Detector] = &[
     ("Ceph", ceph::detect),
     ("HA", ha::detect),
     ("the QDevice", qdevice::detect),
+    ("hosts", host::detect),
+    ("Quorate itself", own::detect),
 ];
 
 pub(crate) fn faults(world: &World<'_>, detectors: &[Detector]) -> Vec<Fault> {

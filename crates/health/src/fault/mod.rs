@@ -5,7 +5,9 @@
 
 mod ceph;
 mod ha;
+mod host;
 mod link;
+mod own;
 mod qdevice;
 mod setting;
 mod storage;
@@ -18,7 +20,9 @@ use crate::element::Element;
 
 pub use ceph::*;
 pub use ha::*;
+pub use host::*;
 pub use link::*;
+pub use own::*;
 pub use qdevice::*;
 pub use setting::*;
 pub use storage::*;
@@ -40,6 +44,8 @@ pub enum Kind {
     Ceph(CephFault),
     Ha(HaFault),
     Qdevice(QdeviceFault),
+    Host(HostFault),
+    Own(OwnFault),
 }
 
 impl Fault {
@@ -85,6 +91,8 @@ impl Fault {
             Kind::Ceph(fault) => fault.delay(),
             Kind::Ha(fault) => fault.delay(),
             Kind::Qdevice(fault) => fault.delay(),
+            Kind::Host(fault) => fault.delay(),
+            Kind::Own(fault) => fault.delay(),
             Kind::Link(fault) => fault.delay(),
         }
     }

@@ -1,7 +1,6 @@
-//! Whether a node can be trusted: the symptoms in its journal, and the mishaps of its record that
-//! were its own.
+//! Whether a node can be trusted: the mishaps of its record that were its own.
 
-use facts::journal::{Certainty, Mishap, RECORD_DAYS, Record, RecordEntry, Symptom, SymptomKind};
+use facts::journal::{Mishap, RECORD_DAYS, Record, RecordEntry};
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use jiff::{SignedDuration, Timestamp};
@@ -11,31 +10,6 @@ use crate::cluster::FreshNode;
 
 /// Nodes notice one event this far apart: a fence follows the loss of quorum by a minute.
 const SAME_EVENT: SignedDuration = SignedDuration::from_mins(3);
-
-/// Whether the symptom makes its node count as degraded. An isolated one does not.
-pub fn degrades(symptom: &Symptom) -> bool {
-    symptom.certainty != Certainty::Isolated
-}
-
-/// Returns a clause for display: `pve-02 has disk errors`.
-pub fn describe(node: &NodeName, symptom: &Symptom) -> String {
-    let daemon = symptom.daemon.map_or("a daemon", |daemon| daemon.name());
-    match (symptom.kind, &symptom.card) {
-        (SymptomKind::MachineCheck, _) => format!("{node} has a hardware fault"),
-        (SymptomKind::StorageFailure, _) => format!("a disk or file system of {node} failed"),
-        (SymptomKind::StorageErrors, _) => format!("{node} has disk errors"),
-        (SymptomKind::KernelFault, _) => format!("the kernel of {node} faults or locks up"),
-        (SymptomKind::CorrectedErrors, _) => format!("{node} corrects memory or CPU errors"),
-        (SymptomKind::OutOfMemory, _) => format!("{node} ran out of memory"),
-        (SymptomKind::HungTasks, _) => format!("processes hang on {node}"),
-        (SymptomKind::DaemonDead, _) => format!("{daemon} is dead on {node}"),
-        (SymptomKind::DaemonCrash, _) => format!("{daemon} crashed on {node}"),
-        (SymptomKind::ProcessCrashes, _) => format!("a process named {daemon} crashed on {node}"),
-        (SymptomKind::CardErrors, Some(port)) => format!("{port} of {node} has driver errors"),
-        (SymptomKind::CardErrors, None) => format!("a network card of {node} has driver errors"),
-        (SymptomKind::OtherErrors, _) => format!("the kernel of {node} logs errors"),
-    }
-}
 
 impl Health<'_> {
     /// Returns the node's own mishaps of the last 30 days, oldest first, if their kind came more than

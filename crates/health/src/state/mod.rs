@@ -7,14 +7,14 @@ mod ceph;
 mod guest;
 mod ha;
 mod harm;
-pub mod host;
+mod host;
 pub mod impact;
 mod interface;
 pub mod knet;
 pub mod mac;
 mod measures;
 mod membership;
-pub mod monitoring;
+mod monitoring;
 mod need;
 pub mod port;
 pub mod proof;
@@ -133,7 +133,7 @@ impl<'a> Health<'a> {
             Element::CephCluster => self.ceph_status(),
             Element::Ceph(_) => self.ceph_part_status(element),
 
-            Element::Agent(name) => self.agent_status(name),
+            Element::Agent(name) => self.on_node(name, |_| Status::new(State::Working, "reports")),
             Element::Collector(part) => self.collector_status(part),
         }
     }
@@ -249,7 +249,7 @@ impl<'a> Health<'a> {
     }
 }
 
-/// Judges a node that reports by its power state, and by the symptoms in its journal.
+/// Judges a node that reports by its power state.
 fn reporting_node_status(node: &FreshNode<'_>) -> Status {
     let name = node.name();
     let returned_ms = node.node.past.last_return.map(|back| back.at_ms);
@@ -258,14 +258,7 @@ fn reporting_node_status(node: &FreshNode<'_>) -> Status {
         Some(PowerState::ShuttingDown) => (State::Degraded, "is shutting down", None),
         _ => (State::Working, "reports", returned_ms),
     };
-    let mut status =
-        Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms);
-
-    if let Some(symptom) = node.symptoms().find(|symptom| host::degrades(symptom)) {
-        let words = host::describe(name, symptom);
-        status.include(Status::seen(State::Degraded, node, Family::Journal, words));
-    }
-    status
+    Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms)
 }
 
 fn clock_status(node: &FreshNode<'_>) -> Status {
@@ -275,7 +268,7 @@ fn clock_status(node: &FreshNode<'_>) -> Status {
 
     let (state, words) = match time.synchronised {
         Some(true) => (State::Working, "it is synchronised"),
-        Some(false) => (State::Broken, "it is not synchronised"),
+        Some(false) => return Status::without_evidence(),
         None => (State::Unknown, "no time service reports on it"),
     };
     Status::seen(state, node, Family::Time, words)

@@ -2,12 +2,17 @@
 
 mod ceph;
 mod ha;
+mod host;
 mod link;
+mod own;
 mod qdevice;
 mod setting;
 mod storage;
 
 use crate::fault::{Fault, Kind};
+
+pub use host::symptom;
+pub use own::unmatched_route;
 
 /// Everything that a person reads about one fault.
 #[derive(Debug, Default)]
@@ -31,6 +36,8 @@ pub fn describe(fault: &Fault) -> Words {
         Kind::Ceph(kind) => ceph::describe(&fault.at, kind),
         Kind::Ha(kind) => ha::describe(&fault.at, kind),
         Kind::Qdevice(kind) => qdevice::describe(kind),
+        Kind::Host(kind) => host::describe(&fault.at, kind),
+        Kind::Own(kind) => own::describe(&fault.at, kind),
         Kind::Link(kind) => link::describe(&fault.at, kind),
     }
 }

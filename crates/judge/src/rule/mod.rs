@@ -6,17 +6,14 @@
 
 pub mod faults;
 mod outage;
-mod tasks;
 
 // The rules, by subject.
 pub mod boot;
 pub mod corosync;
 pub mod ha;
 pub mod link;
-pub mod maintenance;
 pub mod network;
 pub mod node;
-pub mod quorate;
 pub mod storage;
 
 use serde::{Deserialize, Deserializer};
@@ -175,14 +172,6 @@ macro_rules! registry {
 }
 
 registry! {
-    Cluster(maintenance::node_in_maintenance),
-    Cluster(maintenance::switch_in_maintenance),
-    Cluster(maintenance::lease_overdue),
-    Cluster(maintenance::lease_withdrawn),
-    Cluster(maintenance::lease_overridden),
-    Cluster(maintenance::lease_broken),
-    Cluster(maintenance::lease_node_revoked),
-    Cluster(node::node_key_copied),
     Cluster(network::switch_down),
     Node(link::port_changed),
     Cluster(link::port_down),
@@ -217,13 +206,10 @@ registry! {
     Cluster(corosync::corosync_one_way_link),
     Cluster(corosync::corosync_expected_lowered),
     Cluster(corosync::corosync_retransmits),
-    Cluster(node::node_failing),
-    Cluster(node::node_kernel_errors),
     Cluster(node::node_unreliable),
     Cluster(node::node_overloaded),
     Cluster(node::services_unstable),
     Cluster(corosync::corosync_slow_reforming),
-    Cluster(corosync::corosync_config_drift),
     Cluster(node::nodes_disagree),
     Cluster(corosync::corosync_would_not_rejoin),
     Cluster(corosync::corosync_rejoin_risk),
@@ -243,17 +229,9 @@ registry! {
     Node(boot::boot_at_risk),
     Node(boot::boot_weak_point),
     Cluster(node::node_clock_skew),
-    Cluster(node::node_clock_unsynchronised),
-    Cluster(node::node_certificate),
     Cluster(node::node_versions_differ),
     Cluster(node::dependency_inside),
     Cluster(corosync::corosync_even_votes),
-    Cluster(quorate::collector_store),
-    Cluster(quorate::collector_member),
-    Cluster(quorate::collector_config),
-    Cluster(quorate::collector_receiver),
-    Cluster(quorate::collector_upkeep),
-    Cluster(quorate::agent_problem),
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use facts::journal::{Digest, Journal, Symptom};
 use facts::name::NodeName;
 use facts::past::Boot;
-use health::state::host;
+use health::words;
 
 use super::clock::MINUTE;
 use super::outage::Outage;
@@ -32,7 +32,7 @@ impl Analysis<'_> {
             symptoms.retain(|symptom| symptom.until >= Some(self.question.begins()));
 
             for symptom in symptoms.iter().take(MAX_SYMPTOMS) {
-                let text = format!("{}: {}", host::describe(name, symptom), symptom.quote);
+                let text = format!("{}: {}", words::symptom(name, symptom), symptom.quote);
                 lines.push(Line::new(text).foreign());
             }
         }

@@ -1,6 +1,7 @@
 //! What each kind of fault does to its own element.
 
 use facts::ceph::DaemonKind;
+use facts::journal::Certainty;
 
 use crate::element::Element;
 use crate::fault::*;
@@ -58,6 +59,23 @@ impl Effect {
             Kind::Ha(_) => Self::Breaks,
             Kind::Qdevice(fault) if fault.votes_for_others => Self::Impairs,
             Kind::Qdevice(_) => Self::Breaks,
+
+            Kind::Host(fault) => match fault {
+                HostFault::Fails { first, .. } if first.certainty == Certainty::Isolated => {
+                    Self::Harmless
+                }
+                HostFault::Fails { .. } | HostFault::Drifted(_) => Self::Impairs,
+                HostFault::Unsynchronised { .. } => Self::Breaks,
+                HostFault::Expires(_) => Self::Latent,
+            },
+            Kind::Own(fault) => match fault {
+                OwnFault::Agent(_)
+                | OwnFault::Departed
+                | OwnFault::Outdated(_)
+                | OwnFault::Renewals(_) => Self::Minor,
+                OwnFault::KeyCopied => Self::Impairs,
+                _ => Self::Breaks,
+            },
         }
     }
 

@@ -25,6 +25,13 @@ impl Health<'_> {
             // The node can neither start a guest nor keep its HA lock.
             Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
+            Kind::Host(_) => {}
+            Kind::Own(fault) => {
+                problem.shows_at.clear();
+                if fault.endangers_alerts() {
+                    problem.severity = Severity::Critical;
+                }
+            }
             Kind::Qdevice(_) => {
                 problem.explains.insert(Element::Qdevice);
                 if let Some(host) = self.world.host_of(SharedService::Qdevice)

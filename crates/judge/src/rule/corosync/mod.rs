@@ -4,7 +4,6 @@ mod blame;
 pub(super) mod lowered_votes;
 pub(super) mod rejoin;
 
-pub mod corosync_config_drift;
 pub mod corosync_even_votes;
 pub mod corosync_expected_lowered;
 pub mod corosync_latency;

@@ -162,7 +162,6 @@ mod tests {
     use super::RULE;
     use crate::finding::Severity;
     use crate::rule::findings_of;
-    use crate::rule::maintenance::node_in_maintenance;
     use crate::testing::{ClusterFixture, finding_of, known, name};
     use expect_test::expect;
     use facts::power::{Power, PowerState};
@@ -179,7 +178,7 @@ mod tests {
         });
         let node = Element::Node(name("pve-02"));
         let plan = finding_of(
-            node_in_maintenance::RULE,
+            crate::rule::faults::NODE_IN_MAINTENANCE,
             Severity::Info,
             node.clone(),
             "a plan",

@@ -1,9 +1,11 @@
 //! Presents the faults of the diagnosis as findings, for the incidents and the gate.
 
+mod maintenance;
 mod names;
 
 use std::collections::BTreeSet;
 
+use super::corosync::rejoin::rejoin_risks;
 use super::link::port_down::is_direct_cable;
 use super::network::stack::Damage;
 use super::with_rule_defaults;
@@ -11,7 +13,7 @@ use crate::finding::{Finding, Severity};
 use crate::rule_spec::GatePolicy;
 use crate::scene::Scene;
 use crate::text::Text;
-use health::fault::{Fault, Kind, LinkFault};
+use health::fault::{Fault, HostFault, Kind, LinkFault};
 use health::state::Problem;
 use health::words;
 
@@ -20,7 +22,7 @@ pub use names::*;
 /// Returns a finding for each fault that has a name. If several show one thing, the first counts.
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let health = scene.health();
-    let (mut found, mut known) = (Vec::new(), BTreeSet::new());
+    let (mut found, mut known) = (maintenance::evaluate(scene), BTreeSet::new());
     for fault in health.faults() {
         let problem = health.problem(fault);
         if let Some(rule) = rule_of(&problem)
@@ -44,6 +46,13 @@ fn has_better_finding(fault: &Fault, scene: &Scene<'_>) -> bool {
         Kind::Link(kind @ LinkFault::LacksPorts(_)) => {
             let ports = kind.ports();
             !ports.is_empty() && ports.iter().all(|port| is_direct_cable(&node, port))
+        }
+        // A bad file is the reason why corosync did not reload it.
+        Kind::Host(HostFault::Drifted(_)) => {
+            let risks = rejoin_risks(scene);
+            risks
+                .iter()
+                .any(|risk| risk.is_certain && risk.node == node.name())
         }
         _ => false,
     }
@@ -104,6 +113,7 @@ fn extent(kind: &Kind) -> Option<u32> {
             u32::try_from(count.working).ok()
         }
         Kind::Link(LinkFault::LacpSplit { partners, .. }) => u32::try_from(partners.len()).ok(),
+        Kind::Host(HostFault::Fails { first, .. }) => Some(first.kind as u32),
         _ => None,
     }
 }

@@ -1,6 +1,7 @@
 //! The name under which each kind of fault is reported, and how it counts in alerts and verdicts.
 
 use crate::rule_spec::*;
+use facts::journal::Certainty;
 use health::fault::*;
 use health::state::{Problem, Severity};
 
@@ -104,6 +105,65 @@ const PMXCFS: Rule = Rule {
     ..OUTAGE
 };
 
+const NOTED: Rule = Rule {
+    gate: GateEffect::Note(ReasonKind::Fault),
+    ..UNGATED
+};
+const UNWELL: Rule = Rule {
+    gate: counts(
+        ReasonKind::NodeUnwell,
+        GatePolicy::Note,
+        GatePolicy::Warn(When::NodeIsNeeded),
+    ),
+    ..REDUNDANCY
+};
+/// The lines are too few, or too easy to forge, for an alert.
+const SUSPECT: Rule = Rule {
+    urgency: Urgency::WeakPoint,
+    ..UNWELL
+};
+/// At a restart corosync reads the file, while its peers keep their running configuration.
+const DRIFT: Rule = Rule {
+    gate: counts(
+        ReasonKind::ConfigDiffers,
+        GatePolicy::Warn(When::NodeRestarts),
+        GatePolicy::Warn(When::NodeRestarts),
+    ),
+    ..UNGATED
+};
+
+const OWN: Rule = Rule {
+    input: RuleInput::Monitoring,
+    ..OUTAGE
+};
+const UPKEEP: Rule = Rule {
+    urgency: Urgency::WeakPoint,
+    ..OWN
+};
+/// Every verdict uses the node's reports, which may be forged.
+const FORGERY: Rule = Rule {
+    input: RuleInput::Identities,
+    gate: counts(
+        ReasonKind::Fault,
+        GatePolicy::Warn(When::Always),
+        GatePolicy::Warn(When::Always),
+    ),
+    ..OUTAGE
+};
+
+const LEASE: Rule = Rule {
+    input: RuleInput::Leases,
+    ..OUTAGE
+};
+const PLAN: Rule = Rule {
+    maintenance: InMaintenance::Plan,
+    ..LEASE
+};
+const ENDED_LEASE: Rule = Rule {
+    gate: GateEffect::Note(ReasonKind::Fault),
+    ..LEASE
+};
+
 const fn counts(kind: ReasonKind, on_target: GatePolicy, elsewhere: GatePolicy) -> GateEffect {
     GateEffect::Counts {
         kind,
@@ -157,6 +217,29 @@ rules! {
     HA_DISARMED: "ha-disarmed", HA_SETTING, "it is armed again";
     PMXCFS_FAILED: "pmxcfs-failed", PMXCFS, "it was restarted";
     QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", VOTE, "it votes again";
+
+    NODE_FAILING: "node-failing", UNWELL, "the node's journal no longer shows the errors";
+    KERNEL_ERRORS: "node-kernel-errors", SUSPECT, "the kernel no longer logs the errors";
+    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", NOTED, "it is synchronised again";
+    CERTIFICATE: "node-certificate", UNGATED, "the certificate was renewed";
+    CONFIG_DRIFT: "corosync-config-drift", DRIFT, "corosync.conf is the same as on the others again";
+
+    KEY_COPIED: "node-key-copied", FORGERY, "its key was revoked, or the second machine has stopped using it";
+    AGENT_PROBLEM: "agent-problem", UPKEEP, "it is in order again";
+    COLLECTOR_STORE: "collector-store", OWN, "it works again";
+    COLLECTOR_MEMBER: "collector-member", OWN, "it is no longer missing";
+    COLLECTOR_CONFIG: "collector-config", OWN, "it is in order again";
+    COLLECTOR_RECEIVER: "collector-receiver", OWN, "deliveries stopped failing";
+    COLLECTOR_UPKEEP: "collector-upkeep", UPKEEP, "nothing is due any more";
+    COLLECTOR_BUG: "collector-bug", OWN, "it works again";
+
+    NODE_IN_MAINTENANCE: "node-in-maintenance", PLAN, "the maintenance ended";
+    SWITCH_IN_MAINTENANCE: "switch-in-maintenance", PLAN, "the maintenance ended";
+    LEASE_OVERDUE: "lease-overdue", PLAN, "the overdue maintenance ended";
+    LEASE_WITHDRAWN: "lease-withdrawn", LEASE, "the withdrawn maintenance ended";
+    LEASE_OVERRIDDEN: "lease-overridden", LEASE, "the forced maintenance ended";
+    LEASE_NODE_REVOKED: "lease-node-revoked", LEASE, "the maintenance of the revoked node ended";
+    LEASE_BROKEN: "lease-broken", ENDED_LEASE, "the warning about `maintenance break` expired";
 }
 
 /// Returns the name under which a problem is reported. `None` if it only shows as a state.
@@ -213,5 +296,23 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
             HaFault::PmxcfsFailed { .. } => PMXCFS_FAILED,
         },
         Kind::Qdevice(_) => QDEVICE_NOT_VOTING,
+
+        Kind::Host(fault) => match fault {
+            HostFault::Fails { first, .. } if first.certainty == Certainty::Certain => NODE_FAILING,
+            HostFault::Fails { .. } => KERNEL_ERRORS,
+            HostFault::Unsynchronised { .. } => CLOCK_UNSYNCHRONISED,
+            HostFault::Expires(_) => CERTIFICATE,
+            HostFault::Drifted(_) => CONFIG_DRIFT,
+        },
+        Kind::Own(fault) => match fault {
+            OwnFault::KeyCopied => KEY_COPIED,
+            OwnFault::Agent(_) | OwnFault::Departed => AGENT_PROBLEM,
+            OwnFault::StoreFails { .. } => COLLECTOR_STORE,
+            OwnFault::MemberDown => COLLECTOR_MEMBER,
+            OwnFault::ReloadFailed | OwnFault::RouteUnmatched(_) => COLLECTOR_CONFIG,
+            OwnFault::Receiver(_) => COLLECTOR_RECEIVER,
+            OwnFault::Outdated(_) | OwnFault::Renewals(_) => COLLECTOR_UPKEEP,
+            OwnFault::Panicked { .. } => COLLECTOR_BUG,
+        },
     })
 }

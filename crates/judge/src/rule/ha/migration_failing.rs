@@ -2,7 +2,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::NodeThresholds;
-use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::guests::Guest;
@@ -134,7 +133,7 @@ fn moving_guests(node: &FreshNode<'_>, ha: &Ha) -> Vec<state::Guest> {
 /// Whether any migration, or a task of a moving guest, runs or has just ended. HA moves a few guests
 /// at a time, and the others wait for those.
 fn has_task_to_wait_for(node: &FreshNode<'_>, tasks: &Tasks, moving: &[state::Guest]) -> bool {
-    let mut current = Vec::from_iter(running_tasks(node));
+    let mut current = Vec::from_iter(node.running_tasks());
     for past in &tasks.ended {
         if past.ended.is_some_and(|at| node.age_ms(at) < HA_ROUND_MS) {
             current.push(&past.task);
@@ -158,7 +157,8 @@ fn repeated_migration_failure<'a>(
     }
 
     // One attempt can take long, and is no good news until it ends.
-    let is_retrying = running_tasks(node)
+    let is_retrying = node
+        .running_tasks()
         .any(|task| task.migrated_guest() == Some(guest.id) && task.is_retry_after(failed.ended));
     let is_recent = node.age_ms(failed.ended).saturating_abs() <= MAX_RETRY_PAUSE_MS;
     (is_retrying || is_recent).then_some(failed)

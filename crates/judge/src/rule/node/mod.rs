@@ -3,12 +3,7 @@
 pub mod cluster_out_of_sight;
 pub mod dependency_inside;
 pub mod late_history;
-pub mod node_certificate;
 pub mod node_clock_skew;
-pub mod node_clock_unsynchronised;
-pub mod node_failing;
-pub mod node_kernel_errors;
-pub mod node_key_copied;
 pub mod node_overloaded;
 pub mod node_shutdown_hangs;
 pub mod node_shutting_down;

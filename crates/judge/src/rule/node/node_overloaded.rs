@@ -5,7 +5,6 @@
 
 use crate::finding::{Finding, Severity};
 use crate::rule::Scene;
-use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::report::{Facts as _, Family};
@@ -50,7 +49,8 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 }
 
 fn runs_backup(node: &FreshNode<'_>) -> bool {
-    running_tasks(node).any(|task| task.kind == TaskKind::Backup)
+    node.running_tasks()
+        .any(|task| task.kind == TaskKind::Backup)
 }
 
 fn overload_finding(node: &FreshNode<'_>, detail: &str) -> Finding {

@@ -4,7 +4,6 @@
 use crate::finding::{Finding, Severity};
 use crate::lease::clock;
 use crate::rule::NodeThresholds;
-use crate::rule::tasks::running_tasks;
 use crate::rule_spec::*;
 use crate::text::Text;
 use facts::name_list::listed;
@@ -75,7 +74,7 @@ fn hung_shutdown_finding(node: &FreshNode<'_>) -> Option<Finding> {
 /// Returns how long a shutdown may make no progress, which depends on the node's running tasks.
 fn allowed_pause_ms(node: &FreshNode<'_>) -> i64 {
     let mut longest_ms = PAUSE_MS;
-    for task in running_tasks(node) {
+    for task in node.running_tasks() {
         if !task.kind.is_harmed_by_reboot() || node.age_ms(task.started) < WORKS_AFTER_MS {
             continue;
         }

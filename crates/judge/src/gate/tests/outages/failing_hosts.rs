@@ -2,8 +2,8 @@
 
 use crate::gate::Answer;
 use crate::gate::tests::{ordinary, reboot, with_service};
-use crate::rule::node::node_failing::tests::disk_errors;
 use crate::rule::node::node_unreliable::tests::twice;
+use crate::testing::disk_errors;
 use expect_test::expect;
 use facts::ha::ServiceState;
 use facts::ha_config::ShutdownPolicy;
@@ -64,11 +64,7 @@ fn segfaults_warn_without_an_alert() {
     }
 
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
-    assert!(
-        fixture
-            .found(crate::rule::node::node_failing::RULE)
-            .is_empty()
-    );
+    assert!(fixture.found(crate::rule::faults::NODE_FAILING).is_empty());
 }
 
 #[test]

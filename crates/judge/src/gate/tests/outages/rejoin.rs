@@ -103,11 +103,7 @@ fn edit_made_the_file_invalid_and_the_reload_failed() {
     fixture.edit_all(|_, report| start(report).rejection = Some(why.to_owned()));
     check_second(&fixture, Answer::NoGo, why);
     assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
-    assert!(
-        fixture
-            .found(rule::corosync::corosync_config_drift::RULE)
-            .is_empty()
-    );
+    assert!(fixture.found(crate::rule::faults::CONFIG_DRIFT).is_empty());
 }
 
 #[test]

@@ -410,7 +410,7 @@ fn clock_drifted_for_minutes_without_its_time_server() {
     );
     assert_eq!(
         fixture
-            .found(rule::node::node_clock_unsynchronised::RULE)
+            .found(crate::rule::faults::CLOCK_UNSYNCHRONISED)
             .len(),
         1
     );

@@ -3,6 +3,9 @@
 mod bonds;
 mod ceph;
 mod ha;
+mod hosts;
+mod leases;
+mod own;
 mod ports;
 mod settings;
 mod storages;

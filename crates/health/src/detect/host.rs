@@ -1,0 +1,215 @@
+//! The faults of a node as a machine: its journal, its clock, its certificates and its corosync.conf.
+
+use facts::corosync_conf::CorosyncConf;
+use facts::journal::{Certainty, Symptom, SymptomKind};
+use facts::report::{Facts as _, Family};
+use facts::tasks::TaskKind;
+
+use crate::cluster::{FreshNode, witness};
+use crate::element::Element;
+use crate::fault::{Difference, Drift, Fault, HostFault, Kind};
+use crate::world::World;
+
+/// The certificate that is the same on all nodes.
+const AUTHORITY: &str = "pve-root-ca.pem";
+const DAY_S: i64 = 86_400;
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    for node in &world.nodes {
+        if let Some((first, others)) = symptoms(world, node).split_first() {
+            let kind = HostFault::Fails {
+                first: first.clone(),
+                others: others.to_vec(),
+            };
+            faults.push(Fault::on_node(
+                node.name(),
+                Kind::Host(kind),
+                Family::Journal,
+            ));
+        }
+
+        if let Some(time) = node.time()
+            && time.synchronised == Some(false)
+        {
+            let lacks_server = time
+                .chrony
+                .as_ref()
+                .is_some_and(|chrony| chrony.server.is_none());
+            let kind = Kind::Host(HostFault::Unsynchronised { lacks_server });
+            let at = Element::Clock(node.name().clone());
+            faults.push(Fault::new(at, kind).seen_by([node.name()], Family::Time));
+        }
+    }
+
+    expiring_certificates(world, faults);
+
+    let inputs = [Family::Corosync, Family::CorosyncConf];
+    let cache = &world.cluster.cache;
+    faults.extend(cache.search("drift", &world.nodes, &inputs, (), || {
+        drifted_files(&world.nodes)
+    }));
+}
+
+/// Returns the node's symptoms, the most telling first.
+///
+/// A line about a disk or a hung task only starts a question. The present state answers it, where
+/// the node reports one.
+fn symptoms(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Symptom> {
+    let mut present = Vec::new();
+    for symptom in node
+        .journal()
+        .into_iter()
+        .flat_map(|journal| &journal.symptoms)
+    {
+        let is_recent = node.is_recent(symptom);
+        match symptom.kind {
+            SymptomKind::StorageFailure | SymptomKind::StorageErrors if !is_recent => {
+                // A pool that stays suspended logs nothing more.
+                if symptom.certainty == Certainty::Certain
+                    && lacks_local_storage(node) == Some(true)
+                {
+                    present.push(symptom.clone());
+                }
+            }
+            _ if !is_recent => {}
+            SymptomKind::HungTasks if is_stalled(world, node) == Some(false) => {
+                present.push(Symptom {
+                    certainty: Certainty::Isolated,
+                    ..symptom.clone()
+                });
+            }
+            _ => present.push(symptom.clone()),
+        }
+    }
+
+    present.sort_by_key(|symptom| (symptom.certainty, symptom.kind));
+    present
+}
+
+/// Whether a storage on the node's own disks is inactive.
+fn lacks_local_storage(node: &FreshNode<'_>) -> Option<bool> {
+    let storage = node.storage()?;
+    let inactive = storage.inactive.as_ref()?;
+    let mut configured = storage.configured.iter().flatten();
+    Some(configured.any(|config| inactive.contains(&config.id) && config.is_shared() != Some(true)))
+}
+
+/// Whether tasks still wait for the node's disks. Those of a running backup are expected to.
+fn is_stalled(world: &World<'_>, node: &FreshNode<'_>) -> Option<bool> {
+    let limit = world.thresholds.for_node(node.name()).io_pressure_percent();
+    let pressure = node.host().and_then(|host| host.pressure.as_ref());
+    let waits = pressure.map(|pressure| {
+        pressure.io_percent >= f64::from(limit)
+            && !node
+                .running_tasks()
+                .any(|task| task.kind == TaskKind::Backup)
+    });
+    waits.max(lacks_local_storage(node))
+}
+
+fn expiring_certificates(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut authority = None;
+    for node in &world.nodes {
+        let limit_s = i64::from(world.thresholds.for_node(node.name()).certificate_days()) * DAY_S;
+        let mut own = Vec::new();
+        for certificate in node.certificates().into_iter().flatten() {
+            let Some(expires) = certificate.expires else {
+                continue;
+            };
+            let left_s = expires.as_second() - world.now.unix_ms / 1_000;
+            if left_s >= limit_s {
+                continue;
+            }
+
+            let expiry = (certificate.name.clone(), left_s);
+            if certificate.name != AUTHORITY {
+                own.push(expiry);
+            } else if authority.is_none() {
+                let fault = Fault::new(
+                    Element::Cluster,
+                    Kind::Host(HostFault::Expires(vec![expiry])),
+                );
+                authority = Some(fault.seen_by([node.name()], Family::Certificates));
+            }
+        }
+
+        if !own.is_empty() {
+            faults.push(Fault::on_node(
+                node.name(),
+                Kind::Host(HostFault::Expires(own)),
+                Family::Certificates,
+            ));
+        }
+    }
+    faults.extend(authority);
+}
+
+/// Compares each node's corosync.conf with the cluster's copy, the majority's and the running version.
+fn drifted_files(nodes: &[FreshNode<'_>]) -> Vec<Fault> {
+    let majority = match witness::are_unanimous(nodes, Family::CorosyncConf) {
+        true => None,
+        false => majority_conf(nodes),
+    };
+
+    let mut faults = Vec::new();
+    for node in nodes {
+        let Some(files) = node.corosync_conf() else {
+            continue;
+        };
+        let Some(local) = &files.local else {
+            continue;
+        };
+
+        let mut drifts = Vec::new();
+        drifts.extend(difference(local, files.cluster.as_ref()).map(Drift::FromCluster));
+        drifts.extend(difference(local, majority).map(Drift::FromMajority));
+        if let Some(running) = node.corosync().and_then(|corosync| corosync.config_version)
+            && let Some(file) = local.totem.config_version
+            && running != file
+        {
+            drifts.push(Drift::NotLoaded { running, file });
+        }
+
+        if !drifts.is_empty() {
+            faults.push(Fault::on_node(
+                node.name(),
+                Kind::Host(HostFault::Drifted(drifts)),
+                Family::CorosyncConf,
+            ));
+        }
+    }
+    faults
+}
+
+/// Returns the corosync.conf that more than half of the nodes, and at least three, have.
+fn majority_conf<'a>(nodes: &'a [FreshNode<'_>]) -> Option<&'a CorosyncConf> {
+    let copies = witness::accounts(nodes, |node| node.corosync_conf()?.local.as_ref());
+    let all: usize = copies.iter().map(|copy| copy.witnesses.len()).sum();
+
+    let commonest = copies.first()?;
+    let count = commonest.witnesses.len();
+    (count >= 3 && count * 2 > all).then_some(commonest.value)
+}
+
+fn difference(own: &CorosyncConf, other: Option<&CorosyncConf>) -> Option<Difference> {
+    let other = other.filter(|other| *other != own)?;
+    if own.totem.config_version != other.totem.config_version {
+        return Some(Difference::Version {
+            own: own.totem.config_version,
+            other: other.totem.config_version,
+        });
+    }
+
+    let mut sections = Vec::new();
+    for (section, differs) in [
+        ("nodelist", own.nodes != other.nodes),
+        ("other sections", own.other != other.other),
+        ("quorum", own.quorum != other.quorum),
+        ("totem", own.totem != other.totem),
+    ] {
+        if differs {
+            sections.push(section);
+        }
+    }
+    Some(Difference::Sections(sections))
+}

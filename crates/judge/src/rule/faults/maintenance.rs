@@ -1,0 +1,186 @@
+//! Planned work, and what is wrong with it. The collector's record of a lease is the only evidence.
+
+use std::collections::BTreeSet;
+
+use super::names::*;
+use crate::finding::{Finding, Severity};
+use crate::lease::{Lease, LeaseState, LeasedSwitch};
+use crate::rule::network::switch_down::lost_with_ports;
+use crate::rule::outage::corosync_links_of;
+use crate::rule::with_rule_defaults;
+use crate::rule_spec::RuleId;
+use crate::scene::Scene;
+use facts::name::{NodeName, enumerated};
+use health::delay::Delay;
+use health::element::Element;
+
+/// How long a lease that was ended by force is reported. The list of leases keeps the record
+/// permanently.
+const BROKEN_FOR_MS: i64 = 600_000;
+
+enum Fault<'a> {
+    Overdue,
+    /// The work is no longer safe, so its nodes must stay up.
+    Withdrawn,
+    /// The lease was taken against this verdict.
+    Forced(&'a str),
+    /// A thief may have taken the lease. It keeps blocking, because the nodes may really be down.
+    Revoked(Vec<&'a NodeName>),
+    /// The lease was ended by force, and its holder may still be working.
+    Broken,
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let Some(leases) = scene.leases else {
+        return Vec::new();
+    };
+
+    let mut found = Vec::new();
+    if let Some(lease) = leases.current() {
+        if lease.expects_downtime() {
+            found.extend(plans(scene, lease));
+        }
+        for fault in faults_of(scene, lease) {
+            found.push(finding(scene, lease, fault));
+        }
+    }
+
+    if let Some(lease) = leases.over().next_back()
+        && lease.state == LeaseState::Broken
+        && scene.now.unix_ms.saturating_sub(lease.since_unix_ms) < BROKEN_FOR_MS
+    {
+        found.push(finding(scene, lease, Fault::Broken));
+    }
+    found
+}
+
+fn faults_of<'a>(scene: &Scene<'_>, lease: &'a Lease) -> Vec<Fault<'a>> {
+    let mut faults = Vec::new();
+    if lease.is_overdue && lease.state != LeaseState::Settled {
+        faults.push(Fault::Overdue);
+    }
+    if lease.state == LeaseState::Withdrawn {
+        faults.push(Fault::Withdrawn);
+    }
+    if let Some(verdict) = &lease.grant.overrode {
+        faults.push(Fault::Forced(&verdict.sentence));
+    }
+
+    let revoked = scene
+        .cluster
+        .identities
+        .revoked_since(&lease.grant.nodes, lease.began_unix_ms);
+    if !revoked.is_empty() {
+        faults.push(Fault::Revoked(revoked));
+    }
+    faults
+}
+
+fn finding(scene: &Scene<'_>, lease: &Lease, fault: Fault<'_>) -> Finding {
+    let names = lease.names();
+    let (rule, headline, detail, fix) = match fault {
+        Fault::Overdue => (
+            LEASE_OVERDUE,
+            format!("the maintenance of {names} takes longer than planned"),
+            "it blocks other maintenance",
+            format!(
+                "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
+                lease.break_command()
+            ),
+        ),
+        Fault::Withdrawn => (
+            LEASE_WITHDRAWN,
+            format!("it is no longer safe to take {names} down"),
+            lease.withdrawn_because.as_str(),
+            format!(
+                "Tell its owner now. Run `{}`, fix the problem, and begin again.",
+                lease.end_command()
+            ),
+        ),
+        Fault::Forced(verdict) => (
+            LEASE_OVERRIDDEN,
+            format!("maintenance of {names} was forced against the verdict"),
+            verdict,
+            format!(
+                "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
+                lease.end_command().words("--not-rebooted")
+            ),
+        ),
+        Fault::Revoked(nodes) => (
+            LEASE_NODE_REVOKED,
+            format!("{} was revoked during its maintenance", enumerated(nodes)),
+            "other maintenance stays blocked",
+            lease.break_advice(),
+        ),
+        Fault::Broken => (
+            LEASE_BROKEN,
+            format!("the maintenance of {names} was ended by force"),
+            "",
+            format!(
+                "Make sure that its owner has stopped working on {names}: others can begin maintenance now."
+            ),
+        ),
+    };
+
+    let mut found = Finding::new(
+        Severity::Warning,
+        Element::Cluster,
+        lease.describe(headline, detail),
+    )
+    .affects(&lease.grant.nodes)
+    .identified_by(u32::try_from(lease.number))
+    .remedy(fix);
+    // Work that is late still explains why its nodes are away.
+    if rule == LEASE_OVERDUE {
+        found = found.impact(lost_with_nodes(scene, &lease.grant.nodes));
+    }
+    of_record(rule, found)
+}
+
+/// Announces the work, with everything that it is expected to take down.
+fn plans(scene: &Scene<'_>, lease: &Lease) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for node in &lease.grant.nodes {
+        let text = lease.describe(format!("{node} is in maintenance"), "");
+        let plan = Finding::new(Severity::Info, Element::Node(node.clone()), text)
+            .impact(lost_with_nodes(scene, &[node.clone()].into()))
+            .remedy(
+                "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
+            );
+        found.push(of_record(NODE_IN_MAINTENANCE, plan));
+    }
+
+    if let Some(switch) = &lease.grant.switch {
+        let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
+        let plan = Finding::new(Severity::Info, lease.subject(), text)
+            .impact(lost_with_switch(scene, switch))
+            .remedy("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
+        found.push(of_record(SWITCH_IN_MAINTENANCE, plan));
+    }
+    found
+}
+
+/// A record is certain at once, and no fault explains it.
+fn of_record(rule: RuleId, found: Finding) -> Finding {
+    with_rule_defaults(rule, found.with_symptoms([]).delay(Delay::AT_ONCE))
+}
+
+fn lost_with_nodes(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> BTreeSet<Element> {
+    let mut lost = corosync_links_of(scene, nodes);
+    lost.extend(nodes.iter().cloned().map(Element::Node));
+    lost
+}
+
+/// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
+/// a silent node is never part of the plan.
+fn lost_with_switch(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Element> {
+    let mut lost = BTreeSet::from([Element::Switch(switch.name.clone())]);
+    for name in switch.nodes() {
+        let Some(node) = scene.node(name) else {
+            continue;
+        };
+        let ports = switch.ports.iter().filter(|(owner, _)| owner == name);
+        lost.extend(lost_with_ports(&node, ports.map(|(_, iface)| iface)));
+    }
+    lost
+}
