@@ -428,10 +428,7 @@ pub(crate) fn cluster_status(
             .collect(),
         incidents: incidents(view, request.with_closed_incidents, now),
         overview: request.with_overview.then(|| overview(&scene, &view.found)),
-        advice: match request.with_overview {
-            true => views::convert::advice(&scene, &view.found),
-            false => Vec::new(),
-        },
+
         newer_version: judge::version::NewerVersion::find(&scene).map(|newer| newer.notice()),
         pending_reset: pending_reset(view),
         unsaved_incident_updates: match ledger_error {

@@ -19,7 +19,6 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::AgentRecord;
 use health::cluster::ConnectionState;
-use judge::rule::quorate;
 use proto::v1;
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message as ToAgent;

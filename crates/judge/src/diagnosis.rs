@@ -14,14 +14,13 @@ use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use jiff::Timestamp;
 
-use crate::advice::{self, Advice, Review};
+use crate::advice::{self, Review};
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
 use crate::kind::Scope;
 use crate::merge;
 use crate::network::Overview;
-use crate::rule::corosync::{corosync_margin, corosync_single_link};
 use crate::rule::{self, GateEffect, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
@@ -103,7 +102,7 @@ pub struct UnreadNode {
 impl Diagnosis {
     pub fn new(scene: &Scene<'_>, background: Background) -> Self {
         let mut found = rule::findings(scene);
-        let review = Review::new(scene, &found);
+        let review = Review::new(scene);
         found.retain(|finding| !finding.is_settling);
         let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
         let conf = scene.world().nodelist();
@@ -133,7 +132,6 @@ impl Diagnosis {
                 Err(why) => not_checked.push(format!("single points of failure ({why})")),
             }
         }
-        entries.extend(review.advice.into_iter().map(Entry::of_advice));
         entries.extend(restart_entries(background.restarts));
 
         let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
@@ -213,14 +211,6 @@ impl Entry {
             other_subjects: Vec::new(),
             effects: Vec::new(),
             at: None,
-        }
-    }
-
-    fn of_advice(advice: Advice) -> Self {
-        let finding = Finding::new(Severity::Info, Element::Cluster, advice.text);
-        Self {
-            source: Some(advice.source),
-            ..Self::new(Section::WeakPoint, finding.remedy(advice.remedy))
         }
     }
 
@@ -418,10 +408,8 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
     };
 
     let rule = match risk.failures.first().map(|failure| &failure.part) {
-        Some(Element::Node(_)) if risk.rank == Rank::QuorumLostEverywhere => {
-            Some(corosync_margin::RULE)
-        }
-        Some(Element::Iface(..)) if !risk.networks.is_empty() => Some(corosync_single_link::RULE),
+        Some(Element::Node(_)) if risk.rank == Rank::QuorumLostEverywhere => Some(advice::MARGIN),
+        Some(Element::Iface(..)) if !risk.networks.is_empty() => Some(advice::SINGLE_LINK),
         _ => None,
     };
 
@@ -715,7 +703,7 @@ mod tests {
         let entry = diagnosis
             .entries
             .iter()
-            .find(|entry| entry.finding.rule == corosync_margin::RULE);
+            .find(|entry| entry.finding.rule == crate::advice::MARGIN);
         assert_eq!(entry.unwrap().severity(), Severity::Warning);
         expect![[r#"
             no node can fail without an outage: all 2 votes are needed. If node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve. Likewise for 1 similar failure. | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.

@@ -54,3 +54,10 @@ pub fn alarms(fixture: &ClusterFixture) -> String {
     });
     Vec::from_iter(lines).join("\n")
 }
+
+pub fn e1000e(fixture: &mut ClusterFixture, node: &str, port: &str, tso: Option<bool>) {
+    fixture.edit(node, |report| {
+        let card = link(report, port);
+        (card.driver, card.tso) = (Some("e1000e".to_owned()), tso);
+    });
+}

@@ -5241,26 +5241,9 @@ pub struct ClusterStatus {
     /// Set while HA is about to reset a node.
     #[prost(message, optional, tag = "21")]
     pub pending_reset: ::core::option::Option<PendingReset>,
-    /// Only set if the overview was requested.
-    #[prost(message, repeated, tag = "24")]
-    pub advice: ::prost::alloc::vec::Vec<Advice>,
     /// Set if nodes run a newer Proxmox VE than this Quorate knows. For people.
     #[prost(string, optional, tag = "25")]
     pub newer_version: ::core::option::Option<::prost::alloc::string::String>,
-}
-/// A recommendation of Proxmox that the cluster does not follow, and that no incident is about.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Advice {
-    #[prost(string, tag = "1")]
-    pub headline: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub detail: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub remedy: ::prost::alloc::string::String,
-    /// The address of the section in Proxmox's manual.
-    #[prost(string, tag = "4")]
-    pub source: ::prost::alloc::string::String,
 }
 /// A one-line summary of HA, Ceph or the QDevice.
 #[derive(serde::Serialize)]

@@ -150,7 +150,7 @@ impl Present {
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
                 .min(),
-            reforming_ms: fresh_nodes.iter().filter_map(membership_reform_ms).max(),
+            reforming_ms: fresh_nodes.iter().filter_map(FreshNode::reforming_ms).max(),
             config,
             ids,
             names,
@@ -414,12 +414,4 @@ fn has_qdevice(id: NodeId, reports: &[&Corosync]) -> bool {
         }
     }
     is_confirmed
-}
-
-/// Returns the sum of corosync's token and consensus timeouts on this node.
-fn membership_reform_ms(fresh: &FreshNode<'_>) -> Option<u64> {
-    let cmap = fresh.cmap()?;
-    let token = cmap.count("runtime.config.totem.token")?;
-    let consensus = cmap.count("runtime.config.totem.consensus")?;
-    Some(token.saturating_add(consensus))
 }

@@ -106,14 +106,19 @@ pub fn peers_that_miss<'a>(
     witness::is_fault(missing.len(), having).then_some(missing)
 }
 
+impl FreshNode<'_> {
+    /// Returns the sum of corosync's running token and consensus timeouts.
+    pub fn reforming_ms(&self) -> Option<u64> {
+        let token_ms = self.cmap()?.count("runtime.config.totem.token")?;
+        let consensus_ms = self.cmap()?.count("runtime.config.totem.consensus")?;
+        Some(token_ms.saturating_add(consensus_ms))
+    }
+}
+
 /// Returns the longest time that corosync needs to drop a failed node from the membership: the sum
 /// of the running token and consensus timeouts.
 pub fn reforming_ms(nodes: &[FreshNode<'_>]) -> u64 {
-    let times = witness::accounts(nodes, |node| {
-        let token_ms = node.cmap()?.count("runtime.config.totem.token")?;
-        let consensus_ms = node.cmap()?.count("runtime.config.totem.consensus")?;
-        Some(token_ms.saturating_add(consensus_ms))
-    });
+    let times = witness::accounts(nodes, FreshNode::reforming_ms);
 
     // A longer time delays alerts, so it needs a second witness.
     let mut longest_ms = times.iter().map(|time| time.value).min().unwrap_or(0);

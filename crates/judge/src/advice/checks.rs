@@ -1,34 +1,74 @@
 //! The check of each recommendation. `None` means that the facts do not tell.
 
 use core::net::IpAddr;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::LazyLock;
 
 use facts::corosync_conf::CorosyncConf;
+use facts::link::Link;
 use facts::logins::Login;
-use facts::name::NodeName;
+use facts::name::{LinkNumber, NodeName};
 use facts::name_list::listed;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::topology::{Failover, Graph, GraphNode, Need, Stack};
-
-use super::Outcome;
-use crate::rule::corosync::corosync_shared_path::preferred_link;
-use crate::text::Text;
+use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
+use health::world::membership::VoteMargin;
+use health::world::{Bond, World};
 
 const MIN_CEPH_MBPS: u32 = 10_000;
 
 /// The input of the checks.
 pub(super) struct Setup<'a> {
+    world: &'a World<'a>,
     /// The nodes that report.
     pub(super) nodes: &'a [FreshNode<'a>],
-    /// The corosync.conf that they agree on.
+    /// The corosync.conf that they agree on. It is empty if there is none.
     pub(super) conf: &'a CorosyncConf,
-    pub(super) graph: &'a Graph,
 }
 
-impl Setup<'_> {
+pub(super) enum Outcome {
+    Passed,
+    /// Without `nodes`, it is about the whole cluster. `values` are the names and numbers found.
+    Failed {
+        nodes: Vec<NodeName>,
+        values: String,
+    },
+    /// The advice does not apply, or another row names the same weakness.
+    Skipped,
+}
+
+impl Outcome {
+    /// Fails for these nodes, or passes if there are none.
+    fn on_nodes(nodes: Vec<NodeName>) -> Self {
+        if nodes.is_empty() {
+            return Self::Passed;
+        }
+        Self::Failed {
+            nodes,
+            values: String::new(),
+        }
+    }
+
+    fn failed(values: impl Into<String>) -> Self {
+        Self::Failed {
+            nodes: Vec::new(),
+            values: values.into(),
+        }
+    }
+}
+
+impl<'a> Setup<'a> {
+    pub(super) fn new(world: &'a World<'a>) -> Self {
+        static NO_CONF: LazyLock<CorosyncConf> = LazyLock::new(CorosyncConf::default);
+        Self {
+            world,
+            nodes: &world.nodes,
+            conf: world.nodelist().unwrap_or(&NO_CONF),
+        }
+    }
+
     /// Returns the nodes that fail a test. `None` if none does, but some cannot be tested.
     fn nodes_failing(
         &self,
@@ -47,7 +87,7 @@ impl Setup<'_> {
 
     /// Returns the node's part of the network graph, if that is current and complete.
     fn complete_graph_node(&self, node: &FreshNode<'_>) -> Option<&GraphNode> {
-        let paths = self.graph.nodes.get(node.name())?;
+        let paths = self.world.graph.nodes.get(node.name())?;
         (paths.is_current && paths.is_complete).then_some(paths)
     }
 
@@ -84,6 +124,25 @@ impl Setup<'_> {
     }
 }
 
+/// Returns the link that carries corosync's traffic while all links work: the one with the highest
+/// priority, and among those the lowest number. `None` in a mode that uses all links at once.
+fn preferred_link(conf: &CorosyncConf) -> Option<LinkNumber> {
+    if conf.totem.link_mode.as_deref().unwrap_or("passive") != "passive" {
+        return None;
+    }
+
+    let links = conf.nodes.first()?.addresses.keys().copied();
+    links.min_by_key(|link| std::cmp::Reverse(link_priority(conf, *link)))
+}
+
+fn link_priority(conf: &CorosyncConf, link: LinkNumber) -> u32 {
+    const DEFAULT: u32 = 1;
+
+    let sections = conf.totem.interfaces.iter().rev();
+    let mut own = sections.filter(|section| section.link.unwrap_or(0) == link);
+    own.find_map(|section| section.priority).unwrap_or(DEFAULT)
+}
+
 fn is_heavy_traffic(purpose: &Purpose) -> bool {
     purpose.is_guest_network() || purpose.is_storage() || *purpose == Purpose::CephCluster
 }
@@ -117,95 +176,115 @@ fn avoids_ports_of(need: &Need, link: &Need) -> Option<bool> {
     need.is_traced().then_some(true)
 }
 
-/// Fails the recommendation and names the `failing` nodes, or passes it if there are none.
-fn fail_on_nodes(failing: &[NodeName], headline: &str, why: &str, remedy: &'static str) -> Outcome {
-    if failing.is_empty() {
-        return Outcome::Passed;
+pub(super) fn has_spare_vote(setup: &Setup<'_>) -> Option<Outcome> {
+    // If a failure has used up the spare votes, that failure is the news.
+    let votes = VoteMargin::smallest(setup.nodes)?;
+    if votes.margin == 0 && votes.total >= votes.expected && votes.expected > 1 {
+        return Some(Outcome::failed(counted(votes.total, "vote")));
     }
 
-    let detail = format!("on {}; {why}", listed(failing));
-    Outcome::Failed(Text::new(headline, detail), remedy)
+    let voters = setup.conf.nodes.iter().filter(|node| node.votes != Some(0));
+    match voters.count() + usize::from(setup.conf.quorum.device.is_some()) {
+        3.. => Some(Outcome::Passed),
+        _ => Some(Outcome::Skipped),
+    }
 }
 
-/// Passes a recommendation that is followed. Skips it otherwise, because a rule reports that.
-fn pass_or_skip(is_followed: bool) -> Option<Outcome> {
-    Some(match is_followed {
-        true => Outcome::Passed,
-        false => Outcome::Skipped,
-    })
-}
+pub(super) fn breaks_ties(setup: &Setup<'_>) -> Option<Outcome> {
+    let (nodes, quorum) = (&setup.conf.nodes, &setup.conf.quorum);
+    if quorum.device.is_some() && nodes.len().is_multiple_of(2) {
+        return Some(Outcome::Passed);
+    }
 
-pub(super) fn has_three_votes(setup: &Setup<'_>) -> Option<Outcome> {
-    let conf = setup.conf;
-    let voters = conf.nodes.iter().filter(|node| node.votes != Some(0));
-    pass_or_skip(voters.count() + usize::from(conf.quorum.device.is_some()) >= 3)
-}
-
-pub(super) fn qdevice_breaks_ties(setup: &Setup<'_>) -> Option<Outcome> {
-    let conf = setup.conf;
-    pass_or_skip(conf.quorum.device.is_some() && conf.nodes.len().is_multiple_of(2))
+    // Two votes get the same advice for their lack of a spare one.
+    let votes: u64 = nodes
+        .iter()
+        .map(|node| u64::from(node.votes.unwrap_or(1)))
+        .sum();
+    let is_decided = quorum.device.is_some()
+        || quorum.two_node == Some(true)
+        || quorum.auto_tie_breaker == Some(true);
+    if is_decided || votes <= 2 || !votes.is_multiple_of(2) {
+        return Some(Outcome::Skipped);
+    }
+    Some(Outcome::failed(counted(votes, "vote")))
 }
 
 pub(super) fn qdevice_only_with_even_nodes(setup: &Setup<'_>) -> Option<Outcome> {
     let nodes = setup.conf.nodes.len();
-    if setup.conf.quorum.device.is_none() {
-        return Some(Outcome::Skipped);
-    }
-    if nodes.is_multiple_of(2) {
-        return Some(Outcome::Passed);
-    }
+    Some(match setup.conf.quorum.device {
+        None => Outcome::Skipped,
+        Some(_) if nodes.is_multiple_of(2) => Outcome::Passed,
+        Some(_) => Outcome::failed(counted(nodes, "node")),
+    })
+}
 
-    let text = Text::new(
-        format!("the cluster has a QDevice and an odd number of nodes ({nodes})"),
-        "as Proxmox VE sets it up, no node can fail while the QDevice is down",
-    );
-    let remedy = "Remove it with `pvecm qdevice remove` while all nodes are up.";
-    Some(Outcome::Failed(text, remedy))
+pub(super) fn qdevice_is_outside(setup: &Setup<'_>) -> Option<Outcome> {
+    match setup.conf.quorum.device {
+        Some(_) => Some(runs_outside(setup, SharedService::Qdevice)),
+        None => Some(Outcome::Skipped),
+    }
+}
+
+pub(super) fn collector_is_outside(setup: &Setup<'_>) -> Option<Outcome> {
+    Some(runs_outside(setup, SharedService::Collector))
+}
+
+/// Never passes: a service can run in a guest that no node recognises.
+fn runs_outside(setup: &Setup<'_>, service: SharedService) -> Outcome {
+    match setup.world.host_of(service) {
+        Some(node) if setup.world.node(&node).is_some() => Outcome::on_nodes(vec![node]),
+        _ => Outcome::Skipped,
+    }
 }
 
 pub(super) fn uses_knet_transport(setup: &Setup<'_>) -> Option<Outcome> {
-    let transport = setup.conf.totem.transport.as_deref().unwrap_or("knet");
-    if transport == "knet" {
-        return Some(Outcome::Passed);
-    }
-
-    let text = Text::new(
-        "corosync does not use the knet transport",
-        "the older transports have no encryption and no second link",
-    );
-    let remedy = "Plan an outage of quorum, with HA off: all nodes must restart corosync together. \
-                  Then remove `transport` from /etc/pve/corosync.conf, and raise config_version.";
-    Some(Outcome::Failed(text, remedy))
+    Some(match setup.conf.totem.transport.as_deref() {
+        None | Some("knet") => Outcome::Passed,
+        Some(transport) => Outcome::failed(transport),
+    })
 }
 
 pub(super) fn ring_addresses_are_ips(setup: &Setup<'_>) -> Option<Outcome> {
-    let nodes = setup.conf.nodes.iter();
-    let mut addresses = nodes.flat_map(|node| node.addresses.values());
-    let Some(name) = addresses.find(|address| address.parse::<IpAddr>().is_err()) else {
-        return Some(Outcome::Passed);
-    };
-
-    let text = Text::new(
-        "corosync.conf has host names instead of addresses",
-        format!("if the address of {name} changes in DNS or /etc/hosts, its link breaks"),
-    );
-    let remedy = "In /etc/pve/corosync.conf, replace each name in a `ringX_addr` with the address \
-                  that it has now, and raise config_version.";
-    Some(Outcome::Failed(text, remedy))
+    let mut addresses = setup
+        .conf
+        .nodes
+        .iter()
+        .flat_map(|node| node.addresses.values());
+    let name = addresses.find(|address| address.parse::<IpAddr>().is_err());
+    Some(name.map_or(Outcome::Passed, Outcome::failed))
 }
 
 pub(super) fn has_second_link(setup: &Setup<'_>) -> Option<Outcome> {
-    let mut nodes = setup.conf.nodes.iter();
-    pass_or_skip(nodes.all(|node| node.addresses.len() > 1))
+    let counts = setup.conf.nodes.iter().map(|node| node.addresses.len());
+    Some(match (counts.clone().min()?, counts.max()?) {
+        (2.., _) => Outcome::Passed,
+        (_, 1) => Outcome::failed(""),
+        _ => Outcome::Skipped,
+    })
 }
 
-pub(super) fn links_use_separate_ports(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn links_are_independent(setup: &Setup<'_>) -> Option<Outcome> {
+    if setup.conf.nodes.first()?.addresses.len() < 2 {
+        return Some(Outcome::Skipped);
+    }
+
     let failing = setup.nodes_failing(|node| {
         let links = setup.corosync_links(node)?;
+        let ports = links
+            .iter()
+            .flat_map(|link| link.stacks())
+            .flat_map(|stack| &stack.ports);
+        let switches =
+            BTreeSet::from_iter(ports.map(|port| setup.world.last_switch(node.name(), &port.name)));
+        if switches.len() == 1 && !switches.contains(&None) {
+            return Some(false);
+        }
+
         let (first, others) = links.split_first()?;
         any_yes(others.iter().map(|other| avoids_ports_of(other, first)))
     })?;
-    pass_or_skip(failing.is_empty())
+    Some(Outcome::on_nodes(failing))
 }
 
 /// Checks that each node has a corosync link whose ports carry no guest or storage traffic.
@@ -218,13 +297,7 @@ pub(super) fn has_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
                 .map(|link| setup.has_dedicated_ports(node, link)),
         )
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "every corosync link shares its ports with guests or storage",
-        "a full port delays corosync, and the node can drop out",
-        "Give corosync a link on a card of its own, and the highest `knet_link_priority`. \
-         1 Gbit/s is enough.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
 /// Returns the nodes on which the preferred link shares its ports with guests or storage.
@@ -238,14 +311,7 @@ pub(super) fn prefers_dedicated_link(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Skipped);
     }
 
-    let link = preferred_link(setup.conf)?;
-    Some(fail_on_nodes(
-        &nodes_with_shared_preferred_link(setup)?,
-        &format!("corosync prefers link {link}, which guests or storage also use"),
-        "a link without that traffic is only a fallback",
-        "In /etc/pve/corosync.conf, give the `interface` section of the quiet link the highest \
-         `knet_link_priority`, and raise config_version.",
-    ))
+    Some(Outcome::on_nodes(nodes_with_shared_preferred_link(setup)?))
 }
 
 pub(super) fn migration_avoids_preferred_link(setup: &Setup<'_>) -> Option<Outcome> {
@@ -259,39 +325,28 @@ pub(super) fn migration_avoids_preferred_link(setup: &Setup<'_>) -> Option<Outco
         let migration = own_network.or_else(|| paths.need(&Purpose::Management))?;
         avoids_ports_of(migration, setup.preferred_link(node)?)
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "migrations use the ports of the link that corosync prefers",
-        "a migration can fill them and delay corosync",
-        "Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, \
-         or give another link the highest `knet_link_priority`.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
-pub(super) fn switches_use_fast_lacp(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn bonds_fail_over_fast(setup: &Setup<'_>) -> Option<Outcome> {
     let failing = setup.nodes_failing(|node| {
         let links = setup.corosync_links(node)?;
         let stacks = links.iter().flat_map(|link| link.stacks());
-        all_yes(stacks.map(|stack| has_fast_lacp_partner(node, stack)))
+        all_yes(stacks.map(|stack| fails_over_fast(node, stack)))
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "a switch uses slow LACP on a bond that carries corosync",
-        "it needs 90 s to notice a dead port, and HA resets nodes after 60 s",
-        "Set the fast LACP rate (short timeout) on the switch's ports too.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
-/// Whether the switch asks for fast LACP, or there is no LACP. The node's own settings are left to
-/// the rule.
-fn has_fast_lacp_partner(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
+/// Whether both ends use fast LACP, or the stack has no bond that spreads its traffic.
+fn fails_over_fast(node: &FreshNode<'_>, stack: &Stack) -> Option<bool> {
     let Some(used) = stack.bond() else {
         return Some(true);
     };
     match used.failover {
         Failover::LacpFast => {}
         Failover::ActiveBackup => return Some(true),
-        Failover::LacpSlow | Failover::Broadcast | Failover::Blind => return None,
+        Failover::LacpSlow | Failover::Broadcast => return Some(false),
+        Failover::Blind => return Bond::find(node, &used.bond)?.mode.map(|_| false),
     }
 
     let bond = node.bonds()?.iter().find(|bond| bond.name == used.bond)?;
@@ -304,12 +359,7 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
         let mut stacks = links.iter().flat_map(|link| link.stacks());
         Some(stacks.any(|stack| !has_active_backup_bond(stack)))
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "corosync runs only over active-backup bonds",
-        "such a bond can stay on a port that has a link but passes nothing",
-        "Give corosync another link, on a port outside the bond.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
 fn has_active_backup_bond(stack: &Stack) -> bool {
@@ -318,24 +368,83 @@ fn has_active_backup_bond(stack: &Stack) -> bool {
         .is_some_and(|bond| bond.failover == Failover::ActiveBackup)
 }
 
-/// Passes if every node reports corosync's token and consensus timeouts. A rule judges their
-/// values.
-pub(super) fn totem_timeouts_are_known(setup: &Setup<'_>) -> Option<Outcome> {
+pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
+    let (mut slowest_ms, mut is_known) = (None, true);
     for node in setup.nodes {
-        let cmap = node.cmap()?;
-        cmap.count("runtime.config.totem.token")?;
-        cmap.count("runtime.config.totem.consensus")?;
+        let limit_ms = setup
+            .world
+            .thresholds
+            .for_node(node.name())
+            .reforming_warning_ms();
+        let time_ms = node.reforming_ms();
+        slowest_ms = slowest_ms.max(time_ms.filter(|ms| *ms > u64::from(limit_ms)));
+        is_known &= time_ms.is_some();
     }
-    Some(Outcome::Passed)
+
+    match slowest_ms {
+        Some(ms) => Some(Outcome::failed(format!(
+            "it needs {}.{} s",
+            ms / 1_000,
+            ms % 1_000 / 100
+        ))),
+        None => is_known.then_some(Outcome::Passed),
+    }
+}
+
+/// An e1000e with TCP segmentation offload can hang under load, and keeps its carrier meanwhile.
+pub(super) fn avoids_hanging_cards(setup: &Setup<'_>) -> Option<Outcome> {
+    let (mut nodes, mut cards) = (Vec::new(), BTreeSet::new());
+    for node in setup.nodes.iter().filter(|_| setup.conf.nodes.len() > 1) {
+        let needs = setup.world.graph.needs_of(node.name()).iter();
+        let rings =
+            Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
+        for card in node.links().into_iter().flatten() {
+            if card.can_hang_with_tso()
+                && card.tso == Some(true)
+                && !rings.is_empty()
+                && rings.iter().all(|ring| {
+                    ring.stacks()
+                        .any(|stack| fails_if_card_hangs(node, stack, card))
+                })
+            {
+                nodes.push(node.name().clone());
+                cards.insert(&card.name);
+            }
+        }
+    }
+
+    nodes.dedup();
+    if nodes.is_empty() {
+        return Some(Outcome::Passed);
+    }
+    Some(Outcome::Failed {
+        nodes,
+        values: listed(cards),
+    })
+}
+
+/// Whether the stack stops working if this card hangs.
+fn fails_if_card_hangs(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool {
+    // A bond that watches only the carrier keeps using a hung card.
+    let is_probed = node
+        .bonds()
+        .into_iter()
+        .flatten()
+        .any(|bond| Some(&bond.name) == card.master.as_ref() && bond.arp_polling_ms > Some(0));
+    let is_broadcast = stack
+        .bond()
+        .is_some_and(|bond| bond.failover == Failover::Broadcast);
+    let has_spare = stack.ports.len() > 1 && (is_probed || is_broadcast || stack.speaks_lacp());
+
+    !has_spare
+        && stack
+            .ports
+            .iter()
+            .any(|port| port.name == card.name && !port.is_standby)
 }
 
 pub(super) fn node_addresses_are_static(setup: &Setup<'_>) -> Option<Outcome> {
-    Some(fail_on_nodes(
-        &setup.nodes_failing(has_static_address)?,
-        "a node gets its own address dynamically",
-        "the other nodes lose it if the address changes",
-        "Enter the address in /etc/network/interfaces, with `static` instead of `dhcp` or `auto`.",
-    ))
+    Some(Outcome::on_nodes(setup.nodes_failing(has_static_address)?))
 }
 
 /// Whether the node's cluster address is static in its network files. `None` if they do not tell.
@@ -371,34 +480,29 @@ pub(super) fn ssh_logins_work(setup: &Setup<'_>) -> Option<Outcome> {
             Login::Fails(failure) => failure.kind.is_certain().then_some(false),
         }))
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "root's ssh login to another node fails",
-        "migration and replication need it",
-        "Log in from there with `ssh root@NODE` to see the error. `pvecm updatecerts` restores the keys.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
 pub(super) fn pve_versions_match(setup: &Setup<'_>) -> Option<Outcome> {
     let mut versions: BTreeMap<&str, Vec<&NodeName>> = BTreeMap::new();
     for node in setup.nodes {
-        let version = node.packages()?.manager_version.as_deref()?;
-        versions.entry(version).or_default().push(node.name());
+        if let Some(version) = node
+            .packages()
+            .and_then(|packages| packages.manager_version.as_deref())
+        {
+            versions.entry(version).or_default().push(node.name());
+        }
     }
     if versions.len() < 2 {
-        return Some(Outcome::Passed);
+        let known: usize = versions.values().map(Vec::len).sum();
+        return (known == setup.nodes.len()).then_some(Outcome::Passed);
     }
 
     let mut parts = Vec::new();
     for (version, nodes) in versions {
         parts.push(format!("{version} on {}", listed(nodes)));
     }
-    let headline = "the nodes have different versions of Proxmox VE";
-    let remedy = "Update the older nodes, one after the other.";
-    Some(Outcome::Failed(
-        Text::new(headline, parts.join("; ")),
-        remedy,
-    ))
+    Some(Outcome::failed(parts.join("; ")))
 }
 
 pub(super) fn has_three_ceph_monitors(setup: &Setup<'_>) -> Option<Outcome> {
@@ -413,12 +517,7 @@ pub(super) fn has_three_ceph_monitors(setup: &Setup<'_>) -> Option<Outcome> {
         return Some(Outcome::Passed);
     }
 
-    let text = Text::new(
-        format!("Ceph has only {}", counted(monitors, "monitor")),
-        "all its storage stops if one fails",
-    );
-    let remedy = "Run `pveceph mon create` on further nodes, until there are three.";
-    Some(Outcome::Failed(text, remedy))
+    Some(Outcome::failed(counted(monitors, "monitor")))
 }
 
 pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
@@ -436,12 +535,7 @@ pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
                 .map(|need| has_port_fast_enough_for_ceph(node, need)),
         )
     })?;
-    Some(fail_on_nodes(
-        &failing,
-        "Ceph's network is slower than 10 Gbit/s",
-        "a recovery can fill it, and the disks of guests then stall",
-        "Move Ceph to ports of at least 10 Gbit/s. Up to five nodes can be cabled to each other, without a switch.",
-    ))
+    Some(Outcome::on_nodes(failing))
 }
 
 fn has_port_fast_enough_for_ceph(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
@@ -463,14 +557,6 @@ pub(super) fn pool_min_size_is_safe(setup: &Setup<'_>) -> Option<Outcome> {
         .nodes
         .iter()
         .find_map(|node| node.ceph()?.pools.as_ref())?;
-    let Some(pool) = pools.iter().find(|pool| pool.min_size < 2) else {
-        return Some(Outcome::Passed);
-    };
-
-    let text = Text::new(
-        format!("Ceph's pool {} has a min_size of 1", pool.pool_name),
-        "it accepts writes with a single copy, which one failed disk destroys",
-    );
-    let remedy = "Give the pool three copies and a min_size of 2: `pveceph pool set POOL --size 3 --min_size 2`.";
-    Some(Outcome::Failed(text, remedy))
+    let pool = pools.iter().find(|pool| pool.min_size < 2);
+    Some(pool.map_or(Outcome::Passed, |pool| Outcome::failed(&pool.pool_name)))
 }

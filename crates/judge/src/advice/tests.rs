@@ -11,16 +11,18 @@ use super::*;
 use crate::diagnosis::{Background, Diagnosis, Section};
 use crate::finding::Severity;
 use crate::network_testing::{ACTIVE_BACKUP, STOCK, layout, separate, trunk};
+use crate::network_testing::{LACP, alarms, e1000e, hop, set_lookup, stock};
 use crate::rule;
 use crate::testing::{ClusterFixture, assert_short, name, value};
+use crate::testing::{iface, known};
+use health::topology::{Dependency, ServicePlace, SharedService};
 
 fn well_built() -> ClusterFixture {
     ClusterFixture::of_site("extends = 'simulated/demo'\nnodes = 5")
 }
 
 fn review(fixture: &ClusterFixture) -> Review {
-    let scene = fixture.scene();
-    Review::new(&scene, &rule::findings(&scene))
+    Review::new(&fixture.scene())
 }
 
 fn diagnose(fixture: &ClusterFixture) -> Diagnosis {
@@ -35,7 +37,7 @@ fn weak_points(fixture: &ClusterFixture) -> Vec<String> {
 
 fn advises(fixture: &ClusterFixture, words: &str) -> bool {
     let mut is_found = false;
-    for advice in review(fixture).advice {
+    for advice in findings(&fixture.scene()) {
         assert_short(&advice.text);
         is_found |= advice.text.headline.contains(words);
     }
@@ -94,19 +96,18 @@ fn stock_cluster_gets_at_most_five_lines() {
 
     let entries = diagnose(&fixture).entries;
     let mut sources = entries.iter().filter_map(|entry| entry.source.as_ref());
-    assert!(sources.any(|source| source.ends_with(REDUNDANCY)));
+    assert!(sources.any(|source| source.ends_with("#pvecm_redundancy")));
 }
 
 #[test]
-fn advice_is_no_finding_and_no_fault() {
+fn advice_is_no_fault() {
     let mut fixture = well_built();
-    let before = rule::findings(&fixture.scene());
     fixture.edit("pve-02", |report| {
         value(&mut report.packages).manager_version = Some("9.1.1".to_owned());
     });
 
     assert!(advises(&fixture, "different versions"));
-    assert_eq!(rule::findings(&fixture.scene()), before);
+    assert!(alarms(&fixture).is_empty());
     let diagnosis = diagnose(&fixture);
     assert!(diagnosis.entries.iter().any(|entry| entry.source.is_some()));
     assert_eq!(diagnosis.severity(), Severity::Info);
@@ -179,12 +180,12 @@ fn guests_on_the_only_link_are_advised_against() {
 fn shared_link_is_fine_only_as_a_fallback() {
     let mut fixture = separate();
     assert!(passes(&fixture, "corosync prefers a link"));
-    assert!(fixture.found(corosync_shared_path::RULE).is_empty());
+    assert!(!advises(&fixture, "shares its ports"));
 
     edit_conf(&mut fixture, |conf| {
         conf.totem.interfaces[1].priority = Some(20);
     });
-    assert!(advises(&fixture, "prefers link 1"));
+    assert!(advises(&fixture, "prefers a link"));
 }
 
 #[test]
@@ -254,6 +255,273 @@ fn ceph_needs_three_monitors_and_fast_ports() {
             link.speed_mbps = Some(1_000);
         }
     });
-    assert!(advises(&fixture, "only 2 monitors") && advises(&fixture, "10 Gbit/s"));
-    assert!(advises(&fixture, "pool rbd has a min_size of 1"));
+    assert!(advises(&fixture, "fewer than three monitors") && advises(&fixture, "10 Gbit/s"));
+    assert!(advises(&fixture, "has a min_size of 1"));
+}
+
+fn edited(mut fixture: ClusterFixture, change: impl FnOnce(&mut ClusterFixture)) -> ClusterFixture {
+    change(&mut fixture);
+    fixture
+}
+
+/// Checks the text of one piece of advice for each cluster. An empty one means that it is not given.
+#[track_caller]
+fn check<const N: usize>(name: &str, cases: [(ClusterFixture, &str); N]) {
+    let rule = crate::rule::named(name).unwrap();
+    for (index, (fixture, start)) in cases.iter().enumerate() {
+        let found = crate::rule::findings_of(rule, &fixture.scene());
+        match found.first() {
+            Some(found) => assert!(
+                !start.is_empty() && found.text.detail.starts_with(start),
+                "{index}: {}",
+                found.text
+            ),
+            None => assert!(start.is_empty(), "{index}: no advice"),
+        }
+    }
+}
+
+fn with_qdevice_at(host: &str) -> ClusterFixture {
+    edited(ClusterFixture::healthy(), |fixture| {
+        edit_conf(fixture, |conf| {
+            conf.quorum.device = Some(DeviceSection {
+                host: Some(host.to_owned()),
+                ..DeviceSection::default()
+            });
+        });
+    })
+}
+
+fn with_one_link(nodes: u32) -> ClusterFixture {
+    edited(ClusterFixture::with_nodes(nodes), |fixture| {
+        edit_conf(fixture, |conf| {
+            conf.nodes
+                .iter_mut()
+                .for_each(|node| drop(node.addresses.remove(&1)))
+        });
+        fixture.edit_all(|_, report| {
+            value(&mut report.corosync)
+                .links
+                .as_mut()
+                .unwrap()
+                .truncate(1)
+        });
+    })
+}
+
+#[test]
+fn votes() {
+    let nodes = ClusterFixture::with_nodes;
+    check(
+        "corosync-margin",
+        [(nodes(1), ""), (nodes(2), "2 votes"), (nodes(3), "")],
+    );
+    check(
+        "corosync-even-votes",
+        [
+            (nodes(8), "8 votes"),
+            (nodes(3), ""),
+            (with_qdevice_at("192.0.2.7"), ""),
+        ],
+    );
+}
+
+#[test]
+fn services_inside_the_cluster() {
+    let on = ServicePlace::Node(name("pve-01"));
+    let collector = edited(ClusterFixture::healthy(), |fixture| {
+        fixture.site.dependencies = vec![Dependency {
+            service: SharedService::Collector,
+            on,
+        }];
+    });
+    check(
+        "collector-inside",
+        [(collector, "on pve-01"), (ClusterFixture::healthy(), "")],
+    );
+    check(
+        "qdevice-inside",
+        [
+            (with_qdevice_at("10.0.0.3"), "on pve-03"),
+            (with_qdevice_at("192.0.2.7"), ""),
+            (ClusterFixture::healthy(), ""),
+        ],
+    );
+}
+
+#[test]
+fn links_that_fail_together() {
+    let three = || ClusterFixture::with_nodes(3);
+    let one_switch = edited(three(), |fixture| {
+        fixture.edit_all(|_, report| {
+            let seen = value(&mut report.lldp);
+            let chassis = seen[0].chassis.clone();
+            seen.iter_mut()
+                .for_each(|seen| seen.chassis = chassis.clone());
+        });
+    });
+    let one_bond = edited(three(), |fixture| {
+        fixture.edit("pve-02", |report| {
+            let links = value(&mut report.links);
+            let address = links[2].addresses.as_mut().unwrap().pop().unwrap();
+            links[4].addresses.as_mut().unwrap().push(address);
+            for peer in ["10.1.0.1", "10.1.0.3"] {
+                set_lookup(report, peer, hop("vmbr0", None));
+            }
+            for route in &mut value(&mut report.routes).table {
+                route.next_hops = vec![hop("vmbr0", None)];
+            }
+        });
+    });
+    let unknown_switches = edited(three(), |fixture| {
+        fixture.edit_all(|_, report| {
+            value(&mut report.lldp).retain(|seen| seen.interface == Some(iface("eno3")))
+        });
+        fixture.restart_collector();
+    });
+
+    check(
+        "corosync-links-together",
+        [
+            (three(), ""),
+            (one_switch, "on pve-01..03"),
+            (one_bond, "on pve-02;"),
+            (unknown_switches, ""),
+        ],
+    );
+    check(
+        "corosync-single-link",
+        [(three(), ""), (with_one_link(3), "if its network")],
+    );
+}
+
+#[test]
+fn bonds_below_corosync() {
+    let slow = edited(ClusterFixture::with_nodes(2), |fixture| {
+        fixture.edit("pve-01", |report| {
+            value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate =
+                Some(facts::bond::LacpRate::Slow)
+        });
+    });
+    let balanced = edited(with_one_link(2), |fixture| {
+        fixture.edit_all(|_, report| {
+            value(&mut report.bonds)[0].mode = Some(facts::bond::BondMode::BalanceRr)
+        });
+    });
+    check(
+        "corosync-over-bond",
+        [
+            (ClusterFixture::with_nodes(2), ""),
+            (slow, "on pve-01;"),
+            (balanced, "on pve-01, pve-02"),
+        ],
+    );
+}
+
+#[test]
+fn storage_beside_corosync() {
+    let with_storage = |fixture, server: &str| {
+        edited(fixture, |fixture| {
+            let text = format!("nfs: nas1\n\tserver {server}\n\texport /vm\n");
+            let configured = facts::parse::storage::parse(&text).unwrap().value;
+            fixture.edit_all(|_, report| {
+                value(&mut report.storage).configured = Some(configured.clone())
+            });
+        })
+    };
+    let three = || ClusterFixture::with_nodes(3);
+
+    check(
+        "corosync-prefers-shared-link",
+        [
+            (three(), ""),
+            (with_storage(three(), "10.0.0.200"), "on pve-01..03"),
+            (with_storage(three(), "192.0.2.1"), ""),
+        ],
+    );
+    check(
+        "corosync-shared-path",
+        [
+            (with_storage(three(), "10.0.0.200"), ""),
+            (
+                with_storage(with_one_link(3), "10.0.0.200"),
+                "on pve-01..03",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn old_token_coefficient() {
+    let runs_with = |token, consensus| {
+        edited(ClusterFixture::healthy(), |fixture| {
+            let keys = [("token", token), ("consensus", consensus)].map(|(key, ms)| {
+                (
+                    format!("runtime.config.totem.{key}"),
+                    facts::cmap::CmapValue::U32(ms),
+                )
+            });
+            fixture.edit("pve-01", |report| {
+                report.cmap = known(facts::cmap::Cmap::from_iter(keys))
+            });
+        })
+    };
+    check(
+        "corosync-slow-reforming",
+        [
+            (ClusterFixture::healthy(), ""),
+            (runs_with(6_900, 8_280), ""),
+            (runs_with(22_500, 27_000), "it needs 49.5 s"),
+        ],
+    );
+}
+
+#[test]
+fn cards_that_can_hang() {
+    let card = |fixture, port, tso| edited(fixture, |fixture| e1000e(fixture, "pve-02", port, tso));
+    check(
+        "link-offload-risky",
+        [
+            (card(stock(3), "nic0", Some(true)), "on pve-02; nic0"),
+            (
+                card(trunk(ACTIVE_BACKUP), "nic0", Some(true)),
+                "on pve-02; nic0",
+            ),
+            (card(stock(3), "nic0", Some(false)), ""),
+            (card(stock(3), "nic0", None), ""),
+            (card(stock(3), "nic1", Some(true)), ""),
+            (card(separate(), "nic0", Some(true)), ""),
+            (card(trunk(LACP), "nic0", Some(true)), ""),
+            (card(trunk(ACTIVE_BACKUP), "nic1", Some(true)), ""),
+            (
+                edited(stock(1), |fixture| {
+                    e1000e(fixture, "pve-01", "nic0", Some(true))
+                }),
+                "",
+            ),
+        ],
+    );
+}
+
+#[test]
+fn versions() {
+    let with_versions = |versions: [&str; 3]| {
+        edited(ClusterFixture::with_nodes(3), |fixture| {
+            for (node, version) in ["pve-01", "pve-02", "pve-03"].into_iter().zip(versions) {
+                fixture.edit(node, |report| {
+                    value(&mut report.packages).manager_version = Some(version.to_owned())
+                });
+            }
+        })
+    };
+    check(
+        "node-versions-differ",
+        [
+            (with_versions(["9.1.4"; 3]), ""),
+            (
+                with_versions(["9.1.4", "9.1.4", "8.4.1"]),
+                "8.4.1 on pve-03; 9.1.4 on pve-01, pve-02",
+            ),
+        ],
+    );
 }

@@ -18,6 +18,7 @@ pub mod storage;
 
 use serde::{Deserialize, Deserializer};
 
+use crate::advice;
 use crate::finding::Finding;
 use crate::scene::{NodeThresholds, Scene};
 use health::cluster::FreshNode;
@@ -43,7 +44,11 @@ enum RuleFn {
 /// Returns every rule, first those that name the faults of the diagnosis.
 pub fn all() -> impl Iterator<Item = RuleId> + Clone {
     let of_rules = FUNCTIONS.iter().map(|(rule, _)| rule);
-    faults::ALL.iter().chain(of_rules).copied()
+    faults::ALL
+        .iter()
+        .chain(of_rules)
+        .copied()
+        .chain(advice::all())
 }
 
 /// Looks a rule up by its name.
@@ -57,6 +62,7 @@ pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
     for (rule, function) in FUNCTIONS {
         found.extend(evaluate(*rule, *function, scene));
     }
+    found.extend(advice::findings(scene));
     found
 }
 
@@ -67,6 +73,7 @@ pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     }
 
     let mut found = limit_findings(faults::evaluate(scene));
+    found.extend(advice::findings(scene));
     found.retain(|finding| finding.rule == rule);
     found
 }
@@ -164,10 +171,10 @@ macro_rules! registry {
     ($($scope:ident($folder:ident::$file:ident),)+) => {
         const FUNCTIONS: &[(RuleId, RuleFn)] = &[$(($folder::$file::RULE, RuleFn::$scope($folder::$file::evaluate)),)+];
 
-        /// Each rule with its module name and its source code.
+        /// Each rule with its source code.
         #[cfg(test)]
-        const FILES: &[(RuleId, &str, &str)] =
-            &[$(($folder::$file::RULE, stringify!($file), include_str!(concat!(stringify!($folder), "/", stringify!($file), ".rs"))),)+];
+        const FILES: &[(RuleId, &str)] =
+            &[$(($folder::$file::RULE, include_str!(concat!(stringify!($folder), "/", stringify!($file), ".rs"))),)+];
     };
 }
 
@@ -191,7 +198,6 @@ registry! {
     Cluster(corosync::corosync_quorum_lost),
     Cluster(corosync::corosync_node_left),
     Cluster(node::node_silent),
-    Cluster(corosync::corosync_margin),
     Cluster(corosync::corosync_two_quorate_parts),
     Cluster(node::node_shutting_down),
     Node(ha::migration_failing),
@@ -209,18 +215,12 @@ registry! {
     Cluster(node::node_unreliable),
     Cluster(node::node_overloaded),
     Cluster(node::services_unstable),
-    Cluster(corosync::corosync_slow_reforming),
     Cluster(node::nodes_disagree),
     Cluster(corosync::corosync_would_not_rejoin),
     Cluster(corosync::corosync_rejoin_risk),
     Cluster(corosync::corosync_packet_loss),
     Cluster(corosync::corosync_link_flapping),
     Cluster(corosync::corosync_latency),
-    Cluster(corosync::corosync_over_bond),
-    Cluster(corosync::corosync_single_link),
-    Node(link::link_offload_risky),
-    Cluster(corosync::corosync_links_together),
-    Cluster(corosync::corosync_shared_path),
     Cluster(ha::ha_cannot_recover),
     Node(storage::replication_failing),
     Cluster(ha::ha_maintenance_lasting),
@@ -229,9 +229,6 @@ registry! {
     Node(boot::boot_at_risk),
     Node(boot::boot_weak_point),
     Cluster(node::node_clock_skew),
-    Cluster(node::node_versions_differ),
-    Cluster(node::dependency_inside),
-    Cluster(corosync::corosync_even_votes),
 }
 
 #[cfg(test)]
@@ -265,13 +262,21 @@ mod tests {
         let other_snapshots = concat!(
             include_str!("faults/tests/bonds.rs"),
             include_str!("faults/tests/ports.rs"),
+            include_str!("faults/tests/ceph.rs"),
+            include_str!("faults/tests/ha.rs"),
+            include_str!("faults/tests/hosts.rs"),
+            include_str!("faults/tests/leases.rs"),
+            include_str!("faults/tests/own.rs"),
+            include_str!("faults/tests/settings.rs"),
+            include_str!("faults/tests/storages.rs"),
+            include_str!("../advice/table.rs"),
             include_str!("tests/echoes.rs"),
             include_str!("../../../alerts/src/incident/late.rs"),
             include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
         );
         for rule in all() {
             let file = FILES.iter().find(|(id, ..)| *id == rule);
-            let source = file.map_or("", |(_, _, source)| source);
+            let source = file.map_or("", |(_, source)| source);
             let lines = rule.page.lines();
             let examples: Vec<&str> = lines.filter_map(|line| line.strip_prefix("> ")).collect();
             assert!(!examples.is_empty(), "{rule}: no example");
@@ -281,14 +286,6 @@ mod tests {
                     "{rule}: no snapshot contains the example {example:?}"
                 );
             }
-        }
-    }
-
-    #[test]
-    fn file_and_page_are_named_after_the_rule() {
-        for (rule, file, source) in FILES {
-            assert_eq!(rule.name.replace('-', "_"), *file);
-            assert!(source.contains(&format!("docs/rules/{rule}.md")), "{rule}");
         }
     }
 

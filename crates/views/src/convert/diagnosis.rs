@@ -1,7 +1,6 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
 use super::IntoMessage as _;
-use judge::advice::Review;
 use judge::diagnosis::{Diagnosis, Entry, Section};
 use judge::finding::{Finding, Severity};
 use judge::merge;
@@ -38,20 +37,6 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
         pending_reset: super::pending_reset(predictions),
         passed: diagnosis.passed.iter().map(ToString::to_string).collect(),
     }
-}
-
-/// Returns the advice that no rule gives. `found` are the current findings.
-pub fn advice(scene: &Scene<'_>, found: &[Finding]) -> Vec<v1::Advice> {
-    let mut messages = Vec::new();
-    for advice in Review::new(scene, found).advice {
-        messages.push(v1::Advice {
-            headline: advice.text.headline,
-            detail: advice.text.detail,
-            remedy: advice.remedy.to_owned(),
-            source: advice.source,
-        });
-    }
-    messages
 }
 
 pub trait DiagnosisExt {

@@ -197,13 +197,18 @@ fn quorum_without_a_spare_vote_has_no_tick() {
 #[test]
 fn advice_links_its_source_and_is_no_problem() {
     let mut sample = sample("healthy");
-    let source = format!("{}chapter-pvecm.html#anchor", judge::advice::MANUAL);
-    sample.status.advice = vec![v1::Advice {
+    sample.status.incidents = vec![v1::Incident {
+        number: 1,
+        rule: "ceph-few-monitors".to_owned(),
         headline: "Ceph has only 1 monitor".to_owned(),
-        source: source.clone(),
-        ..v1::Advice::default()
+        is_found: true,
+        ..v1::Incident::default()
     }];
 
+    let source = format!(
+        "{}chapter-pveceph.html#pve_ceph_monitors",
+        judge::advice::MANUAL
+    );
     assert!(html(&sample, "").contains(&format!("href=\"{source}\"")));
     let words = words(&sample, "");
     assert!(words.contains("Ceph has only 1 monitor"), "{words}");

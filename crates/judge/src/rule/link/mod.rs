@@ -1,7 +1,6 @@
 //! The rules about ports and their links.
 
 pub mod bond_left_lacp;
-pub mod link_offload_risky;
 pub mod port_changed;
 pub mod port_down;
 pub mod port_hears_nothing;

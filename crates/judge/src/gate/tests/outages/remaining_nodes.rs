@@ -3,8 +3,8 @@
 use crate::gate::tests::qdevice::{no_vote_for, on_link};
 use crate::gate::tests::{expect, judged, reboot, task, without};
 use crate::gate::{Action, Answer, ReasonKind};
+use crate::network_testing::e1000e;
 use crate::network_testing::*;
-use crate::rule::link::link_offload_risky::tests::e1000e;
 use crate::rule::node::node_overloaded::tests::strain;
 use crate::rule::{self, RuleId};
 use crate::testing::set_cmap;
@@ -299,11 +299,7 @@ fn tunnels_between_sites_were_slow_before_they_failed() {
 #[test]
 fn one_of_two_nodes_was_away_and_the_other_lost_quorum() {
     let fixture = stock(2);
-    check(
-        &fixture,
-        Answer::NoGo,
-        rule::corosync::corosync_margin::RULE,
-    );
+    check(&fixture, Answer::NoGo, crate::advice::MARGIN);
     expect(
         &reboot(&fixture, "pve-02"),
         Answer::NoGo,
@@ -314,24 +310,13 @@ fn one_of_two_nodes_was_away_and_the_other_lost_quorum() {
 
 #[test]
 fn guests_waited_at_boot_for_the_only_other_node() {
-    assert_eq!(
-        stock(2).found(rule::corosync::corosync_margin::RULE).len(),
-        1
-    );
+    assert_eq!(stock(2).found(crate::advice::MARGIN).len(), 1);
 }
 
 #[test]
 fn short_outages_of_the_only_ring_reset_the_ha_nodes() {
-    check(
-        &stock(3),
-        Answer::Go,
-        rule::corosync::corosync_single_link::RULE,
-    );
-    assert!(
-        separate()
-            .found(rule::corosync::corosync_single_link::RULE)
-            .is_empty()
-    );
+    check(&stock(3), Answer::Go, crate::advice::SINGLE_LINK);
+    assert!(separate().found(crate::advice::SINGLE_LINK).is_empty());
 }
 
 #[test]
@@ -352,7 +337,7 @@ fn e1000e_card_took_one_node_off_the_network_for_hours() {
     for (tso, findings) in [(true, 1), (false, 0)] {
         let mut fixture = stock(3);
         e1000e(&mut fixture, "pve-02", "nic0", Some(tso));
-        let found = fixture.found(rule::link::link_offload_risky::RULE);
+        let found = fixture.found(rule::named("link-offload-risky").unwrap());
         assert_eq!(found.len(), findings);
     }
 }
@@ -362,8 +347,17 @@ fn e1000e_cards_hung_under_the_only_ring() {
     let mut fixture = stock(3);
     e1000e(&mut fixture, "pve-02", "nic0", Some(true));
     e1000e(&mut fixture, "pve-03", "nic0", Some(true));
-    assert_eq!(fixture.found(rule::link::link_offload_risky::RULE).len(), 2);
-    check(&fixture, Answer::Go, rule::link::link_offload_risky::RULE);
+    assert_eq!(
+        fixture
+            .found(rule::named("link-offload-risky").unwrap())
+            .len(),
+        2
+    );
+    check(
+        &fixture,
+        Answer::Go,
+        rule::named("link-offload-risky").unwrap(),
+    );
     let line = "e1000e 0000:00:1f.6 nic0: Detected Hardware Unit Hang:";
     check(
         fixture.log("pve-02", "kernel", line),
@@ -383,7 +377,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
     check(
         fixture.advance_s(60),
         Answer::NoGo,
-        rule::link::link_offload_risky::RULE,
+        rule::named("link-offload-risky").unwrap(),
     );
     assert!(
         !fixture
