@@ -278,7 +278,6 @@ fn status() -> v1::GetStatusResponse {
             undelivered_alerts: None,
             overview: Some(overview()),
             pending_reset: None,
-            advice: Vec::new(),
             newer_version: None,
             subsystems: Vec::new(),
             votes: vec![v1::PartitionVotes {

@@ -71,13 +71,6 @@ impl NeedOverview {
     pub fn kind(&self) -> Option<&purpose::Kind> {
         self.purpose.as_ref()?.kind.as_ref()
     }
-
-    /// Joins the problems and findings of this network need into one line for display.
-    pub fn remarks(&self) -> String {
-        let findings = self.findings.iter().map(|finding| &finding.headline);
-        let remarks = self.problems.iter().chain(findings);
-        Vec::from_iter(remarks.map(String::as_str)).join("; ")
-    }
 }
 
 /// Formats the guest as `VM 402 "db"`.

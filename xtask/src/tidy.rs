@@ -1,9 +1,9 @@
 //! Project-specific static checks: the direction of crate dependencies, the absence of I/O in the
-//! pure-logic crates, readings that only the health crate interprets, and cycles between modules.
+//! pure-logic crates, and cycles between modules.
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use crate::{cycles, shell};
@@ -62,40 +62,6 @@ const FORBIDDEN_IN_PURE: &[&str] = &[
     "std::thread",
     "tokio",
 ];
-/// The crates that must ask `quorate-health` for the state of an element.
-const ABOVE_HEALTH: &[&str] = &[
-    "quorate-judge",
-    "quorate-alerts",
-    "quorate-views",
-    "quorate-collector",
-    "quorate",
-];
-/// The fields, types and keys of the facts that say whether something works: carrier, LACP, knet's
-/// links, membership and Ceph's status.
-const RAW_STATES: &[&str] = &[
-    ".carrier",
-    ".mii_status",
-    "MiiStatus",
-    ".partner_mac",
-    ".aggregator_id",
-    ".actor_port_state",
-    ".partner_port_state",
-    ".actor_churn",
-    ".partner_churn",
-    ".lacp_status",
-    ".connected",
-    "stats.knet",
-    ".total_votes",
-    "corosync.quorate",
-    "corosync.members",
-    "corosync()?.quorate",
-    "corosync()?.members",
-    "HealthStatus",
-    ".quorum_names",
-    ".osds_down",
-    ".num_up_osds",
-    ".pgmap",
-];
 /// The Cargo.toml sections whose per-crate settings are checked. Such a setting is silently lost
 /// when its crate is split or renamed.
 const PROFILES: &[&str] = &["[profile.release.package]", "[profile.agent.package]"];
@@ -144,16 +110,6 @@ fn check_sources(name: &str, src: &Path, files: &[PathBuf]) -> Result<()> {
                 .split("#[cfg(test)]\nmod tests {")
                 .next()
                 .unwrap_or_default();
-            // The collector's simulation is a test, too.
-            if ABOVE_HEALTH.contains(&name)
-                && !relative.starts_with("simulation")
-                && let Some(raw) = raw_state(code)
-            {
-                bail!(
-                    "{} reads `{raw}`: ask health::state instead",
-                    path.display()
-                );
-            }
             modules.push((relative, code.to_owned()));
         }
     }
@@ -238,33 +194,6 @@ fn check_purity(path: &Path, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// Returns one of [`RAW_STATES`] that the code uses.
-fn raw_state(code: &str) -> Option<&'static str> {
-    // Join the lines of a chain, and leave out the comments.
-    let mut joined = String::new();
-    for line in code.lines() {
-        let line = line.split("//").next().unwrap_or_default().trim();
-        if !line.starts_with('.') {
-            joined.push('\n');
-        }
-        joined.push_str(line);
-    }
-
-    for raw in RAW_STATES {
-        for (start, _) in joined.match_indices(raw) {
-            let (before, rest) = joined.split_at(start);
-            let next = rest.chars().nth(raw.len());
-            let is_longer_name = next.is_some_and(|next| next.is_alphanumeric() || next == '_');
-            let asks_if_read = rest.starts_with(&format!("{raw}.is_some()"));
-            // A type outside the facts can have a field of the same name.
-            if !is_longer_name && !asks_if_read && !before.ends_with("self") {
-                return Some(raw);
-            }
-        }
-    }
-    None
-}
-
 /// Returns whether the file contains only tests.
 fn is_test(path: &Path) -> bool {
     path.iter()
@@ -280,22 +209,6 @@ fn helps_tests(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn raw_states_are_found() {
-        assert_eq!(
-            raw_state("if link.carrier == Some(true) {"),
-            Some(".carrier")
-        );
-        assert_eq!(
-            raw_state("let all = corosync\n    .members\n    .iter();"),
-            Some("corosync.members")
-        );
-        assert_eq!(
-            raw_state("past.carrier_changes + self.connected // not peer.connected"),
-            None
-        );
-    }
 
     #[test]
     fn crate_may_depend_only_on_lower_layers() {

@@ -4,6 +4,7 @@ use alerts::incident::Incident;
 use health::element::Element;
 use judge::lookup;
 use judge::rollout::RolloutChange;
+use judge::scene::Scene;
 use judge::thing::{Kind, NameIndex, NamedItem};
 use proto::v1;
 use tonic::Status;
@@ -76,11 +77,10 @@ pub(crate) fn find_things(
         )));
     }
 
-    let mut index = NameIndex::of(
-        &declared
-            .scene(&view.seen, now)
-            .with_leases(view.leases.as_deref()),
-    );
+    let scene = declared
+        .scene(&view.seen, now)
+        .with_leases(view.leases.as_deref());
+    let mut index = NameIndex::of(&scene);
     let incidents = view.incidents.all();
     for incident in &incidents {
         let mut former = incident.former_numbers();
@@ -108,7 +108,7 @@ pub(crate) fn find_things(
             .map_err(|error| Status::not_found(error.to_string()))?;
         let own = incidents
             .iter()
-            .filter(|incident| is_incident_about(incident, &item, view));
+            .filter(|incident| is_incident_about(incident, &item, view, &scene));
         response.things.push(v1::Thing {
             incidents: own.map(|incident| incident.number).collect(),
             ..thing_message(&item)
@@ -117,7 +117,12 @@ pub(crate) fn find_things(
     Ok(response)
 }
 
-fn is_incident_about(incident: &Incident<'_>, item: &NamedItem, view: &ClusterView) -> bool {
+fn is_incident_about(
+    incident: &Incident<'_>,
+    item: &NamedItem,
+    view: &ClusterView,
+    scene: &Scene<'_>,
+) -> bool {
     if item.kind == Kind::Incident {
         return item.id == incident.number.to_string();
     }
@@ -132,7 +137,7 @@ fn is_incident_about(incident: &Incident<'_>, item: &NamedItem, view: &ClusterVi
         if item.kind != Kind::Node
             && let Some(found) = fault.finding(&view.found)
         {
-            elements.extend(found.symptoms.iter().chain(&found.impact).cloned());
+            elements.extend(judge::rule::touched(scene, found));
         }
 
         if elements.iter().any(|element| item.includes(element)) {

@@ -1,6 +1,7 @@
 //! Answers the `network` and `path` queries from the current view of a cluster.
 
 use judge::network::{Overview, Trace};
+use judge::rule;
 use proto::v1;
 use tonic::Status;
 use views::convert::{IntoMessage, add_missed_frames};
@@ -16,10 +17,10 @@ pub(crate) fn network(
     node: &str,
     now: Now,
 ) -> Result<v1::GetNetworkResponse, Status> {
-    let scene = declared.scene(&view.seen, now);
+    let scene = rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
     let overview = match node {
-        "" => Ok(Overview::new(&scene, &view.found)),
-        name => Overview::of_node(&scene, &view.found, name),
+        "" => Ok(Overview::new(&scene)),
+        name => Overview::of_node(&scene, name),
     };
     let overview = overview.map_err(|unknown| Status::not_found(unknown.to_string()))?;
 
@@ -35,9 +36,9 @@ pub(crate) fn trace_path(
     wanted: &v1::GetPathRequest,
     now: Now,
 ) -> Result<v1::GetPathResponse, Status> {
-    let scene = declared.scene(&view.seen, now);
+    let scene = rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
     let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
-    let trace = Trace::new(&scene, &view.found, &wanted.source, to);
+    let trace = Trace::new(&scene, &wanted.source, to);
     let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;
     Ok((&trace).into_message())
 }

@@ -5,7 +5,7 @@ use judge::network::MeasuredNetwork;
 use judge::network_test::{self, PlannedPort, PortState};
 use proto::v1;
 use tonic::Status;
-use views::convert::{IntoMessage, broken_networks};
+use views::convert::IntoMessage;
 
 use crate::declarations::Declarations;
 use crate::grpc::query::run_blocking;
@@ -35,13 +35,10 @@ pub(super) async fn test_response(
         let measured = MeasuredNetwork::all(&scene);
         let count = |count: usize| u32::try_from(count).unwrap_or(u32::MAX);
 
-        let mut faults = Vec::from_iter(summary.faults.iter().map(finding_message));
-        faults.extend(broken_networks(&scene, &summary.faults));
-
         Ok(v1::TestNetworkResponse {
             echo_paths_passed: count(summary.echoes_passed),
             frame_paths_passed: count(summary.frames_passed),
-            faults,
+            faults: summary.faults.iter().map(finding_message).collect(),
             unneeded_faults: summary.unneeded.iter().map(finding_message).collect(),
             stops: summary.stops.iter().map(finding_message).collect(),
             ports: summary.ports.iter().map(port_message).collect(),

@@ -413,7 +413,7 @@ pub(crate) fn cluster_status(
     request: &v1::GetStatusRequest,
     now: Now,
 ) -> v1::ClusterStatus {
-    let scene = declared.scene(&view.seen, now);
+    let scene = judge::rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
     let health = scene.health();
     let ledger_error = view.ledger_error.clone();
 
@@ -427,7 +427,7 @@ pub(crate) fn cluster_status(
             .map(|(name, node)| node_status(health, name, node, now))
             .collect(),
         incidents: incidents(view, request.with_closed_incidents, now),
-        overview: request.with_overview.then(|| overview(&scene, &view.found)),
+        overview: request.with_overview.then(|| overview(&scene)),
 
         newer_version: judge::version::NewerVersion::find(&scene).map(|newer| newer.notice()),
         pending_reset: pending_reset(view),

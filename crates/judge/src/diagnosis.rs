@@ -153,7 +153,7 @@ impl Diagnosis {
             read,
             nodes: asked.len() + others.len(),
             entries,
-            network: Overview::new(scene, &found),
+            network: Overview::new(&rule::diagnosed(scene, &found)),
             found,
             passed: review.passed,
             not_checked,

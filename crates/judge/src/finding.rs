@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::merge;
 use crate::prediction::Prediction;
-use crate::rule_spec::{GatePolicy, InMaintenance, RuleId};
+use crate::rule_spec::{GatePolicy, InMaintenance, RuleId, Urgency};
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -275,6 +275,11 @@ impl Finding {
             && self.key() != other.key()
             && !other.impact_covers_symptoms_of(self)
             && (!self.is_plan() || self.plan_predicts(other))
+    }
+
+    /// Whether something is wrong now, as opposed to a weak point, a note or a plan.
+    pub fn is_fault(&self) -> bool {
+        self.severity > Severity::Info && self.rule.urgency > Urgency::WeakPoint && !self.is_plan()
     }
 
     /// Whether this finding announces planned work.

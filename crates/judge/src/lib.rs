@@ -40,7 +40,6 @@ pub mod network_test;
 pub mod advice;
 pub mod diagnosis;
 pub mod network;
-pub mod node_health;
 pub mod version;
 pub mod why;
 

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::cause::Causes;
 use crate::finding::Finding;
 use crate::rule;
 use crate::rule::network::{mtu_mismatch, path_test_failed, vlan_missing};
@@ -49,7 +50,7 @@ pub struct Summary {
     /// The numbers of paths that passed at full size. A path of frames is one VLAN between two ports.
     pub echoes_passed: usize,
     pub frames_passed: usize,
-    /// The faults that harm a need.
+    /// The problems of the network, whoever has found them.
     pub faults: Vec<Finding>,
     /// The faults in VLANs that the node does not need now.
     pub unneeded: Vec<Finding>,
@@ -148,22 +149,20 @@ fn count_quorate_nodes(outcome: &Outcome) -> usize {
 
 /// Sums up the current results of the echo and frame tests on all nodes.
 pub fn summary(scene: &Scene<'_>) -> Summary {
-    let mut faults = rule::findings_of(path_test_failed::RULE, scene);
-    faults.extend(rule::findings_of(vlan_missing::RULE, scene));
-    faults.extend(rule::findings_of(mtu_mismatch::RULE, scene));
-    faults.retain(|found| {
-        found
-            .evidence
-            .iter()
-            .any(|evidence| evidence.family == Family::Tests)
-    });
+    let mut faults = rule::findings(scene);
+    faults.retain(|found| found.is_fault() && is_in_the_network(scene, found));
+
+    // An effect is left out, unless a test has measured it.
+    let all = faults.clone();
+    let causes = Causes::among(&all);
+    faults.retain(|found| is_tested(found) || causes.cause_of(found).is_none());
 
     let mut unneeded = path_test_failed::faults(scene, false);
     unneeded.extend(vlan_missing::faults_in_unused_vlans(scene));
     unneeded.extend(mtu_mismatch::faults_in_unused_vlans(scene));
 
     let mut summary = Summary {
-        not_tested: describe_test_gaps(scene, !faults.is_empty()),
+        not_tested: describe_test_gaps(scene, faults.iter().any(is_tested)),
         faults,
         unneeded,
         stops: rule::findings_of(crate::rule::faults::FRAME_TESTS_STOPPED, scene),
@@ -188,6 +187,27 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         }
     }
     summary
+}
+
+fn is_in_the_network(scene: &Scene<'_>, found: &Finding) -> bool {
+    let is_of_server =
+        matches!(found.subject, Element::CephCluster | Element::Node(_)) && found.impact.is_empty();
+    let mut touched = rule::touched(scene, found).into_iter();
+    found.rule != rule::faults::FRAME_TESTS_STOPPED
+        && !is_of_server
+        && touched.any(|element| {
+            matches!(
+                element,
+                Element::Need(..) | Element::Iface(..) | Element::Vlan(..) | Element::Knet { .. }
+            )
+        })
+}
+
+fn is_tested(found: &Finding) -> bool {
+    found
+        .evidence
+        .iter()
+        .any(|evidence| evidence.family == Family::Tests)
 }
 
 /// Describes which nodes are not tested fully, and why. A port that receives no frames is no gap if
@@ -343,6 +363,29 @@ mod tests {
         let summary = summary(&fixture.scene());
         assert!(summary.faults.is_empty());
         assert!(!summary.unproven.is_empty());
+    }
+
+    #[test]
+    fn any_problem_of_the_network_fails_the_test() {
+        let faults = |fixture: &ClusterFixture| {
+            Vec::from_iter(
+                summary(&fixture.scene())
+                    .faults
+                    .iter()
+                    .map(|found| format!("{} {}", found.rule, found.subject)),
+            )
+        };
+        let mut fixture = crate::network_testing::separate();
+        assert!(faults(&fixture).is_empty());
+
+        pull(&mut fixture, "pve-02", "nic1");
+        assert_eq!(faults(&fixture), ["port-down pve-02/nic1"]);
+
+        let mut fixture = crate::network_testing::separate();
+        fixture.edit("pve-03", |report| {
+            crate::network_testing::link(report, "nic2").mtu_bytes = Some(1_400)
+        });
+        assert_eq!(faults(&fixture), ["mtu-mismatch pve-03/nic2"]);
     }
 
     #[test]

@@ -327,7 +327,7 @@ fn traffic_kinds(node: &NodeOverview, card: &NetworkPort) -> String {
 /// Lists needs, the worst first.
 fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
     let mut needs = Vec::from_iter(needs);
-    needs.sort_by_key(|need| Reverse(Symbol::of_need(need)));
+    needs.sort_by_key(|need| Reverse(Symbol::of_state(need.state())));
 
     let mut list = List::new(
         "Networks and storage",
@@ -336,10 +336,10 @@ fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
     for need in needs {
         list.rows.push(vec![
             Item::plain(&need.name),
-            Item::state(Symbol::of_need(need)),
+            Item::state(Symbol::of_state(need.state())),
             Item::plain(number_or_empty(need.mtu_bytes)),
             Item::plain(need.ports.join(", ")),
-            Item::plain(need.remarks()),
+            Item::plain(need.problems.join("; ")),
         ]);
     }
     list

@@ -2,7 +2,7 @@
 
 use askama::filters::Safe;
 use proto::v1::failure::Part;
-use proto::v1::{GuestOverview, NeedOverview, NodeInterface, State};
+use proto::v1::{GuestOverview, NodeInterface, State};
 
 use crate::links::Links;
 use crate::parts::{self, Html, Symbol};
@@ -89,18 +89,6 @@ impl Item {
             Target::Part(Part::Switch(id)) => links.switch(id),
             Target::Part(_) => links.network(),
         })
-    }
-}
-
-impl Symbol {
-    /// Returns the symbol for a need's state, but at least `Doubtful` if it has a finding such as a
-    /// wrong MTU.
-    pub(crate) fn of_need(need: &NeedOverview) -> Self {
-        let symbol = Self::of_state(need.state());
-        if need.findings.is_empty() {
-            return symbol;
-        }
-        symbol.max(Self::Doubtful)
     }
 }
 

@@ -785,9 +785,6 @@ pub struct Attachment {
     /// Why it is not known to work, for people: `eno2 is down`.
     #[prost(string, repeated, tag = "11")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the rules find on this way, apart from `problems`. They do not change `state`.
-    #[prost(message, repeated, tag = "12")]
-    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
     /// The subnet of `address`: `10.30.0.0/24`. Not set for a single address, such as a /32.
     #[prost(string, optional, tag = "13")]
     pub subnet: ::core::option::Option<::prost::alloc::string::String>,
@@ -870,16 +867,6 @@ pub struct ErrorCounter {
     #[prost(uint64, tag = "2")]
     pub count: u64,
 }
-/// A fault that a rule finds now.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct NetworkFinding {
-    /// `quorate explain RULE` says what it means.
-    #[prost(string, tag = "1")]
-    pub rule: ::prost::alloc::string::String,
-    #[prost(string, tag = "2")]
-    pub headline: ::prost::alloc::string::String,
-}
 /// The network of all guest cards with one bridge and VLAN tag.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -905,7 +892,7 @@ pub struct GuestVlan {
 }
 /// Whether a guest would have its network on one node.
 #[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GuestVlanNode {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
@@ -922,8 +909,6 @@ pub struct GuestVlanNode {
     /// For people: `bond0 does not carry VLAN 30`.
     #[prost(string, repeated, tag = "4")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(message, repeated, tag = "5")]
-    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetPathRequest {
@@ -4030,7 +4015,7 @@ pub struct PortOverview {
 }
 /// A network or storage that a node needs.
 #[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NeedOverview {
     #[prost(message, optional, tag = "1")]
     pub purpose: ::core::option::Option<Purpose>,
@@ -4046,9 +4031,6 @@ pub struct NeedOverview {
     /// Why it is not known to work, for people.
     #[prost(string, repeated, tag = "4")]
     pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// What the rules find on its way, apart from `problems`. They do not change `state`.
-    #[prost(message, repeated, tag = "5")]
-    pub findings: ::prost::alloc::vec::Vec<NetworkFinding>,
     /// The names of its ports.
     #[prost(string, repeated, tag = "6")]
     pub ports: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

@@ -307,7 +307,10 @@ impl IncidentWatch {
             }
             let health = health.get_or_insert_with(|| scene.health());
 
-            let recovery = self.assess_recovery(fault, scene, health);
+            let recovery = match rule::has_panicked(finder.findings) {
+                true => RecoveryState::Unconfirmed("a bug in Quorate can hide it".to_owned()),
+                false => self.assess_recovery(fault, scene, health),
+            };
             let timers = self.timers.entry(fault.id).or_default();
             timers.set_recovery(Some(recovery), now_ms);
             if let Some(said) = details_after_prediction(fault, scene) {

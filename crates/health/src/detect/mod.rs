@@ -14,6 +14,7 @@ mod speed;
 mod storage;
 
 use crate::fault::Fault;
+use crate::panic_guard::PanicGuard;
 use crate::world::World;
 
 /// What a detector looks at, and its function.
@@ -32,10 +33,14 @@ pub(crate) const ALL: &[Detector] = &[
     ("Quorate itself", own::detect),
 ];
 
+/// Runs the detectors. One that panics becomes a fault itself, and the others go on.
 pub(crate) fn faults(world: &World<'_>, detectors: &[Detector]) -> Vec<Fault> {
+    let mut guard = PanicGuard::default();
     let mut faults = Vec::new();
-    for (_, detect) in detectors {
-        detect(world, &mut faults);
+    for (subject, detect) in detectors {
+        guard.run(subject, || detect(world, &mut faults));
     }
+
+    faults.extend(guard.into_fault());
     faults
 }

@@ -12,11 +12,14 @@ mod qdevice;
 mod setting;
 mod storage;
 
+use std::collections::BTreeSet;
+
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 use crate::delay::Delay;
 use crate::element::Element;
+use crate::guest::HurtGuest;
 
 pub use ceph::*;
 pub use ha::*;
@@ -46,6 +49,19 @@ pub enum Kind {
     Qdevice(QdeviceFault),
     Host(HostFault),
     Own(OwnFault),
+    /// Guests have lost a network or a storage, and no other fault explains that.
+    Unexplained,
+    OfRule(RuleFault),
+}
+
+/// What a rule has found. Rules still name the place and the effects of a fault themselves.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleFault {
+    pub headline: String,
+    pub is_critical: bool,
+    pub touches: BTreeSet<Element>,
+    /// The guests that it hurts.
+    pub hurt: Vec<HurtGuest>,
 }
 
 impl Fault {
@@ -93,6 +109,9 @@ impl Fault {
             Kind::Qdevice(fault) => fault.delay(),
             Kind::Host(fault) => fault.delay(),
             Kind::Own(fault) => fault.delay(),
+            // The fault that explains it can need some time to show.
+            Kind::Unexplained => Delay::LASTING,
+            Kind::OfRule(_) => Delay::AT_ONCE,
             Kind::Link(fault) => fault.delay(),
         }
     }

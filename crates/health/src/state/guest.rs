@@ -1,102 +1,16 @@
 //! The guests that depend on an element, and the health of a guest.
 
 use std::collections::BTreeSet;
-use std::fmt;
 
-use facts::guests::GuestKind;
-use facts::name::{NodeName, enumerated};
+use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use serde::{Deserialize, Serialize};
 
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
+use crate::guest::{Guest, guest_id};
 use crate::purpose::Purpose;
 use crate::topology::Need;
-
-/// The longest name that is shown. With it, the harm still fits into 60 characters.
-const MAX_NAME_CHARS: usize = 20;
-/// The number of guests that a sentence names. It counts the rest.
-const MAX_NAMED: usize = 3;
-
-/// A guest, as messages name it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Guest {
-    pub id: u32,
-    pub kind: GuestKind,
-    /// The name, shortened and reduced to the characters of a host name.
-    pub name: Option<String>,
-    pub node: NodeName,
-}
-
-impl Guest {
-    pub fn new(node: &NodeName, guest: &facts::guests::Guest) -> Self {
-        let config = guest.config.as_ref();
-        Self {
-            id: guest.id,
-            kind: guest.kind.clone(),
-            name: config.and_then(|config| config.name.as_deref().map(sanitized_name)),
-            node: node.clone(),
-        }
-    }
-
-    /// Names the guest of an HA service, such as `vm:100`, that its node does not report.
-    pub fn of_service(node: &NodeName, service: &str) -> Self {
-        let kind = match service.split(':').next().unwrap_or_default() {
-            "vm" => GuestKind::Machine,
-            "ct" => GuestKind::Container,
-            other => GuestKind::from_word(other),
-        };
-        Self {
-            id: guest_id(service).unwrap_or_default(),
-            kind,
-            name: None,
-            node: node.clone(),
-        }
-    }
-
-    /// Names the first few of `count` guests: `VM 101 "web", VM 102, CT 103 and 29 more`.
-    pub fn name_some(guests: impl IntoIterator<Item = impl fmt::Display>, count: usize) -> String {
-        let first = guests.into_iter().take(MAX_NAMED);
-        let mut names = Vec::from_iter(first.map(|guest| guest.to_string()));
-        if count > names.len() {
-            names.push(format!("{} more", count - names.len()));
-        }
-        enumerated(names)
-    }
-}
-
-/// Shortens a guest's name and replaces unusual characters with `?`. Its owner chooses the name,
-/// which must not pass for markup, a command or our own words.
-fn sanitized_name(name: &str) -> String {
-    let mut harmless = String::new();
-    for letter in name.chars().take(MAX_NAME_CHARS) {
-        let is_allowed = letter.is_ascii_alphanumeric() || "-._".contains(letter);
-        harmless.push(if is_allowed { letter } else { '?' });
-    }
-
-    if name.chars().nth(MAX_NAME_CHARS).is_some() {
-        harmless.push('…');
-    }
-    harmless
-}
-
-/// Formats the guest as `VM 402 "db"`.
-impl fmt::Display for Guest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            GuestKind::Machine => "VM",
-            GuestKind::Container => "CT",
-            GuestKind::Other(_) => "guest",
-        };
-        write!(f, "{kind} {}", self.id)?;
-
-        match &self.name {
-            Some(name) => write!(f, " \"{name}\""),
-            None => Ok(()),
-        }
-    }
-}
 
 impl Health<'_> {
     /// Finds a guest, running or not. A reporting node counts before a silent one's last report.
@@ -278,9 +192,4 @@ impl Health<'_> {
 
         status
     }
-}
-
-/// Returns the number in the id of an HA service, such as `vm:100`.
-fn guest_id(service: &str) -> Option<u32> {
-    service.split_once(':')?.1.parse().ok()
 }

@@ -4,45 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 use facts::report::Facts as _;
-use serde::{Deserialize, Serialize};
 
 use super::{Guest, Health, State};
 use crate::element::Element;
+use crate::guest::{Harm, HurtGuest};
 use crate::purpose::Purpose;
-
-/// What a fault does to a guest, from the worst to the mildest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Harm {
-    Stopped,
-    /// It lost at least one storage and one network.
-    StorageAndNetwork,
-    /// It lost at least one storage.
-    Storage,
-    /// It lost all its networks.
-    NoNetwork,
-    /// It lost a network, and has another.
-    OneNetwork,
-    /// Its node does not report, and the fault probably reaches the guest.
-    MayBeOffline,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct HurtGuest {
-    pub harm: Harm,
-    pub guest: Guest,
-}
-
-impl Harm {
-    /// Whether the loss of such an element can hurt a guest. This needs no [`Health`].
-    pub fn can_come_from(element: &Element) -> bool {
-        match element {
-            Element::Node(_) | Element::Service(_) => true,
-            Element::Need(_, purpose) => purpose.is_storage() || purpose.is_guest_network(),
-            _ => false,
-        }
-    }
-}
 
 impl Health<'_> {
     /// Returns the guests that suffer now from the loss of these elements, the worst first.

@@ -9,7 +9,6 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status, port};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::purpose::Purpose;
 use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
 use crate::world::{Bond, linux_bond_of};
 
@@ -82,18 +81,9 @@ impl Health<'_> {
 
     /// Returns the node's needs whose traffic passes the interface `name` in this VLAN.
     pub(super) fn needs_in_vlan(&self, node: &NodeName, name: &IfaceName, vlan: u16) -> Vec<&Need> {
-        let mut needs = Vec::new();
-        for need in self.needs_of(node) {
-            let is_tagged =
-                matches!(need.purpose, Purpose::Guests { vlan: tag, .. } if tag == Some(vlan));
-            let uses_vlan = need.stacks().any(|stack| {
-                stack.uses(name) && (is_tagged || stack.vlans.iter().any(|id| id.get() == vlan))
-            });
-            if uses_vlan {
-                needs.push(need);
-            }
-        }
-        needs
+        self.needs_of(node)
+            .filter(|need| need.uses_vlan(name, vlan))
+            .collect()
     }
 
     /// Judges the part of a path that lies inside the node.

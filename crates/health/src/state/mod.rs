@@ -1,7 +1,7 @@
 //! The health of a cluster: the state of each element, its evidence, and the guests that depend on it.
 //!
-//! The states of ports and bonds follow from their faults, in `propagate`. Each other module decides
-//! one kind of element, and also offers the typed details that rules put into words.
+//! `propagate` lowers the states by the faults. Each other module collects the evidence for one kind of
+//! element. Those of corosync, switches and VLANs also decide what is wrong, for the rules.
 
 mod ceph;
 mod guest;
@@ -23,6 +23,7 @@ mod qdevice;
 mod route;
 mod saved;
 mod status;
+mod summary;
 pub mod switch;
 #[cfg(test)]
 mod tests;
@@ -41,12 +42,12 @@ use facts::report::{Facts as _, Family};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::detect;
 use crate::element::Element;
+use crate::fault::Fault;
 use crate::thresholds::Thresholds;
 use crate::topology::Site;
 use crate::world::World;
 
-pub use guest::Guest;
-pub use harm::{Harm, HurtGuest};
+pub use crate::guest::{Guest, Harm, HurtGuest};
 pub use measures::Measures;
 pub use propagate::{Problem, Severity};
 pub use saved::CephCounts;
@@ -70,6 +71,18 @@ impl<'a> Health<'a> {
             found: OnceLock::new(),
             traffic: vec![OnceLock::new(); world.nodes.len()],
             world,
+        }
+    }
+
+    /// Returns the same snapshot with further faults.
+    #[must_use]
+    pub fn with_faults(&self, faults: Vec<Fault>) -> Self {
+        let mut found = self.found().clone();
+        found.add(&self.world, faults);
+        Self {
+            world: self.world.clone(),
+            found: found.into(),
+            traffic: self.traffic.clone(),
         }
     }
 
@@ -186,22 +199,6 @@ impl<'a> Health<'a> {
         elements.extend(self.ceph_daemons_of(name));
 
         elements.into_iter().collect()
-    }
-
-    /// Returns a status for each missing reading without which a node's guests cannot be judged.
-    pub fn unread_for_guests(&self, name: &NodeName) -> Vec<Status> {
-        let Some(node) = self.world.node(name) else {
-            return Vec::new();
-        };
-
-        let mut unread = Vec::new();
-        if node.guests().is_none() {
-            unread.push(Status::unread(node, Family::Guests));
-        }
-        if node.storage().is_none() {
-            unread.push(Status::unread(node, Family::Storage));
-        }
-        unread
     }
 
     /// Applies `judge` to a reporting node. The status is absent if the node was removed, and

@@ -62,7 +62,18 @@ impl Health<'_> {
         let mut status = self.path_status(node, need);
         let element = Element::Need(node.name().clone(), need.purpose.clone());
         self.apply_faults(&element, &mut status);
+        self.apply_vlan_faults(node.name(), need, &mut status);
         status
+    }
+
+    /// Whether anything but a fault with its own report can break a need. It is much cheaper than
+    /// the need's status.
+    pub(super) fn can_be_broken(&self, node: &FreshNode<'_>, need: &Need) -> bool {
+        let graph = &self.world.graph;
+        graph.state_after(node.name(), need, &self.found().mute_ports) != PathState::Up
+            || graph.tested.breaks_all(node.name(), need, &need.paths)
+            || failed_neighbour(node, need).is_some()
+            || !self.deaf_uplinks(node, need).is_empty()
     }
 
     /// Judges a need by its paths, their tests, and the answers of the far end.

@@ -264,3 +264,21 @@ fn nothing_is_absent_before_the_first_report() {
         assert_eq!(status.state, State::Unknown, "{element}");
     }
 }
+
+#[test]
+fn panic_of_a_detector_is_contained() {
+    let mut fixture = separate();
+    pull(&mut fixture, "pve-01", "nic3");
+    let mut detectors = detect::ALL.to_vec();
+    detectors.insert(0, ("bonds", |_, _| panic!("a bug")));
+
+    let healthy = separate();
+    let faults = detect::faults(&health(&fixture).world, &detectors);
+    let health = health(&healthy).with_faults(faults);
+    let words = crate::words::describe(health.faults().last().unwrap());
+    expect!["a bug in Quorate can hide faults: it cannot judge bonds, and gives no verdicts"]
+        .assert_eq(&format!("{}: {}", words.headline, words.detail));
+
+    assert_eq!(health.state(&interface("pve-01", "nic3")), State::Broken);
+    assert_eq!(health.state(&interface("pve-02", "nic3")), State::Unknown);
+}

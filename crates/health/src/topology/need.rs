@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::Stack;
 use crate::purpose::Purpose;
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::routes::{NeighbourEntry, Routes};
 
 /// Something that one node needs the network for.
@@ -99,6 +99,15 @@ impl Need {
     pub fn only_stack(&self) -> Option<&Stack> {
         let mut stacks = self.stacks();
         stacks.next().filter(|_| stacks.next().is_none())
+    }
+
+    /// Whether its traffic passes the interface `name` in this VLAN.
+    pub fn uses_vlan(&self, name: &IfaceName, vlan: u16) -> bool {
+        let is_tagged =
+            matches!(self.purpose, Purpose::Guests { vlan: tag, .. } if tag == Some(vlan));
+        self.stacks().any(|stack| {
+            stack.uses(name) && (is_tagged || stack.vlans.iter().any(|id| id.get() == vlan))
+        })
     }
 
     /// Whether losing it stops guests, their disks or the node's way to the outside.

@@ -9,6 +9,8 @@ mod qdevice;
 mod setting;
 mod storage;
 
+use facts::name::enumerated;
+
 use crate::fault::{Fault, Kind};
 
 pub use host::symptom;
@@ -38,6 +40,16 @@ pub fn describe(fault: &Fault) -> Words {
         Kind::Qdevice(kind) => qdevice::describe(kind),
         Kind::Host(kind) => host::describe(&fault.at, kind),
         Kind::Own(kind) => own::describe(&fault.at, kind),
+        Kind::Unexplained => Words::new(
+            format!("{} is unreachable", fault.at),
+            "the cause is unknown",
+        )
+        .seen("no path works")
+        .fix(format!(
+            "`quorate network {}` shows the path, and what is known about each part of it.",
+            enumerated(fault.at.nodes())
+        )),
+        Kind::OfRule(found) => Words::new(&found.headline, ""),
         Kind::Link(kind) => link::describe(&fault.at, kind),
     }
 }

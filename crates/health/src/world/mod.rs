@@ -11,6 +11,7 @@ pub mod qdevice;
 mod usage;
 pub mod watchdog;
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 
 use facts::bridge::{Bridge, BridgePort};
@@ -47,7 +48,8 @@ impl<'a> World<'a> {
             thresholds,
             site,
             nodes: cluster.fresh(now).collect(),
-            graph: cluster.graph(now),
+            // Whatever traces the paths again then panics too, and reports it.
+            graph: catch_unwind(AssertUnwindSafe(|| cluster.graph(now))).unwrap_or_default(),
             nodelist: OnceLock::new(),
             topology: OnceLock::new(),
         }

@@ -39,11 +39,13 @@ mod witnesses;
 use std::collections::BTreeSet;
 
 use crate::finding::Finding;
+use crate::rule;
 use crate::scene::Scene;
 use case::Case;
 use claims::{Claims, Proven};
 use facts::name::NodeName;
 use health::element::Element;
+use health::panic_guard::PanicGuard;
 use health::topology::Topology;
 use verdict::GoProof;
 
@@ -63,14 +65,35 @@ pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
 /// because some rules need history that a snapshot of the cluster lacks.
 pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
-    let request = with_switch_names(scene, request);
-    run_all_checks(&Case::new(scene, &request, false), found)
+    judge(scene, found, request, false)
 }
 
 /// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
 pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
-    let request = with_switch_names(scene, request);
-    run_all_checks(&Case::new(scene, &request, true), found)
+    judge(scene, found, request, true)
+}
+
+/// After a panic, here or in the diagnosis, a reason to refuse can be missing.
+fn judge(scene: &Scene<'_>, found: &[Finding], request: &Request, is_holder: bool) -> Verdict {
+    let verdict = PanicGuard::default().run("verdicts", || {
+        let request = with_switch_names(scene, request);
+        Some(run_all_checks(
+            &Case::new(scene, &request, is_holder),
+            found,
+        ))
+    });
+
+    match verdict {
+        Some(verdict) if verdict.answer == Answer::NoGo || !rule::has_panicked(found) => verdict,
+        _ => {
+            let sentence = "a bug in Quorate can hide a reason to refuse".to_owned();
+            let remedy = "See `quorate explain collector-bug`.".to_owned();
+            Verdict::unknown(
+                request,
+                Unavailable::new(ReasonKind::ReadingMissing, sentence, remedy),
+            )
+        }
+    }
 }
 
 /// Replaces each switch's id by its name, if that means the same switch to the topology and to the

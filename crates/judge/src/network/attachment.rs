@@ -6,11 +6,8 @@ use core::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::findings;
 use super::measured::subnet_of;
 use super::port::{Port, link};
-use crate::finding::Finding;
-use crate::rule::RuleId;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -36,10 +33,8 @@ pub struct Attachment {
     pub bond: Option<Bond>,
     pub ports: Vec<Port>,
     pub is_internal: bool,
-    /// The reasons for the state. These do not name the node, so that equal ones compare equal.
+    /// The reasons for the state.
     pub problems: Vec<String>,
-    /// The rule and the headline of each further fault.
-    pub findings: Vec<(RuleId, String)>,
 }
 
 impl Attachment {
@@ -79,11 +74,10 @@ pub struct Survey<'a> {
     pub topology: Arc<Topology>,
     /// Sorted by name.
     pub(super) nodes: Vec<Reporter<'a>>,
-    faults: Vec<&'a Finding>,
 }
 
 impl<'a> Survey<'a> {
-    pub fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
+    pub fn new(scene: &Scene<'a>) -> Self {
         let health = Arc::clone(scene.health());
         let nodes = health.world.enrolled();
 
@@ -91,10 +85,6 @@ impl<'a> Survey<'a> {
             topology: Arc::clone(health.world.topology()),
             nodes: nodes
                 .map(|node| Reporter::new(scene.cluster, node, scene.now))
-                .collect(),
-            faults: found
-                .iter()
-                .filter(|finding| findings::is_fault(finding))
                 .collect(),
             health,
         }
@@ -130,17 +120,6 @@ impl<'a> Survey<'a> {
             return attachment;
         }
         attachment.problems = status.reasons().into_iter().map(str::to_owned).collect();
-
-        // The evidence of a broken need says it all.
-        if !status.is_absent && status.state != State::Broken {
-            for fault in &self.faults {
-                if findings::concerns_attachment(fault, node.name(), &need.purpose, &attachment) {
-                    attachment
-                        .findings
-                        .push((fault.rule, fault.text.headline.clone()));
-                }
-            }
-        }
 
         attachment
     }

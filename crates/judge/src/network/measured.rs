@@ -32,7 +32,7 @@ pub struct MeasuredNetwork {
 impl MeasuredNetwork {
     /// Returns the tests of all nodes that report.
     pub fn all(scene: &Scene<'_>) -> Vec<Self> {
-        Self::collect(&Survey::new(scene, &[]), None)
+        Self::collect(&Survey::new(scene), None)
     }
 
     /// Groups the echo tests by subnet or guest network. With `only`, it keeps just the tests from and to

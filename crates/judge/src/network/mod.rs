@@ -2,11 +2,9 @@
 //! and the ways from one place to another ([`Trace`]).
 //!
 //! Nothing here raises an incident or affects a verdict. Every state is that of
-//! [`health::state::Health`], and `None` for an element that the cluster does not have. The rules'
-//! findings are listed beside the states, and do not change them.
+//! [`health::state::Health`], and `None` for an element that the cluster does not have.
 
 mod attachment;
-mod findings;
 mod measured;
 mod overview;
 mod port;
@@ -15,7 +13,6 @@ mod tests;
 mod trace;
 
 pub use attachment::{Attachment, Survey};
-pub(crate) use findings::is_fault;
 pub use measured::MeasuredNetwork;
 pub use overview::{GuestVlan, Network, Overview, OverviewNode};
 pub use port::Port;

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::attachment::Survey;
 use super::{Attachment, MeasuredNetwork, Port};
-use crate::finding::Finding;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::report::{Facts as _, Family};
@@ -57,15 +56,15 @@ pub struct GuestVlan {
 }
 
 impl Overview {
-    /// Describes all nodes. `found` are the current findings.
-    pub fn new(scene: &Scene<'_>, found: &[Finding]) -> Self {
-        let survey = Survey::new(scene, found);
+    /// Describes all nodes.
+    pub fn new(scene: &Scene<'_>) -> Self {
+        let survey = Survey::new(scene);
         Self::build(scene, &survey, None)
     }
 
     /// Describes one node, with the guest networks of the whole cluster.
-    pub fn of_node(scene: &Scene<'_>, found: &[Finding], name: &str) -> Result<Self, UnknownName> {
-        let survey = Survey::new(scene, found);
+    pub fn of_node(scene: &Scene<'_>, name: &str) -> Result<Self, UnknownName> {
+        let survey = Survey::new(scene);
         let names = survey.nodes.iter().map(Reporter::name);
         let node = survey.node(name);
         let node = node.ok_or_else(|| UnknownName::new("node", name, names))?;

@@ -73,10 +73,6 @@ impl Port {
     pub(super) fn is_broken(&self) -> bool {
         self.state == Some(State::Broken)
     }
-
-    pub(super) fn has_problem(&self) -> bool {
-        matches!(self.state, Some(State::Degraded | State::Broken))
-    }
 }
 
 fn nonzero_error_counters(statistics: &Statistics) -> Vec<(&'static str, u64)> {

@@ -35,12 +35,15 @@ iface nic2 inet static
 ";
 
 fn overview(fixture: &ClusterFixture) -> Overview {
-    Overview::new(&fixture.scene(), &rule::findings(&fixture.scene()))
+    Overview::new(&rule::diagnosed(
+        &fixture.scene(),
+        &rule::findings(&fixture.scene()),
+    ))
 }
 
 fn trace(fixture: &ClusterFixture, from: &str, to: Option<&str>) -> Trace {
     let found = rule::findings(&fixture.scene());
-    Trace::new(&fixture.scene(), &found, from, to).unwrap()
+    Trace::new(&rule::diagnosed(&fixture.scene(), &found), from, to).unwrap()
 }
 
 fn nas() -> Purpose {
@@ -271,7 +274,7 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
     let suspected = found.clone().with_symptoms([lost.clone()]);
     let certain = found.impact([lost]);
     for found in [suspected, certain] {
-        let overview = Overview::new(&fixture.scene(), &[found]);
+        let overview = Overview::new(&rule::diagnosed(&fixture.scene(), &[found]));
         for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
             let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
             assert_eq!(
@@ -344,7 +347,7 @@ fn vlan_lost_at_a_bond_or_between_switches_is_shown() {
 fn one_node_is_shown_with_the_vlans_of_all_guests() {
     let mut fixture = trunk(LACP);
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
-    let of_node = |name| Overview::of_node(&fixture.scene(), &[], name);
+    let of_node = |name| Overview::of_node(&fixture.scene(), name);
     let overview = of_node("pve-03").unwrap();
     assert_eq!(grid_row(&overview, "vmbr0", Some(31)), [Assumed]);
     assert_eq!(
@@ -450,7 +453,7 @@ fn path_from_a_silent_node_is_unknown() {
 fn unknown_ends_are_errors() {
     let fixture = separate();
     let error = |from, to| {
-        let traced = Trace::new(&fixture.scene(), &[], from, Some(to));
+        let traced = Trace::new(&fixture.scene(), from, Some(to));
         traced.unwrap_err().to_string()
     };
     assert_eq!(
@@ -590,7 +593,7 @@ fn echoes_are_grouped_by_subnet_and_overlay() {
 #[test]
 fn one_node_has_the_echoes_from_and_to_it() {
     let fixture = with_storage_echoes();
-    let overview = Overview::of_node(&fixture.scene(), &[], "pve-03").unwrap();
+    let overview = Overview::of_node(&fixture.scene(), "pve-03").unwrap();
     assert_eq!(overview.measured[0].echoes.len(), 4);
 }
 

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use super::attachment::{Survey, add_once};
 use super::overview::{display_rank, network_name};
 use super::{Attachment, Port};
-use crate::finding::Finding;
 use crate::scene::Scene;
 use crate::thing::Kind;
 use facts::guests::Guest;
@@ -55,13 +54,8 @@ pub struct Route {
 impl Trace {
     /// Traces from a node or a guest to a node or a storage, as a person typed them. Without `to`,
     /// it traces to all storages of the source, and into a guest's networks. The name of a node wins over any other.
-    pub fn new(
-        scene: &Scene<'_>,
-        found: &[Finding],
-        from: &str,
-        to: Option<&str>,
-    ) -> Result<Self, UnknownName> {
-        let survey = Survey::new(scene, found);
+    pub fn new(scene: &Scene<'_>, from: &str, to: Option<&str>) -> Result<Self, UnknownName> {
+        let survey = Survey::new(scene);
         let (node, guest) = find_source(&survey, from)?;
         if guest.is_none()
             && let Some(name) = to

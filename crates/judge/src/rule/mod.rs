@@ -4,6 +4,7 @@
 //! A rule reads only fresh facts ([`FreshNode`]) and finds nothing when they are unknown. So a
 //! missing finding does not prove that a fault is over: `alerts::incident` decides that.
 
+mod adapter;
 pub mod faults;
 mod outage;
 
@@ -23,10 +24,12 @@ use crate::finding::Finding;
 use crate::scene::{NodeThresholds, Scene};
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::panic_guard::PanicGuard;
 
 pub use crate::rule_spec::{
     GateEffect, GatePolicy, InMaintenance, Rule, RuleId, RuleInput, Urgency, When,
 };
+pub use adapter::{diagnosed, touched};
 pub use corosync::pmxcfs_silent::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
@@ -56,13 +59,25 @@ pub fn named(name: &str) -> Option<RuleId> {
     all().find(|rule| rule.name == name)
 }
 
-/// Returns the faults of the diagnosis, and what the rules find.
+/// Returns the faults of the diagnosis, what the rules find, and the advice.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    let mut found = limit_findings(faults::evaluate(scene));
-    for (rule, function) in FUNCTIONS {
-        found.extend(evaluate(*rule, *function, scene));
+    findings_with(FUNCTIONS, scene)
+}
+
+fn findings_with(rules: &[(RuleId, RuleFn)], scene: &Scene<'_>) -> Vec<Finding> {
+    let mut guard = PanicGuard::default();
+    let mut found = guard.run("the effects of faults", || {
+        limit_findings(faults::evaluate(scene))
+    });
+    for (rule, function) in rules {
+        found.extend(guard.run(rule.name, || evaluate(*rule, *function, scene)));
     }
-    found.extend(advice::findings(scene));
+
+    found.extend(guard.run("harm", || faults::unexplained_harm(scene, &found)));
+    found.extend(guard.run("advice", || advice::findings(scene)));
+    if let Some(fault) = guard.into_fault() {
+        found.extend(faults::finding_of(scene, &fault));
+    }
     found
 }
 
@@ -76,6 +91,13 @@ pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     found.extend(advice::findings(scene));
     found.retain(|finding| finding.rule == rule);
     found
+}
+
+/// Whether a bug has ended a part of the diagnosis, so that a missing finding means nothing.
+pub fn has_panicked(found: &[Finding]) -> bool {
+    found
+        .iter()
+        .any(|finding| finding.rule == faults::COLLECTOR_BUG)
 }
 
 /// Whether a fault may still be there although the rule no longer finds it in fresh facts, because
@@ -242,6 +264,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+    use crate::finding::Severity;
+    use crate::gate::{self, Action, Answer, Request};
 
     #[test]
     fn every_rule_has_a_complete_doc_page() {
@@ -270,6 +294,8 @@ mod tests {
             include_str!("faults/tests/settings.rs"),
             include_str!("faults/tests/storages.rs"),
             include_str!("../advice/table.rs"),
+            include_str!("mod.rs"),
+            include_str!("../../../health/src/state/tests.rs"),
             include_str!("tests/echoes.rs"),
             include_str!("../../../alerts/src/incident/late.rs"),
             include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
@@ -287,6 +313,50 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn panic_of_a_rule_is_contained() {
+        let mut fixture = crate::network_testing::separate();
+        crate::network_testing::pull(&mut fixture, "pve-01", "nic1");
+        let broken = (
+            network::switch_down::RULE,
+            RuleFn::Cluster(|_| panic!("a bug")),
+        );
+        let next = (
+            link::port_down::RULE,
+            RuleFn::Cluster(link::port_down::evaluate),
+        );
+
+        let found = findings_with(&[broken, next], &fixture.scene());
+        let bug = found
+            .iter()
+            .find(|found| found.rule == faults::COLLECTOR_BUG)
+            .unwrap();
+        assert!(bug.text.detail.contains("switch-down") && bug.severity == Severity::Critical);
+        assert!(found.iter().any(|found| found.rule == next.0));
+
+        let healthy = crate::testing::ClusterFixture::healthy();
+        let request = Request::of_nodes([crate::testing::name("pve-01")], Action::Reboot);
+        let answer = |found| gate::check(&healthy.scene(), found, &request).answer;
+        assert_eq!(answer(&[]), Answer::Go);
+        assert_eq!(answer(std::slice::from_ref(bug)), Answer::Unknown);
+    }
+
+    /// Without the rule that knows the cause, the harm is still reported.
+    #[test]
+    fn harm_without_a_cause_is_a_fault() {
+        let mut fixture = crate::network_testing::separate();
+        crate::network_testing::pull(&mut fixture, "pve-01", "nic2");
+        let is_unexplained = |found: &Finding| found.rule == faults::NEED_UNEXPLAINED;
+        assert!(!findings(&fixture.scene()).iter().any(is_unexplained));
+
+        let found = findings_with(&[], &fixture.scene())
+            .into_iter()
+            .find(is_unexplained)
+            .unwrap();
+        expect_test::expect![[r#"VM 101 "web-1" lost storage: storage nas on pve-01 is unreachable: the cause is unknown"#]].assert_eq(&found.text.to_string());
+        assert_eq!(found.severity, Severity::Critical);
     }
 
     #[test]

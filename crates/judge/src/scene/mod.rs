@@ -12,6 +12,7 @@ use facts::power::PowerState;
 use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
 use health::element::Element;
+use health::fault::Fault;
 use health::state::Health;
 use health::topology::Site;
 use health::whatif::{NotKnown, WhatIf};
@@ -58,6 +59,14 @@ impl<'a> Scene<'a> {
             ceph_answers,
             ..self
         }
+    }
+
+    pub(crate) fn with_faults(&self, faults: Vec<Fault>) -> Self {
+        let mut scene = self.clone();
+        if !faults.is_empty() {
+            scene.health = Arc::new(self.health.with_faults(faults));
+        }
+        scene
     }
 
     pub fn health(&self) -> &Arc<Health<'a>> {

@@ -16,7 +16,7 @@ mod what_if;
 pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
 pub use failure::{BadFailure, describe_failure, failure_part, parse_failure, parse_part};
 pub use forecast::risks;
-pub use network::{add_missed_frames, broken_networks};
+pub use network::add_missed_frames;
 pub use overview::{overview, pending_reset};
 pub use rollout::{RolloutExt, RolloutNodeExt};
 pub use state::state_if_present;

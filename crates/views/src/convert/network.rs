@@ -1,18 +1,11 @@
 //! Converts the model's views of the network to messages.
 
-use std::collections::BTreeMap;
-
 use super::IntoMessage;
 use super::{FromModel, saturating_u32};
 use facts::name::NodeName;
-use facts::name_list::listed;
 use facts::network_tests::{Delivery, Echo};
 use facts::report::Facts as _;
-use facts::shell;
 use health::element::Element;
-use health::purpose::Purpose;
-use health::state::{State, Status};
-use judge::finding::Finding;
 use judge::network::{
     Attachment, GuestVlan, MeasuredNetwork, Network, Overview, OverviewNode, Port, Route, Trace,
 };
@@ -98,49 +91,6 @@ fn ports_of_node<'a>(
     ports
 }
 
-/// Describes the networks in use that are broken, except on nodes where tests have `found` a fault.
-///
-/// Lost packets alone could be a firewall's doing, so the tests blame nothing for a port without a link.
-pub fn broken_networks(scene: &Scene<'_>, found: &[Finding]) -> Vec<v1::TestFinding> {
-    let (health, graph) = (scene.health(), scene.cluster.graph(scene.now));
-
-    let mut broken: BTreeMap<&Purpose, Vec<(&NodeName, Status)>> = BTreeMap::new();
-    for (name, node) in graph.current() {
-        if found.iter().any(|fault| fault.nodes.contains(name)) {
-            continue;
-        }
-
-        for need in &node.needs {
-            let status = health.traced_need_status(name, need);
-            if (need.is_in_use() || need.purpose.is_between_nodes())
-                && status.state_if_present() == Some(State::Broken)
-            {
-                broken
-                    .entry(&need.purpose)
-                    .or_default()
-                    .push((name, status));
-            }
-        }
-    }
-
-    let mut faults = Vec::new();
-    for (purpose, nodes) in broken {
-        let Some((first, status)) = nodes.first() else {
-            continue;
-        };
-
-        let names = listed(nodes.iter().map(|(name, _)| name));
-        let command = shell!("quorate status {}", first);
-        faults.push(v1::TestFinding {
-            subject: Some((&Element::Need((*first).clone(), purpose.clone())).into_message()),
-            headline: format!("{purpose} is broken on {names}"),
-            detail: status.problems().join("; "),
-            remedy: vec![format!("`{command}` shows the cause and the fix.")],
-        });
-    }
-    faults
-}
-
 fn echo_path_message(node: &NodeName, echo: &Echo) -> v1::EchoPath {
     let result = match echo.delivery {
         None => v1::EchoResult::Unspecified,
@@ -197,7 +147,6 @@ fn guest_vlan_message(vlan: &GuestVlan) -> v1::GuestVlan {
             state: state_to_proto(attached.state),
             guests: saturating_u32(*guests),
             problems: attached.problems.clone(),
-            findings: finding_messages(attached),
         });
     }
 
@@ -275,17 +224,7 @@ fn attachment_message(node: &NodeName, attached: &Attachment) -> v1::Attachment 
         ports: attached.ports.iter().map(port_message).collect(),
         is_internal: attached.is_internal,
         problems: attached.problems.clone(),
-        findings: finding_messages(attached),
     }
-}
-
-pub(super) fn finding_messages(attachment: &Attachment) -> Vec<v1::NetworkFinding> {
-    let findings = attachment.findings.iter();
-    let findings = findings.map(|(rule, headline)| v1::NetworkFinding {
-        rule: rule.to_string(),
-        headline: headline.clone(),
-    });
-    findings.collect()
 }
 
 pub(super) fn port_message(port: &Port) -> v1::NetworkPort {
@@ -312,20 +251,9 @@ pub(super) fn state_to_proto(state: impl IntoMessage<v1::State>) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use judge::network_testing::{add_traffic, pull, separate};
+    use judge::network_testing::{add_traffic, separate};
 
     use super::*;
-
-    #[test]
-    fn dead_link_fails_the_network_test() {
-        let mut fixture = separate();
-        assert_eq!(broken_networks(&fixture.scene(), &[]), []);
-
-        pull(&mut fixture, "pve-02", "nic1");
-        let faults = broken_networks(&fixture.scene(), &[]);
-        assert_eq!(faults[0].headline, "corosync link 0 is broken on pve-02");
-        assert!(faults[0].detail.contains("nic1"), "{faults:?}");
-    }
 
     #[test]
     fn missed_frames_are_an_error_counter() {
@@ -334,7 +262,7 @@ mod tests {
         add_traffic(&mut fixture, "pve-02", "nic2", 1_000, 0);
 
         let scene = fixture.scene();
-        let mut response = v1::GetNetworkResponse::from_model(&Overview::new(&scene, &[]));
+        let mut response = v1::GetNetworkResponse::from_model(&Overview::new(&scene));
         add_missed_frames(&mut response, &scene);
 
         let table = crate::network_layout::error_counters(&response).unwrap();

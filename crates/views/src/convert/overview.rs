@@ -8,13 +8,11 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::{Guest, Harm, State};
+use health::state::{Guest, Harm, Problem, State};
 use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
-use judge::finding::Finding;
 use judge::network::{Port, Survey};
-use judge::node_health::NodeFaults;
 use judge::prediction::Prediction;
 use judge::scene::Scene;
 use proto::v1;
@@ -23,9 +21,9 @@ use super::network::{self, state_to_proto};
 use super::text;
 use crate::link_measures;
 
-/// Describes all nodes and switches. `found` are the current findings.
-pub fn overview(scene: &Scene<'_>, found: &[Finding]) -> v1::Overview {
-    let builder = Builder::new(scene, found);
+/// Describes all nodes and switches.
+pub fn overview(scene: &Scene<'_>) -> v1::Overview {
+    let builder = Builder::new(scene);
     let names = builder.survey.health.node_names();
 
     v1::Overview {
@@ -58,7 +56,7 @@ pub fn pending_reset<'a>(
 struct Builder<'a> {
     scene: Scene<'a>,
     survey: Survey<'a>,
-    faults: NodeFaults<'a>,
+    problems: Vec<Problem<'a>>,
     /// The worst harm of each guest that is hurt.
     harms: BTreeMap<u32, Harm>,
     /// The node of each guest. A silent node still lists those that HA has moved away.
@@ -66,11 +64,12 @@ struct Builder<'a> {
 }
 
 impl<'a> Builder<'a> {
-    fn new(scene: &Scene<'a>, found: &'a [Finding]) -> Self {
-        let survey = Survey::new(scene, found);
+    fn new(scene: &'a Scene<'a>) -> Self {
+        let survey = Survey::new(scene);
+        let problems = scene.health().problems();
 
         let mut harms = BTreeMap::new();
-        for hurt in found.iter().flat_map(|finding| &finding.text.hurt) {
+        for hurt in problems.iter().flat_map(|problem| &problem.hurt) {
             let worst = harms.entry(hurt.guest.id).or_insert(hurt.harm);
             *worst = hurt.harm.min(*worst);
         }
@@ -86,7 +85,7 @@ impl<'a> Builder<'a> {
         Self {
             scene: scene.clone(),
             survey,
-            faults: NodeFaults::new(found),
+            problems,
             harms,
             homes,
         }
@@ -112,12 +111,12 @@ impl<'a> Builder<'a> {
         let health = &self.survey.health;
         let traced = self.survey.topology.graph.nodes.get(name);
         let membership = health.status(&Element::Membership(name.clone()));
-        let own = self.faults.health_of(health, name, traced);
+        let own = health.node_summary(name, &self.problems);
 
         let mut message = v1::NodeOverview {
             name: name.to_string(),
             state: state_to_proto(own.state),
-            problems: own.problems,
+            problems: own.problems().into_iter().map(str::to_owned).collect(),
             membership: state_to_proto(membership.state_if_present()),
             ..v1::NodeOverview::default()
         };
@@ -202,7 +201,6 @@ impl<'a> Builder<'a> {
             purpose: Some((&need.purpose).into_message()),
             name: need.purpose.to_string(),
             state: state_to_proto(attachment.state?),
-            findings: network::finding_messages(&attachment),
             ports: ports.map(|port| port.name.to_string()).collect(),
             mtu_bytes: attachment.narrowest.map(|(_, mtu)| mtu),
             problems: attachment.problems,

@@ -106,7 +106,7 @@ fn vlan_notes(response: &GetNetworkResponse) -> Vec<Line> {
     notes.take_lines();
 
     for cell in response.guest_vlans.iter().flat_map(|vlan| &vlan.nodes) {
-        notes.add(&cell.node, cell.state(), &cell.problems, &cell.findings);
+        notes.add(&cell.node, cell.state(), &cell.problems);
     }
 
     let mut lines = notes.take_lines();

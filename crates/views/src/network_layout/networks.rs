@@ -77,11 +77,6 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
         "guest VLAN",
     ));
 
-    // A rule can find a fault in the settings of a network that works.
-    let findings = count_findings(response);
-    if findings > 0 {
-        parts.push(Line::new(counted(findings, "finding"), Tone::Doubtful));
-    }
     parts.sort_by_key(|line| std::cmp::Reverse(line.tone));
 
     let mut tone = parts.first().map_or(Tone::Good, |line| line.tone);
@@ -121,22 +116,6 @@ fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<L
 
     // A healthy cluster has networks that are only assumed, so they are no bad news.
     Some(Line::new(clauses.join(", "), line.tone.max(Tone::Good)))
-}
-
-/// Counts the distinct headlines of the findings on all networks and guest VLANs.
-fn count_findings(response: &GetNetworkResponse) -> usize {
-    let mut headlines = BTreeSet::new();
-    for attachment in response
-        .networks
-        .iter()
-        .flat_map(|network| &network.attachments)
-    {
-        headlines.extend(attachment.findings.iter().map(|finding| &finding.headline));
-    }
-    for cell in response.guest_vlans.iter().flat_map(|vlan| &vlan.nodes) {
-        headlines.extend(cell.findings.iter().map(|finding| &finding.headline));
-    }
-    headlines.len()
 }
 
 /// Lays out each network. An answer about one node also gets that node's addresses.

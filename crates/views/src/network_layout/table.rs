@@ -6,7 +6,7 @@ use std::mem::take;
 use crate::convert::state_if_present;
 use facts::name_list::listed;
 use health::state::State;
-use proto::v1::{self, AttachedBond, NetworkFinding, NetworkPort};
+use proto::v1::{self, AttachedBond, NetworkPort};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Table {
@@ -161,41 +161,23 @@ pub(super) fn group_by_key<T, K: PartialEq>(
 #[derive(Default)]
 pub(super) struct Notes<'a> {
     problems: Vec<(&'a str, Line)>,
-    findings: Vec<(&'a str, &'a NetworkFinding)>,
     /// The nodes and texts of all notes so far.
     said: BTreeSet<(&'a str, &'a str)>,
 }
 
 impl<'a> Notes<'a> {
-    /// Records the problems and findings of a node, except those that were already noted.
-    pub(super) fn add(
-        &mut self,
-        node: &'a str,
-        of: v1::State,
-        problems: &'a [String],
-        findings: &'a [NetworkFinding],
-    ) {
+    /// Records the problems of a node, except those that were already noted.
+    pub(super) fn add(&mut self, node: &'a str, of: v1::State, problems: &'a [String]) {
         for problem in problems {
             if self.said.insert((node, problem)) {
                 self.problems
                     .push((node, Line::new(problem, state_line(of).tone)));
             }
         }
-
-        for finding in findings {
-            if self.said.insert((node, &finding.headline)) {
-                self.findings.push((node, finding));
-            }
-        }
     }
 
     pub(super) fn add_attachment(&mut self, attachment: &'a v1::Attachment) {
-        self.add(
-            &attachment.node,
-            attachment.state(),
-            &attachment.problems,
-            &attachment.findings,
-        );
+        self.add(&attachment.node, attachment.state(), &attachment.problems);
     }
 
     /// Returns the notes that were added since the last call, the worst first.
@@ -204,20 +186,6 @@ impl<'a> Notes<'a> {
         for (line, group) in group_by_key(take(&mut self.problems), |(_, line)| line.clone()) {
             let nodes = list_nodes(&group);
             lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
-        }
-
-        let findings = take(&mut self.findings);
-        for (rule, group) in group_by_key(findings, |(_, finding)| finding.rule.clone()) {
-            let headlines = group_by_key(&group, |(_, finding)| finding.headline.clone());
-            let text = match headlines.as_slice() {
-                [] => continue,
-                [(only, _)] => format!("{only} ({rule})"),
-                [(first, _), ..] => {
-                    let nodes = list_nodes(&group);
-                    format!("{nodes}: {rule}, for example {first}")
-                }
-            };
-            lines.push(Line::new(text, Tone::Doubtful));
         }
 
         lines.sort_by_key(|line| std::cmp::Reverse(line.tone));

@@ -184,20 +184,6 @@ fn assumed_vlans_are_named_but_no_bad_news() {
 }
 
 #[test]
-fn finding_on_a_working_network_leads_the_summary() {
-    let mut response = healthy(2, 0);
-    for attachment in &mut response.networks[0].attachments {
-        attachment.findings = vec![v1::NetworkFinding {
-            rule: "rule".to_owned(),
-            headline: "the MTUs differ".to_owned(),
-        }];
-    }
-
-    let expected = Line::new("1 finding; 1 network working", Tone::Doubtful);
-    assert_eq!(summary(&response), expected);
-}
-
-#[test]
 fn silent_node_is_no_good_news() {
     let mut response = healthy(3, 0);
     response.nodes[2].is_current = false;

@@ -120,6 +120,10 @@ impl RowBuilder<'_> {
             return Cell::default();
         };
 
+        let has_faulty_card = self
+            .node
+            .cards_of(need)
+            .any(|(_, card)| Symbol::of_state(card.state()) > Symbol::Plain);
         let cards = self.node.cards_of(need).map(|(_, card)| card);
         let slowest = cards
             .filter(|card| card.speed_mbps.is_some())
@@ -128,7 +132,7 @@ impl RowBuilder<'_> {
             (Symbol::Bad, ..) => format!("{name} lost"),
             (Symbol::Unknown | Symbol::Off, ..) => name.to_owned(),
             // Speed and MTU would not show that a path is missing.
-            (Symbol::Doubtful, ..) if need.findings.is_empty() => "degraded".to_owned(),
+            (Symbol::Doubtful, ..) if has_faulty_card => "degraded".to_owned(),
             (_, Some(card), Some(mtu)) => format!("{} {mtu}", format_speed(card)),
             _ => name.to_owned(),
         };
@@ -220,7 +224,11 @@ impl RowBuilder<'_> {
 
     fn need_item(&self, need: &NeedOverview, text: String) -> Item {
         let symbol = self.need_symbol(need);
-        Item::new(symbol, text).with_hint(format_hint(&need.name, symbol, &need.remarks()))
+        Item::new(symbol, text).with_hint(format_hint(
+            &need.name,
+            symbol,
+            &need.problems.join("; "),
+        ))
     }
 }
 

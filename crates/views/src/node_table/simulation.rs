@@ -87,7 +87,7 @@ impl<'a> Simulation<'a> {
             return Symbol::Off;
         }
 
-        let symbol = Symbol::of_need(need).max(self.simulated_need_symbol(node, need));
+        let symbol = Symbol::of_state(need.state()).max(self.simulated_need_symbol(node, need));
         if is_ceph(need) && symbol != Symbol::Bad && self.loses_ceph_node() {
             return Symbol::Unknown;
         }

@@ -270,8 +270,16 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
     }
     shown.add_status(&sample.status);
 
-    shown.add_networks("network", &(&Overview::new(&scene, found)).into_message());
-    let trace = Trace::new(&scene, found, &names[0], Some(&names[1])).unwrap();
+    shown.add_networks(
+        "network",
+        &(&Overview::new(&judge::rule::diagnosed(&scene, found))).into_message(),
+    );
+    let trace = Trace::new(
+        &judge::rule::diagnosed(&scene, found),
+        &names[0],
+        Some(&names[1]),
+    )
+    .unwrap();
     let traced: v1::GetPathResponse = (&trace).into_message();
     for path in &traced.paths {
         for end in path.source.iter().chain(&path.destination) {
@@ -279,7 +287,7 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
         }
     }
 
-    sample.status.overview = Some(overview(&scene, found));
+    sample.status.overview = Some(overview(&judge::rule::diagnosed(&scene, found)));
     let context = PageContext {
         links: &Links::default(),
         now: sample::now(),

@@ -22,7 +22,7 @@ fn captured() -> v1::GetNetworkResponse {
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap();
     let basis = judge::recorded::basis(&text).unwrap();
     let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
-    (&Overview::new(&scene, &[])).into_message()
+    (&Overview::new(&scene)).into_message()
 }
 
 /// Returns the captured networks with this many copies of the first node, and three guest VLANs.

@@ -33,7 +33,7 @@ fn marks(site: &str, down: &[&str]) -> String {
         .into_message();
 
     let mut sample = sample::healthy("simulated", &sample::numbered(3));
-    sample.status.overview = Some(overview(&scene, &rule::findings(&scene)));
+    sample.status.overview = Some(overview(&rule::diagnosed(&scene, &rule::findings(&scene))));
     let context = PageContext {
         links: &Links::default(),
         now: sample::now(),
@@ -136,7 +136,7 @@ fn ranking(site: &str) -> String {
     let outcomes = risks::risks(&mut scene.what_if().unwrap(), Depth::Singles).risks;
 
     let mut sample = sample::healthy("simulated", &sample::numbered(nodes.len()));
-    sample.status.overview = Some(overview(&scene, &[]));
+    sample.status.overview = Some(overview(&scene));
     sample.risks.risks = views::convert::risks(&Forecaster::new(&scene, &nodes).ranked(outcomes));
     let context = PageContext {
         links: &Links::default(),

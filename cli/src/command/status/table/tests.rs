@@ -26,7 +26,7 @@ fn status(fixture: &ClusterFixture) -> v1::ClusterStatus {
         name: "pve".to_owned(),
         is_authority: true,
         nodes: nodes.map(|node| node_health(health, node)).collect(),
-        overview: Some(overview(&scene, &rule::findings(&scene))),
+        overview: Some(overview(&rule::diagnosed(&scene, &rule::findings(&scene)))),
         ..cluster_health(health)
     }
 }

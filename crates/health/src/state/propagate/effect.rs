@@ -76,6 +76,9 @@ impl Effect {
                 OwnFault::KeyCopied => Self::Impairs,
                 _ => Self::Breaks,
             },
+
+            Kind::Unexplained => Self::Breaks,
+            Kind::OfRule(_) => Self::Impairs,
         }
     }
 
@@ -177,6 +180,13 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
                     ));
                 }
             }
+        }
+        (Kind::OfRule(found), _) => {
+            marks = found
+                .touches
+                .iter()
+                .map(|element| (element.clone(), state))
+                .collect();
         }
         _ => {}
     }

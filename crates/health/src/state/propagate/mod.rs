@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Health, HurtGuest, State, Status};
 use crate::element::Element;
-use crate::fault::{Fault, Kind, LinkFault};
+use crate::fault::{Fault, Kind, LinkFault, OwnFault};
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
 use crate::world::World;
@@ -66,6 +66,8 @@ pub(super) struct Found {
     marks: BTreeMap<Element, Vec<(usize, State)>>,
     /// The ports that keep their link and pass nothing. The graph alone takes them for working.
     pub(super) mute_ports: Failures,
+    /// Whether some code that finds faults has panicked.
+    is_incomplete: bool,
 }
 
 impl Found {
@@ -83,6 +85,7 @@ impl Found {
             {
                 self.mute_ports.fail(node, port, PortFailure::NoTraffic);
             }
+            self.is_incomplete |= matches!(fault.kind, Kind::Own(OwnFault::Panicked { .. }));
             self.faults.push(fault);
         }
     }
@@ -159,8 +162,11 @@ impl Health<'_> {
     /// Lowers the `status` of an element by all other faults that touch it.
     pub(super) fn apply_faults(&self, element: &Element, status: &mut Status) {
         for (fault, state) in self.faults_on(element) {
-            if matches!(fault.kind, Kind::Link(_)) {
-                continue;
+            match fault.kind {
+                Kind::Link(_) => continue,
+                // The evidence of a broken element says it all.
+                Kind::OfRule(_) if status.is_absent || status.state == State::Broken => continue,
+                _ => {}
             }
 
             let part = status_of(fault, state);
@@ -175,6 +181,42 @@ impl Health<'_> {
                 status.include(part);
             }
         }
+
+        if self.found().is_incomplete && !status.is_absent && status.state < State::Unknown {
+            status.add(State::Unknown, "a bug in Quorate can hide its faults");
+        }
+    }
+
+    /// Lowers the `status` of a need by the faults of its VLANs.
+    pub(super) fn apply_vlan_faults(&self, node: &NodeName, need: &Need, status: &mut Status) {
+        for element in self.found().marks.keys() {
+            if let Element::Vlan(owner, interface, vlan) = element
+                && owner == node
+                && need.uses_vlan(interface, *vlan)
+            {
+                self.apply_faults(element, status);
+            }
+        }
+    }
+
+    /// Returns a fault for each need that guests have lost, unless it `is_explained`.
+    pub fn unexplained_harm(&self, is_explained: impl Fn(&Element) -> bool) -> Vec<Fault> {
+        let mut faults = Vec::new();
+        for node in &self.world.nodes {
+            for need in self.needs_of(node.name()) {
+                if need.guests.is_empty() || !self.can_be_broken(node, need) {
+                    continue;
+                }
+
+                let at = Element::Need(node.name().clone(), need.purpose.clone());
+                if !is_explained(&at) && self.state(&at) == State::Broken {
+                    faults.push(
+                        Fault::new(at, Kind::Unexplained).seen_by([node.name()], Family::Links),
+                    );
+                }
+            }
+        }
+        faults
     }
 }
 

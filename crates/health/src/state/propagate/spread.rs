@@ -25,7 +25,13 @@ impl Health<'_> {
             // The node can neither start a guest nor keep its HA lock.
             Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
-            Kind::Host(_) => {}
+            Kind::Host(_) | Kind::Unexplained => {}
+            Kind::OfRule(found) => {
+                problem.hurt.clone_from(&found.hurt);
+                if found.is_critical {
+                    problem.severity = Severity::Critical;
+                }
+            }
             Kind::Own(fault) => {
                 problem.shows_at.clear();
                 if fault.endangers_alerts() {

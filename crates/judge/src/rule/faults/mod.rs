@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use super::corosync::rejoin::rejoin_risks;
 use super::link::port_down::is_direct_cable;
 use super::network::stack::Damage;
-use super::with_rule_defaults;
+use super::{touched, with_rule_defaults};
 use crate::finding::{Finding, Severity};
 use crate::rule_spec::GatePolicy;
 use crate::scene::Scene;
@@ -24,15 +24,38 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let health = scene.health();
     let (mut found, mut known) = (maintenance::evaluate(scene), BTreeSet::new());
     for fault in health.faults() {
-        let problem = health.problem(fault);
-        if let Some(rule) = rule_of(&problem)
+        if let Some(finding) = finding_of(scene, fault)
             && !has_better_finding(fault, scene)
-            && known.insert((rule, &fault.at))
+            && known.insert((finding.rule, &fault.at))
         {
-            found.push(with_rule_defaults(rule, finding(problem)));
+            found.push(finding);
         }
     }
     found
+}
+
+/// Reports what guests have lost, unless something that was `found` is about it.
+pub(super) fn unexplained_harm(scene: &Scene<'_>, found: &[Finding]) -> Vec<Finding> {
+    let faults = scene.health().unexplained_harm(|need| {
+        let mut told = found
+            .iter()
+            .filter(|finding| finding.is_fault() || finding.is_plan());
+        told.any(|finding| {
+            touched(scene, finding)
+                .iter()
+                .any(|element| element.holds(need))
+        })
+    });
+    faults
+        .iter()
+        .filter_map(|fault| finding_of(scene, fault))
+        .collect()
+}
+
+pub(super) fn finding_of(scene: &Scene<'_>, fault: &Fault) -> Option<Finding> {
+    let problem = scene.health().problem(fault);
+    let rule = rule_of(&problem)?;
+    Some(with_rule_defaults(rule, finding(problem)))
 }
 
 /// Whether a rule tells more about the same fault.

@@ -240,6 +240,8 @@ rules! {
     LEASE_OVERRIDDEN: "lease-overridden", LEASE, "the forced maintenance ended";
     LEASE_NODE_REVOKED: "lease-node-revoked", LEASE, "the maintenance of the revoked node ended";
     LEASE_BROKEN: "lease-broken", ENDED_LEASE, "the warning about `maintenance break` expired";
+
+    NEED_UNEXPLAINED: "cause-unknown", PATH, "it works again (or is no longer needed)";
 }
 
 /// Returns the name under which a problem is reported. `None` if it only shows as a state.
@@ -314,5 +316,8 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
             OwnFault::Outdated(_) | OwnFault::Renewals(_) => COLLECTOR_UPKEEP,
             OwnFault::Panicked { .. } => COLLECTOR_BUG,
         },
+
+        Kind::Unexplained => NEED_UNEXPLAINED,
+        Kind::OfRule(_) => return None,
     })
 }

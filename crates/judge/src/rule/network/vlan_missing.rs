@@ -712,7 +712,7 @@ mod tests {
         migrate_by_ha(&mut fixture);
         fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
 
-        let grid = crate::network::Overview::new(&fixture.scene(), &[]).guest_vlans;
+        let grid = crate::network::Overview::new(&fixture.scene()).guest_vlans;
         assert!(grid.iter().all(|row| row.tag != Some(31)));
     }
 

@@ -111,7 +111,7 @@ fn misspelt_names_are_reported_and_settle_nothing() {
 #[test]
 fn trace_calls_a_switch_redundant_only_if_the_server_can_spare_it() {
     let route = |fixture: &ClusterFixture| {
-        let trace = Trace::new(&fixture.scene(), &[], "pve-01", Some("nas"));
+        let trace = Trace::new(&fixture.scene(), "pve-01", Some("nas"));
         trace.unwrap().routes.remove(0)
     };
 

@@ -207,6 +207,11 @@ pub(super) fn check_peers(scene: &Scene<'_>, graph: &Graph, faults: &mut Faults)
         } else if agreeing.len() + awaited <= half {
             // Even the nodes that have not reported yet cannot make a majority.
             let mut found = segment.with_peer_evidence(no_majority_finding(&segment));
+            for (node, top) in segment.peers.keys() {
+                found
+                    .suspects
+                    .insert(Element::Iface((*node).clone(), (*top).clone()));
+            }
             let mut peers = segment.peers.keys();
             found.warns_after = peers.find_map(|(node, top)| early_warning(graph, node, top));
             faults.add(found);

@@ -1,0 +1,66 @@
+//! The health of a node as a whole.
+
+use facts::name::NodeName;
+
+use super::{Health, Problem, Severity, State, Status};
+use crate::element::Element;
+use crate::fault::{Kind, LinkFault};
+use crate::world::input::Input;
+
+impl Health<'_> {
+    pub fn problems(&self) -> Vec<Problem<'_>> {
+        self.faults()
+            .iter()
+            .map(|fault| self.problem(fault))
+            .collect()
+    }
+
+    /// Combines the parts that a node cannot do without, its missing inputs, and its share of the
+    /// [`Self::problems`].
+    pub fn node_summary(&self, name: &NodeName, problems: &[Problem<'_>]) -> Status {
+        let parts = [Element::Node, Element::Membership, Element::Pmxcfs];
+        let mut status = Status::worst(parts.map(|part| self.status(&part(name.clone()))));
+        status.is_absent = false;
+
+        if let Some(node) = self.world.node(name) {
+            for (family, gap) in node.gaps() {
+                let words = format!("cannot read its {}: {gap}", Input::of(family).name);
+                status.include(Status::seen(State::Unknown, node, family, words));
+            }
+
+            // Less redundancy can be intended, so it counts only if it is a problem.
+            for need in self.needs_of(name).filter(|need| !need.guests.is_empty()) {
+                let part = self.traced_need_status(name, need);
+                if !part.is_absent && !part.state.is_usable() {
+                    status.include(part);
+                }
+            }
+        }
+
+        for problem in problems {
+            if let Some(state) = problem.state_of(name) {
+                status.add(state, crate::words::describe(problem.fault).headline);
+            }
+        }
+        status
+    }
+}
+
+impl Problem<'_> {
+    /// Returns what the problem makes of a node, if it concerns that node.
+    fn state_of(&self, node: &NodeName) -> Option<State> {
+        match self.fault.kind {
+            // Whether a port should have a link is for `port-down` to say.
+            Kind::Link(LinkFault::NoLink { .. }) => None,
+            // A weak point is advice.
+            Kind::Link(LinkFault::Unmonitored) => None,
+            _ if self.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
+            _ if self.fault.at.node() != Some(node) => None,
+            _ => match self.severity {
+                Severity::Info => None,
+                Severity::Warning => Some(State::Degraded),
+                Severity::Critical => Some(State::Broken),
+            },
+        }
+    }
+}
