@@ -12,7 +12,6 @@ use crate::diagnosis::{Background, Diagnosis, Section};
 use crate::finding::Severity;
 use crate::network_testing::{ACTIVE_BACKUP, STOCK, layout, separate, trunk};
 use crate::network_testing::{LACP, alarms, e1000e, hop, set_lookup, stock};
-use crate::rule;
 use crate::testing::{ClusterFixture, assert_short, name, value};
 use crate::testing::{iface, known};
 use health::topology::{Dependency, ServicePlace, SharedService};

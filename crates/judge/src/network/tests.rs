@@ -132,7 +132,7 @@ fn attachment_has_bond_speed_mtu_vlan_and_switch_port() {
 fn standby_and_unused_ports_are_no_faults() {
     let fixture = trunk(ACTIVE_BACKUP);
     let ports = attachment(&fixture, &nas(), "pve-01").ports;
-    assert!(!ports.iter().any(Port::has_problem));
+    assert!(ports.iter().all(|port| port.state <= Some(State::Assumed)));
     assert_eq!((ports[0].is_standby, ports[1].is_standby), (false, true));
     let overview = overview(&fixture);
     let unused = overview.nodes[0].unused_ports.iter();
@@ -278,12 +278,12 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
         for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
             let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
             assert_eq!(
-                Vec::from_iter(cells.map(|(cell, _)| cell.findings.len())),
+                Vec::from_iter(cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)))),
                 expected
             );
         }
         let mut storage = network(&overview, &nas()).attachments.values();
-        assert!(storage.all(|attachment| attachment.findings.is_empty()));
+        assert!(storage.all(|attachment| attachment.state <= Some(State::Assumed)));
     }
 }
 

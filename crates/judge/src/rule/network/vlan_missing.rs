@@ -529,7 +529,7 @@ mod tests {
 
         let lacking = with(trunk(LACP), &[30..=30, 99..=99]);
         expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" lost a network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&alarms(&lacking));
-        let grid = crate::network::Overview::new(&lacking.scene(), &[]).guest_vlans;
+        let grid = crate::network::Overview::new(&lacking.scene()).guest_vlans;
         let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
         assert_eq!(row.state, Some(health::state::State::Broken));
 

@@ -1,7 +1,7 @@
 //! Faults of Ceph.
 
 use expect_test::expect;
-use facts::ceph::{DownOsd, PgState};
+use facts::ceph::{HealthCheck, HealthStatus, DownOsd, PgState};
 use facts::power::PowerState;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -169,7 +169,7 @@ fn blocked_groups_are_one_alarm_with_their_osds() {
 #[test]
 fn stale_groups_are_blocked_whatever_their_last_state() {
     let found = |state: &str| with_groups(state, &[2, 4]).found(CEPH_UNAVAILABLE);
-    assert_eq!(found("stale+active+clean"), ["critical the cluster"]);
+    assert_eq!(found("stale+active+clean"), ["critical Ceph"]);
     assert!(found("active+clean").is_empty());
 }
 
@@ -185,15 +185,15 @@ fn stays_critical_until_all_nodes_have_returned() {
     let mut fixture = with_groups("undersized+peered", &[2, 4]);
     assert_eq!(
         fixture.reboot("pve-02").found(CEPH_UNAVAILABLE),
-        ["critical the cluster"]
+        ["critical Ceph"]
     );
     assert_eq!(
         fixture.reboot("pve-03").found(CEPH_UNAVAILABLE),
-        ["info the cluster"]
+        ["info Ceph"]
     );
     assert_eq!(
         fixture.advance_s(301).found(CEPH_UNAVAILABLE),
-        ["critical the cluster"]
+        ["critical Ceph"]
     );
 }
 
@@ -232,4 +232,48 @@ fn leftover_configuration_is_no_outage() {
     let mut fixture = with_ceph(false);
     time_out(&mut fixture, &ALL);
     assert!(fixture.found(CEPH_UNAVAILABLE).is_empty());
+}
+
+/// Returns a cluster with guests on Ceph, which raises one health check.
+fn with_check(name: &str, severity: HealthStatus, message: &str, muted: bool) -> ClusterFixture {
+    let mut fixture = with_rbd();
+    let check = serde_json::json!({"severity": severity, "summary": {"message": message}, "muted": muted});
+    let check: HealthCheck = serde_json::from_value(check).unwrap();
+    edit_ceph(&mut fixture, |ceph| {
+        let health = ceph.health.as_mut().unwrap();
+        health.status = Some(severity.clone());
+        health.checks.insert(name.to_owned(), check.clone());
+    });
+    fixture
+}
+
+#[test]
+fn health_checks_count_by_their_harm() {
+    use HealthStatus::{Err, Warn};
+    use health::state::State::{Broken, Degraded, Working};
+
+    const CRITICAL: &[&str] = &["critical Ceph"];
+    for (name, severity, message, muted, state, found) in [
+        ("OSD_FULL", Err, "1 full osd(s)", false, Broken, CRITICAL),
+        ("OSD_FULL", Err, "1 full osd(s)", true, Broken, CRITICAL),
+        ("OSDMAP_FLAGS", Warn, "pauserd,pausewr flag(s) set", false, Broken, CRITICAL),
+        ("PG_DAMAGED", Err, "1 pg inconsistent", false, Degraded, &["warning Ceph"]),
+        ("OF_A_LATER_RELEASE", Err, "", false, Degraded, &["warning Ceph"]),
+        ("PG_DAMAGED", Err, "1 pg inconsistent", true, Working, &[]),
+        ("PG_DEGRADED", Warn, "2 pgs degraded", false, Degraded, &[]),
+        ("OSDMAP_FLAGS", Warn, "noout flag(s) set", false, Working, &[]),
+    ] {
+        let fixture = with_check(name, severity, message, muted);
+        assert_eq!(fixture.found(CEPH_ERROR), found, "{name}");
+        assert_eq!(fixture.scene().health().state(&health::element::Element::CephCluster), state, "{name}");
+    }
+}
+
+#[test]
+fn full_ceph_names_its_guests() {
+    let mut fixture = with_check("OSD_FULL", HealthStatus::Err, "1 full osd(s)", false);
+    expect![[r#""#]].assert_eq(&alarms(&fixture));
+
+    crate::network_testing::set_inactive(&mut fixture, "pve-01", "nas");
+    assert_eq!(causes(&fixture, STORAGE_INACTIVE), ["ceph-error"]);
 }

@@ -147,3 +147,43 @@ fn reports_outdated_running_version() {
     });
     expect!["warning pve-02: corosync.conf of pve-02 has drifted: corosync runs with version 7, and the file has 8"].assert_eq(&fixture.sentences(CONFIG_DRIFT));
 }
+
+const HUNG: &str = "INFO: task zstd:612 blocked for more than 122 seconds.";
+const SUSPENDED: &str = "WARNING: Pool 'tank' has encountered an uncorrectable I/O failure and has been suspended.";
+
+/// What a node reports at present, beside its journal.
+type Present = fn(&mut facts::report::NodeReport);
+
+fn pool_is_inactive(report: &mut facts::report::NodeReport) {
+    let storage = value(&mut report.storage);
+    storage.configured = Some(facts::parse::storage::parse("zfspool: tank\n\tpool tank\n").unwrap().value);
+    storage.inactive = Some(vec!["tank".to_owned()]);
+}
+
+fn disks_stall(report: &mut facts::report::NodeReport) {
+    value(&mut report.host).pressure = Some(facts::host::Pressure { io_percent: 99.0, ..Default::default() });
+}
+
+fn nothing_is_read(report: &mut facts::report::NodeReport) {
+    value(&mut report.host).pressure = None;
+    value(&mut report.storage).inactive = None;
+}
+
+#[test]
+fn present_state_answers_a_line() {
+    let cases: [(&str, u64, Present, bool); 7] = [
+        (HUNG, 0, |_| {}, false),
+        (HUNG, 0, disks_stall, true),
+        (HUNG, 0, pool_is_inactive, true),
+        (HUNG, 0, nothing_is_read, true),
+        (SUSPENDED, 0, |_| {}, true),
+        (SUSPENDED, 7, |_| {}, false),
+        (SUSPENDED, 7, pool_is_inactive, true),
+    ];
+    for (index, (line, hours, present, is_failing)) in cases.into_iter().enumerate() {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.log("pve-02", "kernel", line).log("pve-02", "kernel", line);
+        fixture.advance_s(hours * 3_600).edit("pve-02", present);
+        assert_eq!(!fixture.found(NODE_FAILING).is_empty(), is_failing, "{index}");
+    }
+}
