@@ -220,8 +220,8 @@ mod tests {
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clocks of pve-01..03 are not synchronised
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
+              note: the clock is not synchronised on pve-01..03
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
@@ -235,9 +235,9 @@ mod tests {
               network   no other node depends on pve-02
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
-              note: the clocks of pve-01..03 are not synchronised
+              note: the clock is not synchronised on pve-01..03
                 seen on pve-01..03: the kernel's clock state: not synchronised (14 s ago)
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
               note: not checked
                 whether quorate-collector runs on pve-02
@@ -272,9 +272,9 @@ mod tests {
               return    not checked: too little is known about the kernel and corosync
                           files; nothing is wrong with the network files, packages and disk
                           space
-              note: the clocks of pve-01..03 are not synchronised
-                What to do: `chronyc sources -v` on pve-01: is a server reachable (UDP 123)?
-                  `timedatectl` shows if NTP is active.
+              note: the clock is not synchronised on pve-01..03
+                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP
+                  123)? `timedatectl` shows if NTP is active.
               not checked: firmware; guests' block volumes, host features and custom
                 options; whether quorate-collector runs on pve-02; services that guests
                 provide to other guests

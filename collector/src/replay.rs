@@ -95,6 +95,16 @@ pub(crate) fn replay(
     file: &mut dyn BufRead,
     report: &mut dyn FnMut(Now, Outcome),
 ) -> Result<(), ReplayError> {
+    replay_and_inspect(file, &mut |now, outcome, _| report(now, outcome))
+}
+
+/// Receives each outcome, and the keeper that it comes from once that has started.
+type Report<'a> = dyn FnMut(Now, Outcome, Option<(&ClusterView, &Declarations)>) + 'a;
+
+fn replay_and_inspect<'a>(
+    file: &mut dyn BufRead,
+    report: &'a mut Report<'a>,
+) -> Result<(), ReplayError> {
     let text: Box<dyn BufRead> = if file.fill_buf()?.starts_with(&GZIP_MAGIC) {
         Box::new(BufReader::new(MultiGzDecoder::new(file)))
     } else {
@@ -183,7 +193,7 @@ struct Replay<'a> {
     now: Now,
     position: u64,
     unanswered: usize,
-    report: &'a mut dyn FnMut(Now, Outcome),
+    report: &'a mut Report<'a>,
 }
 
 impl<'a> Replay<'a> {
@@ -191,10 +201,10 @@ impl<'a> Replay<'a> {
         start: Start,
         earlier: Option<&KeeperState>,
         now: Now,
-        report: &'a mut dyn FnMut(Now, Outcome),
+        report: &'a mut Report<'a>,
     ) -> Result<Self, ReplayError> {
         let version = start.version.clone();
-        report(now, Outcome::Start { version });
+        report(now, Outcome::Start { version }, None);
 
         let (declared, position) = (start.declared.clone(), start.position);
         let mut state = KeeperState::from_recording(start, earlier, now);
@@ -346,7 +356,7 @@ impl<'a> Replay<'a> {
     }
 
     fn tell(&mut self, outcome: Outcome) {
-        (self.report)(self.now, outcome);
+        (self.report)(self.now, outcome, Some((&self.view, &self.declared)));
     }
 }
 

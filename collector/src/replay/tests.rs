@@ -1,5 +1,7 @@
 //! Replays whole, cut, anonymised and damaged recordings. `tests/trial` scores the replays.
 
+mod properties;
+
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -199,7 +201,7 @@ fn later_start_has_the_same_conclusions() {
     };
 
     // The cable is cut 20 s after all nodes have reported.
-    let ignore = &mut |_, _| {};
+    let ignore: &mut Report<'_> = &mut |_, _, _| {};
     let mut first_part = Replay::new(*start, None, at, ignore).unwrap();
     for entry in entries.take_while(|entry| entry.at.mono_ms < 20_000) {
         first_part.advance_to(entry.at);

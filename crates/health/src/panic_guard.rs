@@ -1,5 +1,6 @@
 //! Contains a panic of code that judges, so that one bug does not end all monitoring.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use crate::element::{CollectorPart, Element};
@@ -8,14 +9,14 @@ use crate::fault::{Fault, Kind, OwnFault};
 /// Runs steps that only read, and remembers those that panicked.
 #[derive(Debug, Default)]
 pub struct PanicGuard {
-    failed: Vec<&'static str>,
+    failed: BTreeSet<&'static str>,
 }
 
 impl PanicGuard {
     /// Returns the step's result, or an empty one after a panic.
     pub fn run<T: Default>(&mut self, subject: &'static str, step: impl FnOnce() -> T) -> T {
         catch_unwind(AssertUnwindSafe(step)).unwrap_or_else(|_| {
-            self.failed.push(subject);
+            self.failed.insert(subject);
             T::default()
         })
     }

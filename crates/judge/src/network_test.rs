@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cause::Causes;
 use crate::finding::Finding;
 use crate::rule;
+use crate::rule::faults;
 use crate::rule::network::{mtu_mismatch, path_test_failed, vlan_missing};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
@@ -165,7 +166,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
         not_tested: describe_test_gaps(scene, faults.iter().any(is_tested)),
         faults,
         unneeded,
-        stops: rule::findings_of(crate::rule::faults::FRAME_TESTS_STOPPED, scene),
+        stops: rule::findings_of(faults::FRAME_TESTS_STOPPED, scene),
         ports: plan(scene),
         unproven: describe_unproven_needs(scene),
         ..Summary::default()
@@ -190,17 +191,23 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
 }
 
 fn is_in_the_network(scene: &Scene<'_>, found: &Finding) -> bool {
-    let is_of_server =
-        matches!(found.subject, Element::CephCluster | Element::Node(_)) && found.impact.is_empty();
-    let mut touched = rule::touched(scene, found).into_iter();
-    found.rule != rule::faults::FRAME_TESTS_STOPPED
-        && !is_of_server
-        && touched.any(|element| {
-            matches!(
-                element,
-                Element::Need(..) | Element::Iface(..) | Element::Vlan(..) | Element::Knet { .. }
-            )
-        })
+    // Ceph's faults name its networks only as possible causes, and a stop has its own list.
+    let listed_elsewhere = [
+        faults::CEPH_DAEMONS_DOWN,
+        faults::CEPH_UNAVAILABLE,
+        faults::CEPH_ERROR,
+        faults::FRAME_TESTS_STOPPED,
+    ];
+    if listed_elsewhere.contains(&found.rule) {
+        return false;
+    }
+
+    rule::touched(scene, found).iter().any(|element| {
+        matches!(
+            element,
+            Element::Need(..) | Element::Iface(..) | Element::Vlan(..) | Element::Knet { .. }
+        )
+    })
 }
 
 fn is_tested(found: &Finding) -> bool {

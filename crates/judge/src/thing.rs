@@ -185,7 +185,7 @@ impl NameIndex {
     pub fn of(scene: &Scene<'_>) -> Self {
         let mut index = Self::default();
         let topology = scene.world().topology();
-        index.add_switches(&topology);
+        index.add_switches(topology);
 
         // A maintenance can be ended even if its node or switch is gone.
         let mut nodes = node_names(scene);

@@ -148,8 +148,8 @@ impl<'a> Summary<'a> {
         tiles
     }
 
-    /// Returns the state of HA, Ceph or the QDevice. One whose daemons work is not "ok" while an
-    /// incident is about it.
+    /// Returns the state of HA, Ceph or the QDevice. One that works is not "ok" while there is advice
+    /// about it.
     fn subsystem_item(&self, subsystem: &Subsystem) -> Item {
         if subsystem.state() != State::Working {
             return Item::new(Symbol::of_state(subsystem.state()), &subsystem.sentence);
@@ -158,9 +158,7 @@ impl<'a> Summary<'a> {
         let is_about_it = |incident: &&Incident| {
             incident.is_found && subsystem_of(incident) == Some(subsystem.name.as_str())
         };
-        if self.problems.iter().any(is_about_it) {
-            Item::new(Symbol::Doubtful, "runs, with a problem")
-        } else if self.advice.iter().any(is_about_it) {
+        if self.advice.iter().any(is_about_it) {
             Item::new(Symbol::Plain, "runs, see advice")
         } else {
             Item::new(Symbol::Good, "ok")

@@ -18,6 +18,7 @@ use super::{
 use facts::name::NodeName;
 use health::delay::Delay;
 use health::element::Element;
+use health::panic_guard::PanicGuard;
 use health::state::Health;
 use judge::cause::Causes;
 use judge::finding::{Finding, Severity};
@@ -307,10 +308,13 @@ impl IncidentWatch {
             }
             let health = health.get_or_insert_with(|| scene.health());
 
-            let recovery = match rule::has_panicked(finder.findings) {
-                true => RecoveryState::Unconfirmed("a bug in Quorate can hide it".to_owned()),
-                false => self.assess_recovery(fault, scene, health),
-            };
+            let assessed = PanicGuard::default().run("recovery", || {
+                let is_judged = !rule::has_panicked(finder.findings);
+                is_judged.then(|| self.assess_recovery(fault, scene, health))
+            });
+            let recovery = assessed.unwrap_or_else(|| {
+                RecoveryState::Unconfirmed("a bug in Quorate can hide it".to_owned())
+            });
             let timers = self.timers.entry(fault.id).or_default();
             timers.set_recovery(Some(recovery), now_ms);
             if let Some(said) = details_after_prediction(fault, scene) {

@@ -27,20 +27,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
                 Family::Journal,
             ));
         }
-
-        if let Some(time) = node.time()
-            && time.synchronised == Some(false)
-        {
-            let lacks_server = time
-                .chrony
-                .as_ref()
-                .is_some_and(|chrony| chrony.server.is_none());
-            let kind = Kind::Host(HostFault::Unsynchronised { lacks_server });
-            let at = Element::Clock(node.name().clone());
-            faults.push(Fault::new(at, kind).seen_by([node.name()], Family::Time));
-        }
     }
 
+    faults.extend(unsynchronised_clocks(world));
     expiring_certificates(world, faults);
 
     let inputs = [Family::Corosync, Family::CorosyncConf];
@@ -48,6 +37,35 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     faults.extend(cache.search("drift", &world.nodes, &inputs, (), || {
         drifted_files(&world.nodes)
     }));
+}
+
+/// Returns one fault for all clocks, because the nodes usually share their time servers.
+fn unsynchronised_clocks(world: &World<'_>) -> Option<Fault> {
+    let mut nodes = Vec::new();
+    let mut without_server = Vec::new();
+    for node in &world.nodes {
+        let Some(time) = node.time().filter(|time| time.synchronised == Some(false)) else {
+            continue;
+        };
+
+        nodes.push(node.name().clone());
+        if time
+            .chrony
+            .as_ref()
+            .is_some_and(|chrony| chrony.server.is_none())
+        {
+            without_server.push(node.name().clone());
+        }
+    }
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let kind = HostFault::Unsynchronised {
+        nodes: nodes.clone(),
+        without_server,
+    };
+    Some(Fault::new(Element::Cluster, Kind::Host(kind)).seen_by(&nodes, Family::Time))
 }
 
 /// Returns the node's symptoms, the most telling first.

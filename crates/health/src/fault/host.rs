@@ -1,6 +1,7 @@
 //! The faults of a node as a machine.
 
 use facts::journal::{Certainty, Symptom};
+use facts::name::NodeName;
 
 use crate::delay::Delay;
 
@@ -12,7 +13,9 @@ pub enum HostFault {
         others: Vec<Symptom>,
     },
     Unsynchronised {
-        lacks_server: bool,
+        nodes: Vec<NodeName>,
+        /// Those of them where chrony follows no server.
+        without_server: Vec<NodeName>,
     },
     /// Certificates of Proxmox VE, each with its name and the seconds that it has left.
     Expires(Vec<(String, i64)>),

@@ -1,6 +1,6 @@
 //! The faults of Quorate itself.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
@@ -32,7 +32,7 @@ pub enum OwnFault {
     Renewals(Vec<String>),
     /// The code that judges these subjects has a bug.
     Panicked {
-        subjects: Vec<&'static str>,
+        subjects: BTreeSet<&'static str>,
     },
 }
 

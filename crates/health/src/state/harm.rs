@@ -78,6 +78,14 @@ impl Health<'_> {
             .collect()
     }
 
+    pub(super) fn is_seen_running(&self, service: &Element) -> bool {
+        let mut guests = self.guests_on(service).into_iter();
+        guests.any(|guest| {
+            self.reported_guest(guest.id)
+                .is_some_and(|report| report.running == Some(true))
+        })
+    }
+
     /// Whether a node went silent without an orderly shutdown, which stops or moves its guests.
     fn has_vanished(&self, name: &NodeName) -> bool {
         let node = self.world.cluster.nodes.get(name);

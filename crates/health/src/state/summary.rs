@@ -4,7 +4,7 @@ use facts::name::NodeName;
 
 use super::{Health, Problem, Severity, State, Status};
 use crate::element::Element;
-use crate::fault::{Kind, LinkFault};
+use crate::fault::{HostFault, Kind, LinkFault};
 use crate::world::input::Input;
 
 impl Health<'_> {
@@ -35,6 +35,9 @@ impl Health<'_> {
                     status.include(part);
                 }
             }
+        } else if self.world.cluster.gone.contains(name) {
+            // Its vote says nothing about the rest of a node that has no agent.
+            status.include(self.silent_node_status(name));
         }
 
         for problem in problems {
@@ -54,6 +57,9 @@ impl Problem<'_> {
             Kind::Link(LinkFault::NoLink { .. }) => None,
             // A weak point is advice.
             Kind::Link(LinkFault::Unmonitored) => None,
+            Kind::Host(HostFault::Unsynchronised { ref nodes, .. }) => {
+                nodes.contains(node).then_some(State::Degraded)
+            }
             _ if self.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
             _ if self.fault.at.node() != Some(node) => None,
             _ => match self.severity {

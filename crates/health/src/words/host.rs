@@ -28,13 +28,16 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
             }
             words.fix(format!("On {node}, {}", symptom_remedy(first)))
         }
-        HostFault::Unsynchronised { lacks_server } => {
-            let detail = if *lacks_server {
-                "chrony follows no server"
-            } else {
-                ""
+        HostFault::Unsynchronised {
+            nodes,
+            without_server,
+        } => {
+            let node = listed(nodes);
+            let detail = match without_server.as_slice() {
+                [] => String::new(),
+                nodes => format!("chrony follows no server on {}", listed(nodes)),
             };
-            Words::new(format!("{at} is not synchronised"), detail)
+            Words::new(format!("the clock is not synchronised on {node}"), detail)
                 .seen("the kernel's clock state: not synchronised")
                 .fix(format!("`chronyc sources -v` on {node}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."))
         }

@@ -66,7 +66,7 @@ fn lacked_ports(node: &str, bridge: &str, ports: &LackedPorts) -> Words {
     let hint = match ports.spare.as_slice() {
         [] => String::new(),
         spare => format!(
-            " {} on {node} is unused: is it the port under a new name?",
+            " The port can have a new name; unused on {node}: {}.",
             enumerated(spare)
         ),
     };

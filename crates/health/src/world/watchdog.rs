@@ -9,15 +9,19 @@ use super::membership::{corosync_failure, is_quorate};
 use crate::cluster::{FreshNode, witness};
 
 impl FreshNode<'_> {
+    /// This also works for the last report of a node that has just gone silent.
     pub fn watchdog(&self) -> Armed {
-        armed(&Vec::from_iter(self.cluster.fresh(self.now)), self.name())
+        let nodes = Vec::from_iter(self.cluster.fresh(self.now));
+        ask(&nodes, self.name(), Some(self))
     }
 }
 
-/// Asks the node itself and the quorate nodes. One report that it is armed is enough.
 pub fn armed(nodes: &[FreshNode<'_>], name: &NodeName) -> Armed {
-    let own = nodes.iter().find(|node| node.name() == name);
+    ask(nodes, name, nodes.iter().find(|node| node.name() == name))
+}
 
+/// Asks the node itself and the quorate nodes. One report that it is armed is enough.
+fn ask(nodes: &[FreshNode<'_>], name: &NodeName, own: Option<&FreshNode<'_>>) -> Armed {
     // A shutdown stops the LRM before corosync.
     if own.is_some_and(|node| {
         node.is_shutting_down() && corosync_failure(node) == Some(ReadErrorKind::Stopped)

@@ -180,7 +180,7 @@ pub(super) fn has_spare_vote(setup: &Setup<'_>) -> Option<Outcome> {
     // If a failure has used up the spare votes, that failure is the news.
     let votes = VoteMargin::smallest(setup.nodes)?;
     if votes.margin == 0 && votes.total >= votes.expected && votes.expected > 1 {
-        return Some(Outcome::failed(counted(votes.total, "vote")));
+        return Some(Outcome::failed(""));
     }
 
     let voters = setup.conf.nodes.iter().filter(|node| node.votes != Some(0));

@@ -61,6 +61,16 @@ pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
     found
 }
 
+/// Whether this is advice, and the facts do not tell now if the cluster follows it.
+pub(crate) fn cannot_tell(rule: RuleId, scene: &Scene<'_>) -> bool {
+    if all().all(|advice| advice != rule) {
+        return false;
+    }
+
+    let setup = Setup::new(scene.world());
+    rows_for(&setup).any(|row| row.rule == rule && (row.check)(&setup).is_none())
+}
+
 /// The recommendations of Proxmox that have no finding.
 #[derive(Debug, Default)]
 pub struct Review {

@@ -69,17 +69,17 @@ fn well_built_cluster_gets_no_advice() {
     let review = review(&fixture);
     expect![""].assert_eq(&review.not_checked.join("\n"));
     expect![[r#"
-        the cluster has at least three votes
-        corosync uses the knet transport
-        corosync.conf names the nodes by address
         corosync has a second link
+        the cluster has at least three votes
         corosync's links use different ports
         corosync has a link without guest or storage traffic
+        corosync uses no bond in a balance mode or with slow LACP
+        corosync regroups fast enough after a crash
+        corosync uses the knet transport
+        corosync.conf names the nodes by address
         corosync prefers a link without guest or storage traffic
         migrations avoid the link that corosync prefers
-        corosync uses no bond in a balance mode or with slow LACP
         corosync does not depend on active-backup bonds alone
-        corosync regroups fast enough after a crash
         each node has a static address
         each node can log in to the others with ssh
         all nodes have the same version of Proxmox VE"#]]
@@ -267,7 +267,7 @@ fn edited(mut fixture: ClusterFixture, change: impl FnOnce(&mut ClusterFixture))
 #[track_caller]
 fn check<const N: usize>(name: &str, cases: [(ClusterFixture, &str); N]) {
     let rule = crate::rule::named(name).unwrap();
-    for (index, (fixture, start)) in cases.iter().enumerate() {
+    for (index, (fixture, start)) in cases.into_iter().enumerate() {
         let found = crate::rule::findings_of(rule, &fixture.scene());
         match found.first() {
             Some(found) => assert!(
@@ -313,7 +313,7 @@ fn votes() {
     let nodes = ClusterFixture::with_nodes;
     check(
         "corosync-margin",
-        [(nodes(1), ""), (nodes(2), "2 votes"), (nodes(3), "")],
+        [(nodes(1), ""), (nodes(2), "all votes"), (nodes(3), "")],
     );
     check(
         "corosync-even-votes",

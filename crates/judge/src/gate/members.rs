@@ -266,7 +266,7 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
 fn uses_only_other_switches(case: &Case<'_>, name: &NodeName) -> bool {
     let scene = case.scene;
     let topology = scene.world().topology();
-    let Some(spared) = spared_switches(case, &topology) else {
+    let Some(spared) = spared_switches(case, topology) else {
         return false;
     };
     let Some(node) = topology

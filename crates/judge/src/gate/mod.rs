@@ -107,7 +107,7 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     let mut elements = BTreeSet::new();
     for element in &request.elements {
         elements
-            .insert(switch_by_name(scene, &topology, element).unwrap_or_else(|| element.clone()));
+            .insert(switch_by_name(scene, topology, element).unwrap_or_else(|| element.clone()));
     }
     Request {
         elements,

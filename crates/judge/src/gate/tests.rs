@@ -137,6 +137,7 @@ fn every_healthy_node_is_safe_to_reboot() {
                 "network-kept",
                 "collector-place-unknown",
                 "weak-point",
+                "weak-point",
                 "guests-stop",
                 "not-checked"
             ]

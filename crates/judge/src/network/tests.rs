@@ -278,7 +278,9 @@ fn finding_about_one_vlan_leaves_the_others_alone() {
         for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
             let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
             assert_eq!(
-                Vec::from_iter(cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)))),
+                Vec::from_iter(
+                    cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)))
+                ),
                 expected
             );
         }
@@ -318,7 +320,10 @@ fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
     assert_eq!(it.state, Some(Degraded));
     assert_eq!(
         it.problems,
-        ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
+        [
+            "test packets of 9000 bytes in VLAN 40 are lost at nic1",
+            "switch sw-b drops jumbo frames"
+        ]
     );
     assert_eq!(
         grid_row(&overview(&fixture), "vmbr0", Some(30)),

@@ -345,7 +345,7 @@ mod tests {
         fixture.reboot("pve-02");
         assert_eq!(sentences(&fixture, &lease), [""; 0]);
         fixture.edit_all(|_, report| report.ha = service(ServiceState::Error));
-        expect!["vm:100 is not back yet: vm:100 is in error"]
+        expect!["vm:100 is not back yet: HA has given up on vm:100 on pve-02"]
             .assert_eq(&sentences(&fixture, &lease).join("\n"));
     }
 

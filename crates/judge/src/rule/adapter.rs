@@ -35,6 +35,12 @@ pub fn diagnosed<'a>(scene: &Scene<'a>, found: &[Finding]) -> Scene<'a> {
             touches.extend(finding.nodes.iter().cloned().map(Element::Node));
         }
 
+        match finding.subject {
+            Element::Service(_) | Element::Lrm(_) => touches.extend([Element::Ha]),
+            Element::Ceph(_) => touches.extend([Element::CephCluster]),
+            _ => {}
+        }
+
         let kind = Kind::OfRule(RuleFault {
             headline: finding.text.headline.clone(),
             is_critical: finding.severity == Severity::Critical,
@@ -60,6 +66,12 @@ pub fn touched(scene: &Scene<'_>, found: &Finding) -> BTreeSet<Element> {
     {
         for place in found.suspects.iter().chain([&found.subject]) {
             elements.extend(needs_through(scene, found, place));
+        }
+    }
+
+    if let Element::Storage(id) = &found.subject {
+        for node in &found.nodes {
+            elements.insert(Element::Need(node.clone(), Purpose::Storage(id.clone())));
         }
     }
 

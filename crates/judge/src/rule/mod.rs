@@ -66,9 +66,7 @@ pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
 
 fn findings_with(rules: &[(RuleId, RuleFn)], scene: &Scene<'_>) -> Vec<Finding> {
     let mut guard = PanicGuard::default();
-    let mut found = guard.run("the effects of faults", || {
-        limit_findings(faults::evaluate(scene))
-    });
+    let mut found = limit_findings(faults::evaluate(scene, &mut guard));
     for (rule, function) in rules {
         found.extend(guard.run(rule.name, || evaluate(*rule, *function, scene)));
     }
@@ -81,15 +79,14 @@ fn findings_with(rules: &[(RuleId, RuleFn)], scene: &Scene<'_>) -> Vec<Finding> 
     found
 }
 
-/// Returns the findings with one name.
+/// Returns the findings with one name, and any panic that can have hidden them.
 pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     if let Some((_, function)) = FUNCTIONS.iter().find(|(id, _)| *id == rule) {
         return evaluate(rule, *function, scene);
     }
 
-    let mut found = limit_findings(faults::evaluate(scene));
-    found.extend(advice::findings(scene));
-    found.retain(|finding| finding.rule == rule);
+    let mut found = findings_with(&[], scene);
+    found.retain(|finding| [rule, faults::COLLECTOR_BUG].contains(&finding.rule));
     found
 }
 
@@ -108,6 +105,9 @@ pub fn may_persist(
     nodes: &std::collections::BTreeSet<facts::name::NodeName>,
     scene: &Scene<'_>,
 ) -> bool {
+    if advice::cannot_tell(rule, scene) {
+        return true;
+    }
     if rule == ha::ha_maintenance_lasting::RULE {
         return ha::ha_maintenance_lasting::may_persist(scene, subject);
     }

@@ -124,6 +124,8 @@ impl RowBuilder<'_> {
             .node
             .cards_of(need)
             .any(|(_, card)| Symbol::of_state(card.state()) > Symbol::Plain);
+        // In a simulation, the need is worse than its state.
+        let lacks_a_path = has_faulty_card || need.state() != State::Degraded;
         let cards = self.node.cards_of(need).map(|(_, card)| card);
         let slowest = cards
             .filter(|card| card.speed_mbps.is_some())
@@ -132,7 +134,7 @@ impl RowBuilder<'_> {
             (Symbol::Bad, ..) => format!("{name} lost"),
             (Symbol::Unknown | Symbol::Off, ..) => name.to_owned(),
             // Speed and MTU would not show that a path is missing.
-            (Symbol::Doubtful, ..) if has_faulty_card => "degraded".to_owned(),
+            (Symbol::Doubtful, ..) if lacks_a_path => "degraded".to_owned(),
             (_, Some(card), Some(mtu)) => format!("{} {mtu}", format_speed(card)),
             _ => name.to_owned(),
         };

@@ -259,7 +259,7 @@ fn html(page: &dyn Page) -> String {
 
 /// Collects what status, `network`, `path` and the pages show.
 fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
-    let scene = fixture.scene();
+    let scene = rule::diagnosed(&fixture.scene(), found);
     let names = Vec::from_iter(fixture.cluster.nodes.keys().map(NodeName::to_string));
     let mut shown = Shown::default();
 
@@ -270,16 +270,8 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
     }
     shown.add_status(&sample.status);
 
-    shown.add_networks(
-        "network",
-        &(&Overview::new(&judge::rule::diagnosed(&scene, found))).into_message(),
-    );
-    let trace = Trace::new(
-        &judge::rule::diagnosed(&scene, found),
-        &names[0],
-        Some(&names[1]),
-    )
-    .unwrap();
+    shown.add_networks("network", &(&Overview::new(&scene)).into_message());
+    let trace = Trace::new(&scene, &names[0], Some(&names[1])).unwrap();
     let traced: v1::GetPathResponse = (&trace).into_message();
     for path in &traced.paths {
         for end in path.source.iter().chain(&path.destination) {
@@ -287,7 +279,7 @@ fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
         }
     }
 
-    sample.status.overview = Some(overview(&judge::rule::diagnosed(&scene, found)));
+    sample.status.overview = Some(overview(&scene));
     let context = PageContext {
         links: &Links::default(),
         now: sample::now(),

@@ -165,7 +165,7 @@ fn node_without_current_data_counts_as_silent() {
 }
 
 #[test]
-fn subsystem_with_an_incident_is_not_ok() {
+fn subsystem_with_advice_is_not_ok() {
     let mut sample = sample("dead-switch");
     sample.status.subsystems = vec![v1::Subsystem {
         name: "HA".to_owned(),
@@ -177,8 +177,6 @@ fn subsystem_with_an_incident_is_not_ok() {
     for incident in &mut sample.status.incidents {
         incident.subject = Some((&Element::Ha).into_message());
     }
-    assert!(words(&sample, "").contains("HA runs, with a problem"));
-
     let incidents = &mut sample.status.incidents;
     incidents.retain(|incident| incident.headline.contains("qdevice"));
     assert!(words(&sample, "").contains("HA runs, see advice"));

@@ -30,6 +30,8 @@ fn acute_rules() -> impl Iterator<Item = RuleId> {
         rule.urgency > Urgency::WeakPoint
             && rule.maintenance != InMaintenance::Plan
             && rule.input != RuleInput::LateEvents
+            // No incident ends while this one is found.
+            && *rule != rule::faults::COLLECTOR_BUG
     })
 }
 

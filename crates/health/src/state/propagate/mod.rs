@@ -209,7 +209,8 @@ impl Health<'_> {
                 }
 
                 let at = Element::Need(node.name().clone(), need.purpose.clone());
-                if !is_explained(&at) && self.state(&at) == State::Broken {
+                let has_cause = self.faults_on(&at).any(|(_, state)| state == State::Broken);
+                if !has_cause && !is_explained(&at) && self.state(&at) == State::Broken {
                     faults.push(
                         Fault::new(at, Kind::Unexplained).seen_by([node.name()], Family::Links),
                     );

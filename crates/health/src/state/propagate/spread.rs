@@ -21,10 +21,20 @@ impl Health<'_> {
             Kind::Storage(fault) => self.spread_storage(fault, problem),
             Kind::Ceph(fault) => self.spread_ceph(fault, problem),
 
-            Kind::Ha(HaFault::Service { node, .. }) => problem.nodes.extend(node),
+            Kind::Ha(HaFault::Service { node, state }) => {
+                problem.nodes.extend(node);
+                // The guest counts as lost unless a node sees it run.
+                if *state == Stuck::InError && !self.is_seen_running(&problem.fault.at) {
+                    problem.severity = Severity::Critical;
+                }
+            }
             // The node can neither start a guest nor keep its HA lock.
             Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
+            Kind::Host(HostFault::Unsynchronised { nodes, .. }) => {
+                problem.nodes.extend(nodes);
+                problem.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
+            }
             Kind::Host(_) | Kind::Unexplained => {}
             Kind::OfRule(found) => {
                 problem.hurt.clone_from(&found.hurt);

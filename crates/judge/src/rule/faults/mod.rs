@@ -14,22 +14,21 @@ use crate::rule_spec::GatePolicy;
 use crate::scene::Scene;
 use crate::text::Text;
 use health::fault::{Fault, HostFault, Kind, LinkFault};
+use health::panic_guard::PanicGuard;
 use health::state::Problem;
 use health::words;
 
 pub use names::*;
 
 /// Returns a finding for each fault that has a name. If several show one thing, the first counts.
-pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let health = scene.health();
-    let (mut found, mut known) = (maintenance::evaluate(scene), BTreeSet::new());
-    for fault in health.faults() {
-        if let Some(finding) = finding_of(scene, fault)
-            && !has_better_finding(fault, scene)
-            && known.insert((finding.rule, &fault.at))
-        {
-            found.push(finding);
-        }
+pub(super) fn evaluate(scene: &Scene<'_>, guard: &mut PanicGuard) -> Vec<Finding> {
+    let mut found = guard.run("maintenance", || maintenance::evaluate(scene));
+    let mut known = BTreeSet::new();
+    for fault in guard.run("faults", || scene.health().faults()) {
+        let finding = guard.run("the effects of a fault", || {
+            finding_of(scene, fault).filter(|_| !has_better_finding(fault, scene))
+        });
+        found.extend(finding.filter(|finding| known.insert((finding.rule, &fault.at))));
     }
     found
 }

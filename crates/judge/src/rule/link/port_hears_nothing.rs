@@ -39,13 +39,13 @@ pub(crate) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let topology = scene.world().topology();
     let mut by_switch: BTreeMap<_, DeafPorts> = BTreeMap::new();
     for (id, networks) in deaf {
-        let ports = by_switch.entry(switch_of(&topology, &id)).or_default();
+        let ports = by_switch.entry(switch_of(topology, &id)).or_default();
         ports.insert(id, networks);
     }
 
     let mut found = Vec::new();
     for (switch, ports) in by_switch {
-        let switch = switch.map(|switch| switch_label(&topology, switch));
+        let switch = switch.map(|switch| switch_label(topology, switch));
         found.extend(deaf_ports_finding(switch, &ports));
     }
     found

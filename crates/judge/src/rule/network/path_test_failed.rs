@@ -342,7 +342,7 @@ fn impact_of_dead_ports(scene: &Scene<'_>, graph: &Graph, place: &Place) -> Vec<
 fn nodes_behind_switch(scene: &Scene<'_>, place: &Place) -> Vec<Element> {
     let topology = scene.world().topology();
     let first = place.ports.keys().next();
-    let Some(SwitchId(switch)) = first.and_then(|port| test_places::switch_of(&topology, port))
+    let Some(SwitchId(switch)) = first.and_then(|port| test_places::switch_of(topology, port))
     else {
         return Vec::new();
     };

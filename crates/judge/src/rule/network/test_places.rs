@@ -284,15 +284,15 @@ pub(super) fn find_lossy_places(scene: &Scene<'_>, selection: Selection) -> Vec<
 
     let mut by_subject: BTreeMap<Element, BTreeMap<PortId, Losses>> = BTreeMap::new();
     for (port, losses) in &ports {
-        let group = by_subject.entry(blamed_port_or_switch(&topology, &ports, port, losses));
+        let group = by_subject.entry(blamed_port_or_switch(topology, &ports, port, losses));
         group.or_default().insert(port.clone(), losses.clone());
     }
 
-    let between = place_between_ports(&topology, &splits);
+    let between = place_between_ports(topology, &splits);
     let between = between.filter(|place| !by_subject.contains_key(&place.subject));
 
     for (subject, ports) in by_subject {
-        places.extend(place_at_ports(scene, &topology, subject, ports));
+        places.extend(place_at_ports(scene, topology, subject, ports));
     }
     places.extend(between);
     places

@@ -119,7 +119,7 @@ mod tests {
         .assert_eq(&fixture.sentences(RULE));
         assert_eq!(
             fixture.found(crate::rule::faults::HA_NO_MASTER),
-            ["critical the cluster"]
+            ["warning HA"]
         );
     }
 

@@ -15,7 +15,7 @@ use facts::report::NodeReport;
 #[track_caller]
 fn check(fixture: &ClusterFixture, causes: &[&str], hidden: &[&str]) {
     let findings = crate::rule::findings(&fixture.scene());
-    let is_of_a_network = |found: &&Finding| !found.rule.name.starts_with("corosync");
+    let is_of_a_network = |found: &&Finding| !found.rule.name.contains("corosync");
     let (explained, standing): (Vec<&Finding>, Vec<&Finding>) = findings
         .iter()
         .filter(is_of_a_network)

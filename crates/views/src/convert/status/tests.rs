@@ -74,7 +74,7 @@ fn lines_say_what_is_wrong_and_excuse_noout() {
     });
     expect![[r#"
         HA broken, 3 guests, 1 in error, no master
-        Ceph working, 3 of 3 monitors, 6 of 6 OSDs up, HEALTH_WARN (noout set)
+        Ceph working, 3 of 3 monitors, 6 of 6 OSDs up, noout set
         QDevice degraded, no vote for pve-02"#]]
     .assert_eq(&subsystem_lines(&fixture));
 }

@@ -275,7 +275,7 @@ fn storage_stays_inactive_after_the_reboot() {
     network::set_inactive(&mut fixture, "pve-01", "pbs");
     assert_eq!(not_back(&fixture, &lease), "");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
-    expect!["storage lvm on pve-01 is not back yet: storage lvm is inactive"]
+    expect!["storage lvm on pve-01 is not back yet: storage lvm is down"]
         .assert_eq(&not_back(&fixture, &lease));
 }
 
@@ -287,7 +287,7 @@ fn node_is_not_back_without_a_storage_that_only_guests_elsewhere_use() {
     let lease = held(&fixture, "pve-01");
     fixture.reboot("pve-01");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
-    expect!["storage lvm on pve-01 is not back yet: storage lvm is inactive"]
+    expect!["storage lvm on pve-01 is not back yet: storage lvm is down"]
         .assert_eq(&not_back(&fixture, &lease));
 }
 

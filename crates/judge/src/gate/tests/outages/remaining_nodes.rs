@@ -347,12 +347,8 @@ fn e1000e_cards_hung_under_the_only_ring() {
     let mut fixture = stock(3);
     e1000e(&mut fixture, "pve-02", "nic0", Some(true));
     e1000e(&mut fixture, "pve-03", "nic0", Some(true));
-    assert_eq!(
-        fixture
-            .found(rule::named("link-offload-risky").unwrap())
-            .len(),
-        2
-    );
+    let advice = rule::findings_of(rule::named("link-offload-risky").unwrap(), &fixture.scene());
+    assert_eq!(advice[0].nodes.len(), 2);
     check(
         &fixture,
         Answer::Go,

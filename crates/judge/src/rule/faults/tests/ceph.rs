@@ -1,7 +1,7 @@
 //! Faults of Ceph.
 
 use expect_test::expect;
-use facts::ceph::{HealthCheck, HealthStatus, DownOsd, PgState};
+use facts::ceph::{DownOsd, HealthCheck, HealthStatus, PgState};
 use facts::power::PowerState;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
@@ -20,7 +20,7 @@ fn daemons_of_one_node_are_one_alarm() {
     stop(&mut fixture, &["pve-03"], &[0, 4, 5]);
     expect![[r#"
         warning pve-01: Ceph lost 1 OSD on pve-01: OSD 0 down
-        warning pve-03: Ceph lost its monitor and 2 OSDs on pve-03: monitor pve-03 and OSDs 4 and 5 down"#]].assert_eq(&alarms(&fixture));
+        warning pve-03: Ceph lost its monitor and 2 OSDs on pve-03: monitor pve-03 and OSDs 4, 5 down"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -163,7 +163,7 @@ fn blocked_groups_are_one_alarm_with_their_osds() {
     for state in ["active+undersized+degraded", "peering", "unknown"] {
         assert!(with_groups(state, &[4]).found(CEPH_UNAVAILABLE).is_empty());
     }
-    expect!["critical the cluster: Ceph blocks I/O: too few OSDs for 8 placement groups; OSDs are down on pve-02, pve-03"].assert_eq(&alarms(&with_groups("undersized+peered", &[2, 4])));
+    expect!["critical Ceph: Ceph blocks I/O: too few OSDs for 8 placement groups; OSDs are down on pve-02, pve-03"].assert_eq(&alarms(&with_groups("undersized+peered", &[2, 4])));
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn reports_monitors_that_answer_no_node() {
     time_out(&mut fixture, &["pve-03"]);
     assert!(fixture.found(CEPH_UNAVAILABLE).is_empty());
     time_out(&mut fixture, &ALL);
-    expect!["critical the cluster: Ceph does not answer on pve-01..03: its monitors have no quorum, or cannot be reached"].assert_eq(&alarms(&fixture));
+    expect![[r#"critical Ceph: 3 guests lost storage: Ceph does not answer on pve-01..03: its monitors have no quorum, or cannot be reached; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -235,9 +235,10 @@ fn leftover_configuration_is_no_outage() {
 }
 
 /// Returns a cluster with guests on Ceph, which raises one health check.
-fn with_check(name: &str, severity: HealthStatus, message: &str, muted: bool) -> ClusterFixture {
+fn with_check(name: &str, severity: &HealthStatus, message: &str, muted: bool) -> ClusterFixture {
     let mut fixture = with_rbd();
-    let check = serde_json::json!({"severity": severity, "summary": {"message": message}, "muted": muted});
+    let check =
+        serde_json::json!({"severity": severity, "summary": {"message": message}, "muted": muted});
     let check: HealthCheck = serde_json::from_value(check).unwrap();
     edit_ceph(&mut fixture, |ceph| {
         let health = ceph.health.as_mut().unwrap();
@@ -256,23 +257,58 @@ fn health_checks_count_by_their_harm() {
     for (name, severity, message, muted, state, found) in [
         ("OSD_FULL", Err, "1 full osd(s)", false, Broken, CRITICAL),
         ("OSD_FULL", Err, "1 full osd(s)", true, Broken, CRITICAL),
-        ("OSDMAP_FLAGS", Warn, "pauserd,pausewr flag(s) set", false, Broken, CRITICAL),
-        ("PG_DAMAGED", Err, "1 pg inconsistent", false, Degraded, &["warning Ceph"]),
-        ("OF_A_LATER_RELEASE", Err, "", false, Degraded, &["warning Ceph"]),
+        (
+            "OSDMAP_FLAGS",
+            Warn,
+            "pauserd,pausewr flag(s) set",
+            false,
+            Broken,
+            CRITICAL,
+        ),
+        (
+            "PG_DAMAGED",
+            Err,
+            "1 pg inconsistent",
+            false,
+            Degraded,
+            &["warning Ceph"],
+        ),
+        (
+            "OF_A_LATER_RELEASE",
+            Err,
+            "",
+            false,
+            Degraded,
+            &["warning Ceph"],
+        ),
         ("PG_DAMAGED", Err, "1 pg inconsistent", true, Working, &[]),
         ("PG_DEGRADED", Warn, "2 pgs degraded", false, Degraded, &[]),
-        ("OSDMAP_FLAGS", Warn, "noout flag(s) set", false, Working, &[]),
+        (
+            "OSDMAP_FLAGS",
+            Warn,
+            "noout flag(s) set",
+            false,
+            Working,
+            &[],
+        ),
     ] {
-        let fixture = with_check(name, severity, message, muted);
+        let fixture = with_check(name, &severity, message, muted);
         assert_eq!(fixture.found(CEPH_ERROR), found, "{name}");
-        assert_eq!(fixture.scene().health().state(&health::element::Element::CephCluster), state, "{name}");
+        assert_eq!(
+            fixture
+                .scene()
+                .health()
+                .state(&health::element::Element::CephCluster),
+            state,
+            "{name}"
+        );
     }
 }
 
 #[test]
 fn full_ceph_names_its_guests() {
-    let mut fixture = with_check("OSD_FULL", HealthStatus::Err, "1 full osd(s)", false);
-    expect![[r#""#]].assert_eq(&alarms(&fixture));
+    let mut fixture = with_check("OSD_FULL", &HealthStatus::Err, "1 full osd(s)", false);
+    expect![[r#"critical Ceph: 3 guests lost storage: Ceph is full, and accepts no writes: 1 full osd(s); affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&alarms(&fixture));
 
     crate::network_testing::set_inactive(&mut fixture, "pve-01", "nas");
     assert_eq!(causes(&fixture, STORAGE_INACTIVE), ["ceph-error"]);

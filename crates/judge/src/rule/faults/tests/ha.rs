@@ -21,7 +21,7 @@ fn reports_disarmed_cluster() {
             state: Some(FencingState::Disarmed),
         });
     });
-    expect!["warning the cluster: HA is disarmed: no guest is recovered when a node fails"]
+    expect!["warning HA: HA is disarmed: no guest is recovered when a node fails"]
         .assert_eq(&fixture.sentences(HA_DISARMED));
 }
 
@@ -37,7 +37,10 @@ fn reports_stale_manager_status_only_with_services() {
     with_ha(&mut fixture);
     assert!(fixture.found(HA_NO_MASTER).is_empty());
     grow_old(&mut fixture);
-    expect!["critical the cluster: no HA manager leads the cluster: guests are not recovered when a node fails"].assert_eq(&fixture.sentences(HA_NO_MASTER));
+    expect![
+        "warning HA: no HA manager leads the cluster: guests are not recovered when a node fails"
+    ]
+    .assert_eq(&fixture.sentences(HA_NO_MASTER));
     fixture.edit_all(|_, report| {
         let manager = value(&mut report.ha).manager.as_mut().unwrap();
         manager.service_status = Some([].into());
@@ -56,6 +59,16 @@ fn reports_service_in_error_once() {
         services.get_mut("vm:101").unwrap().state = Some(ServiceState::Error);
     });
     expect!["critical vm:101: HA has given up on vm:101 on pve-02: it is in state error, and is not restarted or moved any more"].assert_eq(&fixture.sentences(HA_SERVICE_ERROR));
+
+    for running in [Some(false), None] {
+        fixture.edit("pve-02", |report| {
+            value(&mut report.guests)
+                .here
+                .iter_mut()
+                .for_each(|guest| guest.running = running)
+        });
+        assert_eq!(fixture.found(HA_SERVICE_ERROR), ["critical vm:101"]);
+    }
 }
 
 #[test]
@@ -68,7 +81,7 @@ fn reports_the_first_error_until_pmxcfs_restarts() {
     ] {
         fixture.log("pve-02", "pmxcfs", line);
     }
-    expect!["critical pve-02: pmxcfs on pve-02 has failed, and accepts no changes: [database] crit: commit transaction failed: disk I/O error"].assert_eq(&fixture.sentences(PMXCFS_FAILED));
+    expect!["critical pmxcfs on pve-02: pmxcfs on pve-02 has failed, and accepts no changes: [database] crit: commit transaction failed: disk I/O error"].assert_eq(&fixture.sentences(PMXCFS_FAILED));
     fixture.log("pve-02", "pmxcfs", "[main] notice: teardown filesystem");
     assert!(fixture.found(PMXCFS_FAILED).is_empty());
 }

@@ -79,7 +79,7 @@ fn single_error_is_quoted_until_there_are_more() {
 }
 
 #[test]
-fn unsynchronised_clocks_are_one_finding() {
+fn only_an_unsynchronised_clock_is_a_fault() {
     let mut fixture = ClusterFixture::with_nodes(3);
     let mut found = |node: &str, synchronised| {
         fixture.edit(node, |report| {
@@ -92,9 +92,9 @@ fn unsynchronised_clocks_are_one_finding() {
     };
     assert!(found("pve-02", None).is_empty());
     assert!(found("pve-02", Some(true)).is_empty());
-    expect!["warning the cluster: the clock of pve-02 is not synchronised"]
+    expect!["warning the cluster: the clock is not synchronised on pve-02"]
         .assert_eq(&found("pve-02", Some(false)));
-    expect!["warning the cluster: the clocks of pve-02, pve-03 are not synchronised"]
+    expect!["warning the cluster: the clock is not synchronised on pve-02, pve-03"]
         .assert_eq(&found("pve-03", Some(false)));
 }
 
@@ -149,19 +149,27 @@ fn reports_outdated_running_version() {
 }
 
 const HUNG: &str = "INFO: task zstd:612 blocked for more than 122 seconds.";
-const SUSPENDED: &str = "WARNING: Pool 'tank' has encountered an uncorrectable I/O failure and has been suspended.";
+const SUSPENDED: &str =
+    "WARNING: Pool 'tank' has encountered an uncorrectable I/O failure and has been suspended.";
 
 /// What a node reports at present, beside its journal.
 type Present = fn(&mut facts::report::NodeReport);
 
 fn pool_is_inactive(report: &mut facts::report::NodeReport) {
     let storage = value(&mut report.storage);
-    storage.configured = Some(facts::parse::storage::parse("zfspool: tank\n\tpool tank\n").unwrap().value);
+    storage.configured = Some(
+        facts::parse::storage::parse("zfspool: tank\n\tpool tank\n")
+            .unwrap()
+            .value,
+    );
     storage.inactive = Some(vec!["tank".to_owned()]);
 }
 
 fn disks_stall(report: &mut facts::report::NodeReport) {
-    value(&mut report.host).pressure = Some(facts::host::Pressure { io_percent: 99.0, ..Default::default() });
+    value(&mut report.host).pressure = Some(facts::host::Pressure {
+        io_percent: 99.0,
+        ..Default::default()
+    });
 }
 
 fn nothing_is_read(report: &mut facts::report::NodeReport) {
@@ -182,8 +190,14 @@ fn present_state_answers_a_line() {
     ];
     for (index, (line, hours, present, is_failing)) in cases.into_iter().enumerate() {
         let mut fixture = ClusterFixture::with_nodes(3);
-        fixture.log("pve-02", "kernel", line).log("pve-02", "kernel", line);
+        fixture
+            .log("pve-02", "kernel", line)
+            .log("pve-02", "kernel", line);
         fixture.advance_s(hours * 3_600).edit("pve-02", present);
-        assert_eq!(!fixture.found(NODE_FAILING).is_empty(), is_failing, "{index}");
+        assert_eq!(
+            !fixture.found(NODE_FAILING).is_empty(),
+            is_failing,
+            "{index}"
+        );
     }
 }

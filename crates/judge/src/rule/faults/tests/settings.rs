@@ -112,9 +112,9 @@ fn reports_renamed_port_and_suggests_the_unused_nic() {
     fixture.edit_all(|_, report| configure_ports(report, &["bond0"]));
     assert!(fixture.found(BRIDGE_WITHOUT_PORT).is_empty());
     fixture.edit("pve-03", rename);
-    expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink"].assert_eq(&fixture.sentences(BRIDGE_WITHOUT_PORT));
+    expect!["critical pve-03/vmbr0: vmbr0 of pve-03 lacks a configured port: eno3 is not there, so the bridge has no uplink; no path to the management network and the collector, corosync link 0 is down, corosync link 1 is down"].assert_eq(&fixture.sentences(BRIDGE_WITHOUT_PORT));
     let found = crate::rule::findings_of(BRIDGE_WITHOUT_PORT, &fixture.scene());
-    expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. enp3s0 on pve-03 is unused: is it the port under a new name? Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
+    expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. The port can have a new name; unused on pve-03: eno1, eno2 and enp3s0. Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
     assert!(
         found[0]
             .impact

@@ -23,7 +23,10 @@ fn storages_on_one_server_are_one_alarm() {
     });
     set_inactive(&mut fixture, "pve-01", "nas");
     set_inactive(&mut fixture, "pve-01", "pbs");
-    expect![[r#"critical storage nas: VM 101 "web-1" lost storage: storage nas is down on pve-01: storage pbs on the same server is down too"#]].assert_eq(&alarms(&fixture));
+    expect![[
+        r#"critical storage nas: VM 101 "web-1" lost storage: storage nas is down on pve-01"#
+    ]]
+    .assert_eq(&alarms(&fixture));
 }
 
 #[test]

@@ -1,0 +1,341 @@
+//! The laws of the diagnosis hold at each change of a recording, and on randomly edited facts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::read_error::ReadError;
+use facts::reading::Reading;
+use facts::report::{Facts as _, Family, NodeReport};
+use health::element::Element;
+use health::fault::Kind;
+use health::purpose::Purpose;
+use health::state::State;
+use judge::finding::Finding;
+use judge::rule::{self, Urgency};
+use judge::scene::Scene;
+use judge::testing::{ClusterFixture, START_UNIX_MS};
+use site::{Simulator, Site};
+use views::convert::{cluster_health, node_health, overview};
+use views::summary::Summary;
+
+use super::*;
+
+/// The time that rules can take to name a change of corosync's membership or links, or a stopped LRM.
+const REGROUPS_MS: u64 = 60_000;
+
+/// Returns each way in which states, findings and the first screen contradict each other. Also
+/// returns the unexplained elements whose rules wait for a timer.
+fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSet<Element>) {
+    let scene = rule::diagnosed(scene, found);
+    let health = scene.health();
+    let (mut wrong, mut waiting) = (Vec::new(), BTreeSet::new());
+
+    let explained = explained_by(&scene, found);
+    for element in health.elements() {
+        if health.state(&element) != State::Broken || is_explained(&scene, &element, &explained) {
+            continue;
+        }
+        match element {
+            Element::Cluster
+            | Element::Margin
+            | Element::Node(_)
+            | Element::Membership(_)
+            | Element::Network(_)
+            | Element::Knet { .. }
+            | Element::Lrm(_) => waiting.extend([element]),
+            _ => wrong.push(format!(
+                "no problem explains {element}: {}",
+                health.status(&element)
+            )),
+        }
+    }
+
+    let problems = health.problems();
+    for finding in found
+        .iter()
+        .filter(|finding| finding.is_fault() && !finding.is_settling)
+    {
+        for element in must_not_work(&scene, finding) {
+            let status = match &element {
+                Element::Node(name) => health.node_summary(name, &problems),
+                _ => health.status(&element),
+            };
+            if !status.is_absent && status.state <= State::Assumed {
+                wrong.push(format!(
+                    "{} touches {element}, which is {}",
+                    finding.rule, status.state
+                ));
+            }
+        }
+    }
+
+    let status = v1::ClusterStatus {
+        nodes: health
+            .world
+            .enrolled()
+            .map(|node| node_health(health, &node.name))
+            .collect(),
+        overview: Some(overview(&scene)),
+        ..cluster_health(health)
+    };
+    if Summary::new(&status, &[]).headline().text == "Nothing is wrong" {
+        for node in health.world.enrolled() {
+            let fresh = scene.node(&node.name);
+            if fresh.is_none_or(|node| Family::ALL.iter().any(|family| node.has_failed(*family))) {
+                wrong.push(format!("nothing is wrong, but {} is not read", node.name));
+            }
+        }
+    }
+    (wrong, waiting)
+}
+
+/// Returns the elements that the findings are about.
+fn explained_by(scene: &Scene<'_>, found: &[Finding]) -> BTreeSet<Element> {
+    let mut explained = BTreeSet::new();
+    for finding in found
+        .iter()
+        .filter(|finding| finding.rule.urgency > Urgency::WeakPoint)
+    {
+        explained.extend(rule::touched(scene, finding));
+        if finding.subject == Element::Cluster && finding.is_fault() {
+            explained.extend(finding.nodes.iter().cloned().map(Element::Membership));
+        }
+        explained.extend(
+            finding
+                .text
+                .hurt
+                .iter()
+                .map(|hurt| Element::Guest(hurt.guest.id)),
+        );
+    }
+    explained
+}
+
+/// Returns what a problem touches. The symptoms of a detector's fault are only its possible causes,
+/// and links or networks that it explains can still work.
+fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
+    let mut faults = scene.health().faults().iter();
+    let mut own = finding.clone();
+    if !faults.any(
+        |fault| matches!(&fault.kind, Kind::OfRule(found) if found.headline == own.text.headline),
+    ) {
+        own.symptoms.clear();
+        own.impact.retain(|element| matches!(element, Element::Need(_, purpose) if !matches!(purpose, Purpose::CephPublic | Purpose::CephCluster)));
+    }
+
+    // During a migration, the guest can already run on its other node.
+    let mut elements = rule::touched(scene, &own);
+    for hurt in &own.text.hurt {
+        if scene
+            .health()
+            .guest(hurt.guest.id)
+            .is_some_and(|guest| guest.node == hurt.guest.node)
+        {
+            elements.insert(Element::Guest(hurt.guest.id));
+        }
+    }
+    elements
+}
+
+/// Whether a broken element is among those `explained`, follows from one of them, or is not in use.
+fn is_explained(scene: &Scene<'_>, element: &Element, explained: &BTreeSet<Element>) -> bool {
+    let (health, world) = (scene.health(), scene.world());
+    let has_problem = |element: &Element| {
+        explained.iter().any(|known| known.holds(element))
+            || health
+                .faults_on(element)
+                .any(|(fault, _)| explained.contains(&fault.at))
+    };
+    if has_problem(element) {
+        return true;
+    }
+
+    match element {
+        Element::Cluster | Element::Margin => explained.iter().any(|known| {
+            matches!(
+                known,
+                Element::Node(_) | Element::Membership(_) | Element::Qdevice
+            )
+        }),
+        Element::Network(link) => explained
+            .iter()
+            .any(|known| matches!(known, Element::Knet { link: own, .. } if own == link)),
+        Element::Switch(name) => health
+            .ports_at(name)
+            .into_iter()
+            .any(|(node, port)| is_explained(scene, &Element::Iface(node, port), explained)),
+        Element::Iface(node, name) => {
+            let mut needs = world
+                .graph
+                .needs_of(node)
+                .iter()
+                .filter(|need| need.stacks().any(|stack| stack.uses(name)));
+            !world.needs_link(node, name)
+                && needs.all(|need| {
+                    is_explained(
+                        scene,
+                        &Element::Need(node.clone(), need.purpose.clone()),
+                        explained,
+                    )
+                })
+        }
+        Element::Need(node, purpose) => {
+            let needs = world.graph.nodes[node].needs_and_storages();
+            needs
+                .filter(|need| need.purpose == *purpose)
+                .all(|need| need.guests.is_empty())
+        }
+        Element::Guest(id) => {
+            let node = health.guest(*id).unwrap().node;
+            let guests = world.cluster.nodes[&node].seen.guests().unwrap();
+            if guests
+                .here
+                .iter()
+                .any(|guest| guest.id == *id && guest.running == Some(false))
+            {
+                return true;
+            }
+
+            let mut needs = world.graph.nodes[&node].needs_and_storages();
+            needs.any(|need| {
+                let own = Element::Need(node.clone(), need.purpose.clone());
+                need.guests.contains(id) && has_problem(&own)
+            })
+        }
+        _ => false,
+    }
+}
+
+fn assert_laws_hold(paths: impl IntoIterator<Item = PathBuf>) {
+    let mut wrong = BTreeSet::new();
+    for path in paths {
+        let file = Command::new("xzcat").arg(&path).output().unwrap().stdout;
+        let (mut lines, mut checked) = (Vec::new(), 0);
+        let mut since_ms: BTreeMap<Element, u64> = BTreeMap::new();
+        replay_and_inspect(&mut file.as_slice(), &mut |now, outcome, keeper| {
+            let (Outcome::Incidents(_) | Outcome::End { .. }, Some((view, declared))) =
+                (outcome, keeper)
+            else {
+                return;
+            };
+
+            // The view's own findings can be older than its facts.
+            let scene = declared
+                .scene(&view.seen, now)
+                .with_leases(view.leases.as_deref());
+            let (found, waiting) = contradictions(&scene, &rule::findings(&scene));
+            lines.extend(found);
+            checked += 1;
+
+            since_ms.retain(|element, _| waiting.contains(element));
+            for element in waiting {
+                if now.mono_ms
+                    > *since_ms.entry(element.clone()).or_insert(now.mono_ms) + REGROUPS_MS
+                {
+                    lines.push(format!("still no problem explains {element}"));
+                }
+            }
+        })
+        .unwrap();
+
+        assert!(checked > 0, "{path:?}");
+        let name = path.file_name().unwrap().display();
+        wrong.extend(lines.iter().map(|line| format!("{name}: {line}")));
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+#[test]
+fn hold_on_some_recordings() {
+    let names = ["storage-cable", "three-nodes-mtu", "ceph-osd-killed"];
+    assert_laws_hold(names.map(|name| trials().join(format!("{name}.jsonl.xz"))));
+}
+
+#[test]
+#[ignore = "long: replays every trial"]
+fn hold_on_all_recordings() {
+    assert_laws_hold(files_in(&trials(), "xz"));
+}
+
+/// Changes one value somewhere below `json`, and returns its path.
+fn edit_value(json: &mut Value, random: &mut fastrand::Rng) -> String {
+    match json {
+        Value::Bool(flag) => *flag = !*flag,
+        Value::Number(_) => *json = (*random.choice(&[0, 1, 100, 1_400, 9_000]).unwrap()).into(),
+        Value::Array(items) if !items.is_empty() => {
+            let index = random.usize(..items.len());
+            if random.u8(..4) > 0 {
+                return format!("[{index}]{}", edit_value(&mut items[index], random));
+            }
+            items.remove(index);
+            return format!("[{index}] removed");
+        }
+        Value::Object(fields) if !fields.is_empty() => {
+            let (key, value) = random.choice(fields.iter_mut()).unwrap();
+            return format!(".{key}{}", edit_value(value, random));
+        }
+        _ => *json = Value::Null,
+    }
+    format!(" = {json}")
+}
+
+/// Edits one reading, or lets it fail. Returns what it did.
+fn edit_report(report: &mut NodeReport, random: &mut fastrand::Rng) -> String {
+    loop {
+        let family = *random.choice(Family::ALL).unwrap();
+        if random.u8(..20) == 0 {
+            report.replace(family.failed(ReadError::timeout("timed out")));
+            return format!("{} fails", family.key());
+        }
+
+        let Reading::Known { mut value, at, .. } = report.fact(family).to_json() else {
+            continue;
+        };
+        let edit = edit_value(&mut value, random);
+        if let Ok(fact) = family.known(&value.to_string(), at, Vec::new()) {
+            report.replace(fact);
+            return format!("{}{edit}", family.key());
+        }
+    }
+}
+
+#[test]
+fn hold_on_edited_facts() {
+    let cases = if std::env::var_os("QUORATE_LONG").is_some() {
+        3_000
+    } else {
+        100
+    };
+    let mut healthy = Vec::new();
+    for site in Site::load_all().unwrap() {
+        let simulator = Simulator::new(site.clone(), "lab", START_UNIX_MS).unwrap();
+        healthy.push((site.name, ClusterFixture::new(simulator.reports().unwrap())));
+    }
+
+    let (mut wrong, mut with_faults) = (Vec::new(), 0);
+    for seed in 0..cases {
+        let random = &mut fastrand::Rng::with_seed(seed);
+        let (mut story, mut fixture) = random.choice(&healthy).unwrap().clone();
+        for _ in 0..random.usize(1..=8) {
+            let node = random
+                .choice(fixture.cluster.nodes.keys())
+                .unwrap()
+                .to_string();
+            fixture.edit(&node, |report| {
+                story += &format!(", {node} {}", edit_report(report, random))
+            });
+        }
+
+        let scene = fixture.scene();
+        let found = rule::findings(&scene);
+        with_faults += u64::from(found.iter().any(Finding::is_fault));
+        assert!(!rule::has_panicked(&found), "seed {seed}: {story}");
+        if let Some(first) = contradictions(&scene, &found).0.first() {
+            wrong.push(format!("seed {seed}: {first} ({story})"));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+    assert!(
+        with_faults > cases / 10,
+        "only {with_faults} cases have a fault"
+    );
+}
