@@ -1,6 +1,6 @@
 //! The faults of the demo's site, and what Quorate must show for each.
 
-use judge::rule::{self, RuleId};
+use judge::rule::RuleId;
 
 /// Something that can be wrong with the demo's site of eight nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl Fault {
         subject: "sw-b",
         verbs: ["switch off", "switch on"],
         events: ["switch sw-b loses power", "switch sw-b gets power"],
-        rule: rule::network::switch_down::RULE,
+        rule: judge::rule::faults::SWITCH_DOWN,
         nodes: &[
             "pve-01", "pve-02", "pve-03", "pve-04", "pve-05", "pve-06", "pve-07", "pve-08",
         ],
@@ -47,7 +47,7 @@ impl Fault {
         subject: "eno3 of pve-03",
         verbs: ["pull", "plug in"],
         events: ["cable pve-03/eno3 cut", "cable pve-03/eno3 mended"],
-        rule: rule::link::port_down::RULE,
+        rule: judge::rule::faults::PORT_DOWN,
         nodes: &["pve-03"],
         guests: &[],
         look_at: "In the row of pve-03, one port under sw-a and one corosync link are down. Open the node to see the switch port.",
@@ -60,7 +60,7 @@ impl Fault {
             "change vlan-missing applied on pve-04",
             "change vlan-missing reverted on pve-04",
         ],
-        rule: rule::network::vlan_missing::RULE,
+        rule: judge::rule::faults::VLAN_MISSING,
         nodes: &["pve-04"],
         guests: &[(402, "db")],
         look_at: "VM 402 \"db\" has no network, and the row of pve-04 lacks VLAN 102. Within a minute, its incident also shows the change behind it.",
@@ -73,7 +73,7 @@ impl Fault {
             "change storage-mtu applied on pve-06",
             "change storage-mtu reverted on pve-06",
         ],
-        rule: rule::network::mtu_mismatch::RULE,
+        rule: judge::rule::faults::MTU_MISMATCH,
         nodes: &["pve-06"],
         guests: &[],
         look_at: "Under Storage link, pve-06 has MTU 1500 and all others have 9000.",
@@ -86,7 +86,7 @@ impl Fault {
             "upgrade of pve-07 is interrupted",
             "upgrade of pve-07 is offered",
         ],
-        rule: rule::boot::boot_would_fail::RULE,
+        rule: judge::rule::faults::BOOT_WOULD_FAIL,
         nodes: &["pve-07"],
         guests: &[],
         look_at: "pve-07 runs, but \"Safe to reboot?\" says NO-GO. Open the node to see why.",
@@ -96,7 +96,7 @@ impl Fault {
         subject: "pve-05",
         verbs: ["stop", "start"],
         events: ["node pve-05 loses power", "node pve-05 gets power"],
-        rule: rule::corosync::corosync_node_left::RULE,
+        rule: judge::rule::faults::NODE_LEFT,
         nodes: &["pve-05"],
         guests: &[(504, "print")],
         look_at: "Quorum is 7 of 8. HA restarts three guests on pve-06, and VM 504 \"print\" stays down. See how the last column changes.",

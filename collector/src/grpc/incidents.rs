@@ -96,6 +96,11 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
     };
     let lines = incident.lines();
 
+    let mut with_guests = text.clone();
+    if !incident.is_open() {
+        with_guests.add_hurt(&incident.hurt_guests());
+    }
+
     v1::Incident {
         number: incident.number,
         former_numbers: incident.former_numbers(),
@@ -106,7 +111,7 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         people: views::convert::people(&text),
         headline: text.title(),
         detail: text.details(),
-        guests: views::convert::guests(&text),
+        guests: views::convert::guests(&with_guests),
         onset: incident.onset(),
         findings: lines
             .iter()

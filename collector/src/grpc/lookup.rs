@@ -4,7 +4,6 @@ use alerts::incident::Incident;
 use health::element::Element;
 use judge::lookup;
 use judge::rollout::RolloutChange;
-use judge::scene::Scene;
 use judge::thing::{Kind, NameIndex, NamedItem};
 use proto::v1;
 use tonic::Status;
@@ -108,7 +107,7 @@ pub(crate) fn find_things(
             .map_err(|error| Status::not_found(error.to_string()))?;
         let own = incidents
             .iter()
-            .filter(|incident| is_incident_about(incident, &item, view, &scene));
+            .filter(|incident| is_incident_about(incident, &item));
         response.things.push(v1::Thing {
             incidents: own.map(|incident| incident.number).collect(),
             ..thing_message(&item)
@@ -117,34 +116,14 @@ pub(crate) fn find_things(
     Ok(response)
 }
 
-fn is_incident_about(
-    incident: &Incident<'_>,
-    item: &NamedItem,
-    view: &ClusterView,
-    scene: &Scene<'_>,
-) -> bool {
+fn is_incident_about(incident: &Incident<'_>, item: &NamedItem) -> bool {
     if item.kind == Kind::Incident {
         return item.id == incident.number.to_string();
     }
-
-    for fault in &incident.faults {
-        let mut elements = vec![fault.subject.clone()];
-        elements.extend(fault.said.nodes.iter().cloned().map(Element::Node));
-        for hurt in &fault.text(&view.found).hurt {
-            elements.push(Element::Guest(hurt.guest.id));
-        }
-        // A node is not concerned merely because it has lost its connection to a faulty one.
-        if item.kind != Kind::Node
-            && let Some(found) = fault.finding(&view.found)
-        {
-            elements.extend(judge::rule::touched(scene, found));
-        }
-
-        if elements.iter().any(|element| item.includes(element)) {
-            return true;
-        }
-    }
-    false
+    incident
+        .touched()
+        .iter()
+        .any(|element| item.includes(element))
 }
 
 fn thing_message(item: &NamedItem) -> v1::Thing {

@@ -1,7 +1,6 @@
 //! Answers the `network` and `path` queries from the current view of a cluster.
 
 use judge::network::{Overview, Trace};
-use judge::rule;
 use proto::v1;
 use tonic::Status;
 use views::convert::{IntoMessage, add_missed_frames};
@@ -17,7 +16,7 @@ pub(crate) fn network(
     node: &str,
     now: Now,
 ) -> Result<v1::GetNetworkResponse, Status> {
-    let scene = rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
+    let scene = declared.scene(&view.seen, now);
     let overview = match node {
         "" => Ok(Overview::new(&scene)),
         name => Overview::of_node(&scene, name),
@@ -36,7 +35,7 @@ pub(crate) fn trace_path(
     wanted: &v1::GetPathRequest,
     now: Now,
 ) -> Result<v1::GetPathResponse, Status> {
-    let scene = rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
+    let scene = declared.scene(&view.seen, now);
     let to = Some(wanted.destination.as_str()).filter(|name| !name.is_empty());
     let trace = Trace::new(&scene, &wanted.source, to);
     let trace = trace.map_err(|unknown| Status::not_found(unknown.to_string()))?;

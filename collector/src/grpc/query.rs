@@ -7,9 +7,10 @@ use facts::corosync::Corosync;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
-use health::state::votes::VoteCount;
-use health::state::{Health, knet};
+use health::state::Health;
 use health::unknown_name::UnknownName;
+use health::world::knet;
+use health::world::votes::VoteCount;
 use jiff::Timestamp;
 use prost::Message as _;
 use proto::fact::ReadFact;
@@ -413,7 +414,7 @@ pub(crate) fn cluster_status(
     request: &v1::GetStatusRequest,
     now: Now,
 ) -> v1::ClusterStatus {
-    let scene = judge::rule::diagnosed(&declared.scene(&view.seen, now), &view.found);
+    let scene = declared.scene(&view.seen, now);
     let health = scene.health();
     let ledger_error = view.ledger_error.clone();
 

@@ -255,7 +255,7 @@ mod tests {
         let mut incidents = Incidents::default();
         for day in 1..=u32::try_from(MAX_CLOSED).unwrap() + 2 {
             let opened = IncidentStep::Opened {
-                rule: judge::rule::link::port_down::RULE,
+                rule: judge::rule::faults::PORT_DOWN,
                 subject: Element::Guest(day),
                 said: IncidentDetails::new(Severity::Warning, judge::text::Text::new("down", "")),
             };

@@ -223,7 +223,7 @@ mod tests {
                     place: Place::first(1),
                     at_unix_ms: now.unix_ms,
                     step: IncidentStep::Opened {
-                        rule: judge::rule::corosync::corosync_quorum_lost::RULE,
+                        rule: judge::rule::faults::QUORUM_LOST,
                         subject: Element::Cluster,
                         said: IncidentDetails::new(severity, "trouble"),
                     },

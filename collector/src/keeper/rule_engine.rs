@@ -8,7 +8,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms};
-use health::state::votes;
+use health::world::votes;
 use judge::finding::Finding;
 use judge::lease::{self, Leases};
 use judge::maintenance;

@@ -506,7 +506,8 @@ fn newer_agents_stay_connected_and_get_one_finding() {
     assert_eq!(harness.agent("pve-03"), AgentRecord::default());
     let found = harness.view().found;
     let rules = found.iter().map(|finding| finding.rule);
-    let own = rules.filter(|rule| rule.input == judge::rule::RuleInput::Monitoring);
+    let own =
+        rules.filter(|rule| rule.name.starts_with("collector-") || rule.name == "agent-problem");
     assert_eq!(Vec::from_iter(own), [judge::rule::faults::COLLECTOR_UPKEEP]);
 }
 
@@ -735,7 +736,7 @@ fn clock_skew_is_measured_and_reported() {
     assert_eq!(harness.node("pve-01").skew_ms, Some(2_500));
 
     harness.state.refresh(harness.now);
-    let rule = judge::rule::node::node_clock_skew::RULE;
+    let rule = judge::rule::faults::NODE_CLOCK_SKEW;
     assert!(harness.view().found.iter().any(|found| found.rule == rule));
 }
 

@@ -29,9 +29,9 @@ pub(crate) const KINDS: [MessageKind; 8] = [
 
 /// The sample incidents, each named after the rule that would report it.
 pub(crate) const SAMPLES: &[Sample] = &[
-    (rule::network::switch_down::RULE, switch_down),
-    (rule::corosync::corosync_node_left::RULE, node_down),
-    (rule::corosync::corosync_quorum_lost::RULE, quorum_lost),
+    (judge::rule::faults::SWITCH_DOWN, switch_down),
+    (judge::rule::faults::NODE_LEFT, node_down),
+    (judge::rule::faults::QUORUM_LOST, quorum_lost),
     (rule::faults::BOND_DEGRADED, bond_degraded),
 ];
 
@@ -46,7 +46,7 @@ pub(crate) fn switch_down() -> Message {
         explains: 15,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
         ..sample_message(
-            rule::network::switch_down::RULE,
+            judge::rule::faults::SWITCH_DOWN,
             "switch sw-b",
             Severity::Critical,
             Text::new(
@@ -63,7 +63,7 @@ pub(crate) fn node_down() -> Message {
         quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
         evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
         ..sample_message(
-            rule::corosync::corosync_node_left::RULE,
+            judge::rule::faults::NODE_LEFT,
             "pve-03",
             Severity::Critical,
             Text::new(
@@ -80,7 +80,7 @@ pub(crate) fn quorum_lost() -> Message {
         quorum: "4 of 8 votes, 5 needed".to_owned(),
         evidence: vec!["pve-01: Activity blocked, 2 s ago".to_owned()],
         ..sample_message(
-            rule::corosync::corosync_quorum_lost::RULE,
+            judge::rule::faults::QUORUM_LOST,
             "the cluster",
             Severity::Critical,
             Text::new(

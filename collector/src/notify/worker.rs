@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, PendingMessage};
 use facts::identity::ClusterId;
-use health::state::votes;
+use health::world::votes;
 use judge::finding::Severity;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};

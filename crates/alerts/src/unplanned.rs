@@ -8,7 +8,6 @@ use facts::name::NodeName;
 use facts::power::ShutdownKind;
 use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
 use judge::lease::{Leases, clock};
-use judge::rule::node::node_shutting_down;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnplannedShutdown {
@@ -25,7 +24,7 @@ impl UnplannedShutdown {
     pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
         let mut shutdowns = Vec::new();
         for fault in incidents.open() {
-            if fault.rule != node_shutting_down::RULE {
+            if fault.rule != judge::rule::faults::NODE_SHUTTING_DOWN {
                 continue;
             }
 

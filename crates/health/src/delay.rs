@@ -11,6 +11,10 @@ impl Delay {
     pub const AT_ONCE: Self = Self(0);
     /// The default. Nodes report one event at slightly different moments.
     pub const CONFIRM: Self = Self(3_000);
+    /// knet's pings notice a failure one pair of nodes at a time. Only then is it clear whether a
+    /// whole node or network is affected.
+    pub const PINGS_NOTICE: Self = Self::CONFIRM.after_timer(4_000);
+
     /// The fault reaches the nodes one after another, or a short restart looks the same. The wait
     /// shows its extent.
     pub const SPREAD: Self = Self(10_000);

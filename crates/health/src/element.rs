@@ -59,6 +59,10 @@ pub enum Element {
     Lrm(NodeName),
     /// The synchronisation of a node's clock.
     Clock(NodeName),
+    /// The next start of corosync and pmxcfs on a node.
+    NextStart(NodeName),
+    /// The replication jobs of a node's guests.
+    Replication(NodeName),
     /// The HA manager.
     Ha,
     /// Ceph as a whole.
@@ -128,6 +132,8 @@ impl fmt::Display for Element {
             Self::Pmxcfs(node) => write!(f, "pmxcfs on {node}"),
             Self::Lrm(node) => write!(f, "pve-ha-lrm on {node}"),
             Self::Clock(node) => write!(f, "the clock of {node}"),
+            Self::NextStart(node) => write!(f, "the next start of corosync on {node}"),
+            Self::Replication(node) => write!(f, "replication on {node}"),
             Self::Ha => f.write_str("HA"),
             Self::CephCluster => f.write_str("Ceph"),
             Self::Agent(node) => write!(f, "the agent on {node}"),
@@ -156,6 +162,8 @@ impl Element {
             | Self::Pmxcfs(node)
             | Self::Lrm(node)
             | Self::Agent(node)
+            | Self::NextStart(node)
+            | Self::Replication(node)
             | Self::Clock(node) => vec![node],
             Self::Knet { from, to, .. } => vec![from, to],
             Self::Cluster

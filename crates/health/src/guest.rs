@@ -1,5 +1,6 @@
 //! Guests as messages name them, and the ways in which they can be hurt.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::guests::GuestKind;
@@ -98,7 +99,7 @@ pub(crate) fn guest_id(service: &str) -> Option<u32> {
     service.split_once(':')?.1.parse().ok()
 }
 
-/// What a fault does to a guest, from the worst to the mildest.
+/// The harm that a fault does to a guest, from the worst to the mildest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Harm {
@@ -119,6 +120,17 @@ pub enum Harm {
 pub struct HurtGuest {
     pub harm: Harm,
     pub guest: Guest,
+}
+
+impl HurtGuest {
+    /// Adds guests to a list. Each is listed once with its worst harm, the worst first.
+    pub fn add_to(list: &mut Vec<Self>, more: &[Self]) {
+        list.extend_from_slice(more);
+        list.sort();
+
+        let mut seen = BTreeSet::new();
+        list.retain(|hurt| seen.insert(hurt.guest.id));
+    }
 }
 
 impl Harm {

@@ -83,7 +83,8 @@ thresholds! {
     flap_window_s: u32 = 600;
     /// The corosync link latency that raises a warning.
     latency_warning_us: u32 = 2_000;
-    latency_critical_us: u32 = 5_000;
+    /// The latency at which nodes can drop out of the cluster, if they have no other link.
+    latency_critical_us: u32 = 100_000;
     /// The number of corosync retransmits within ten minutes that counts as a problem.
     retransmits: u32 = 100;
     /// The number of damaged frames or carrier changes of a port within ten minutes that counts as

@@ -17,7 +17,7 @@ impl<'a> Causes<'a> {
     pub fn among(findings: impl IntoIterator<Item = &'a Finding>) -> Self {
         let causes: Vec<&Finding> = findings
             .into_iter()
-            .filter(|finding| !finding.impact.is_empty())
+            .filter(|finding| !finding.effects.is_empty())
             .collect();
 
         let (mut roots, mut hidden) = (Vec::new(), Vec::new());
@@ -55,5 +55,5 @@ impl<'a> Causes<'a> {
 
 fn cause_with_largest_impact<'a>(among: &[&'a Finding], finding: &Finding) -> Option<&'a Finding> {
     let explaining = among.iter().filter(|cause| cause.explains(finding));
-    explaining.max_by_key(|cause| cause.impact.len()).copied()
+    explaining.max_by_key(|cause| cause.effects.len()).copied()
 }

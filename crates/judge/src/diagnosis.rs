@@ -114,7 +114,7 @@ impl Diagnosis {
         not_checked.extend(review.not_checked);
 
         let mut entries = entries_by_cause(&found);
-        entries.extend(background.unread.iter().map(unread_node_entry));
+        entries.extend(unread_node_entries(&background.unread));
         entries.extend(nodes.iter().filter_map(unread_sources_entry));
         if let Some(conf) = conf {
             // Without the others' cabling, every link would look like the last one.
@@ -153,7 +153,7 @@ impl Diagnosis {
             read,
             nodes: asked.len() + others.len(),
             entries,
-            network: Overview::new(&rule::diagnosed(scene, &found)),
+            network: Overview::new(scene),
             found,
             passed: review.passed,
             not_checked,
@@ -301,20 +301,35 @@ fn section_of(finding: &Finding) -> Section {
     }
 }
 
-/// Builds a warning for the section that lists what could not be read.
-fn unread_entry(name: &NodeName, text: Text, remedy: &str) -> Entry {
-    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text);
-    Entry::new(Section::Unread, finding.affects([name]).remedy(remedy))
+/// Builds a warning for the section that lists what could not be read. Nodes with the same `values`
+/// share an entry.
+fn unread_entry(name: &NodeName, text: Text, remedy: &str, values: Vec<u32>) -> Entry {
+    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+        .affects([name])
+        .identified_by(values)
+        .remedy(remedy);
+    Entry::new(Section::Unread, finding)
 }
 
-fn unread_node_entry(node: &UnreadNode) -> Entry {
-    let text = Text::new(format!("cannot read {}", node.name), &node.why);
-    unread_entry(&node.name, text, &node.remedy)
+fn unread_node_entries(nodes: &[UnreadNode]) -> Vec<Entry> {
+    // The numbers that identify the errors start above those of the sources.
+    let first_number = u32::from(u8::MAX);
+    let by_error = merge::group(nodes, |first, other| first.why == other.why);
+
+    let mut entries = Vec::new();
+    for (group, number) in by_error.into_iter().zip(first_number..) {
+        for node in group {
+            let text = Text::new(format!("cannot read {}", node.name), &node.why);
+            entries.push(unread_entry(&node.name, text, &node.remedy, vec![number]));
+        }
+    }
+    entries
 }
 
 fn missing_capture_entry(name: &NodeName) -> Entry {
     let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
-    unread_entry(name, format!("no capture of {name}").into(), &remedy)
+    let text = format!("no capture of {name}").into();
+    unread_entry(name, text, &remedy, Vec::new())
 }
 
 /// Returns an entry if the node has readings in which a fault can hide.
@@ -326,11 +341,9 @@ fn unread_sources_entry(node: &FreshNode<'_>) -> Option<Entry> {
     let name = node.name();
     let headline = format!("cannot read {} on {name}", sources.join(", "));
     let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
-    Some(unread_entry(
-        name,
-        Text::new(headline, first.to_string()),
-        &remedy,
-    ))
+    let text = Text::new(headline, first.to_string());
+    let families = gaps.iter().map(|(family, _)| *family as u32);
+    Some(unread_entry(name, text, &remedy, families.collect()))
 }
 
 /// Names the sources of which only a part could be read.
@@ -597,7 +610,7 @@ mod tests {
         for node in ["pve-06", "pve-07", "pve-08"] {
             fixture.cluster.forget(&name(node));
         }
-        expect!["no capture of pve-06..08 | Run `quorate-agent capture` on pve-06..08, and add its tree to --root."].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
+        expect!["no capture of pve-06; the same on pve-07, pve-08 | Run `quorate-agent capture` on pve-06, and add its tree to --root. Do the same for pve-07, pve-08."].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
     }
 
     #[test]

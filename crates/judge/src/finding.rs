@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::merge;
+use crate::merge::OtherNodes;
 use crate::prediction::Prediction;
 use crate::rule_spec::{GatePolicy, InMaintenance, RuleId, Urgency};
 use crate::text::Text;
@@ -13,8 +13,6 @@ use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::delay::Delay;
 use health::element::Element;
-use health::purpose::Purpose;
-use health::state::Harm;
 
 pub use health::state::Severity;
 
@@ -40,19 +38,19 @@ pub struct Finding {
     /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
     /// operator has accepted the finding, it warns again when they change.
     pub values: Vec<u32>,
-    /// The description. The guests that it names as hurt follow from `subject` and `impact`.
+    /// The description. The guests that it names as hurt follow from `subject` and `effects`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
     /// Further readings that the finding rests on. They have nothing to show to a reader.
     pub other_inputs: Vec<(NodeName, Family)>,
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
-    /// as its cause if that finding's `impact` covers all of them.
-    pub symptoms: BTreeSet<Element>,
+    /// as its cause if that finding's `effects` covers all of them.
+    pub shows_at: BTreeSet<Element>,
     /// The places at one of which the fault is, if the rule cannot tell yet. Its later finding about
     /// one of them counts as the cause of this one.
     pub suspects: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
-    pub impact: BTreeSet<Element>,
+    pub effects: BTreeSet<Element>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
     /// Instructions to undo the remedy. Empty if the remedy changes nothing.
@@ -60,16 +58,15 @@ pub struct Finding {
     /// The text for when the problem is over: `switch sw-b is back`.
     pub recovery: String,
     pub delay: Delay,
-    /// Replaces the minute for which a warning's incident must be open before it is sent.
-    pub warns_after: Option<Delay>,
+    /// Whether running guests feel it, although they have lost nothing. It is then sent sooner.
+    pub troubles_guests: bool,
     /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     pub is_settling: bool,
     /// Replaces the rule's policy for actions on other nodes, if its kinds of evidence differ in weight.
     pub policy_elsewhere: Option<GatePolicy>,
-    /// Whether the incident can close once any one of the facts in `evidence` is read again. If
-    /// `false`, all of them must be.
-    pub is_over_by_any: bool,
+    /// The monotonic time of the latest event, if the finding is a count of past events.
+    pub last_event_ms: Option<u64>,
     /// The element that must work before the problem is over, if the subject is too coarse for that.
     pub ends_with: Option<Element>,
     /// The resets that the text announces.
@@ -89,64 +86,29 @@ impl Finding {
             is_settling: false,
             policy_elsewhere: None,
             severity,
-            symptoms: BTreeSet::from([subject.clone()]),
+            shows_at: BTreeSet::from([subject.clone()]),
             subject,
             text: text.into(),
             evidence: Vec::new(),
             other_inputs: Vec::new(),
             suspects: BTreeSet::new(),
-            impact: BTreeSet::new(),
+            effects: BTreeSet::new(),
             remedy: Vec::new(),
             undo: String::new(),
             recovery: String::new(),
             delay: Delay::CONFIRM,
-            warns_after: None,
-            is_over_by_any: false,
+            troubles_guests: false,
+            last_event_ms: None,
             ends_with: None,
             prediction: None,
             recalls: BTreeSet::new(),
         }
     }
 
-    /// Replaces the subject, which is also the symptom.
-    #[must_use]
-    pub fn about(mut self, subject: Element) -> Self {
-        self.symptoms = BTreeSet::from([subject.clone()]);
-        self.subject = subject;
-        self
-    }
-
     /// Replaces the default delay, [`Delay::CONFIRM`].
     #[must_use]
     pub fn delay(mut self, delay: Delay) -> Self {
         self.delay = delay;
-        self
-    }
-
-    /// Overrides how much this finding counts in verdicts about other nodes.
-    #[must_use]
-    pub fn counts_elsewhere(mut self, policy: GatePolicy) -> Self {
-        self.policy_elsewhere = Some(policy);
-        self
-    }
-
-    /// Records that the rule compared the node's present state with a remembered value.
-    #[must_use]
-    pub fn recalls(mut self, node: &NodeName, recall: RememberedValue) -> Self {
-        self.recalls.insert((node.clone(), recall));
-        self
-    }
-
-    #[must_use]
-    pub fn closes_on_any_evidence(mut self) -> Self {
-        self.is_over_by_any = true;
-        self
-    }
-
-    /// Sets the element that must work before the problem is over. The default is the subject.
-    #[must_use]
-    pub fn ends_with(mut self, element: Element) -> Self {
-        self.ends_with = Some(element);
         self
     }
 
@@ -165,20 +127,6 @@ impl Finding {
         self
     }
 
-    /// Sets the components that the finding reports as lost. The default is its subject.
-    #[must_use]
-    pub fn with_symptoms(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
-        self.symptoms = elements.into_iter().collect();
-        self
-    }
-
-    /// Adds elements that are lost as a result of this fault.
-    #[must_use]
-    pub fn impact(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
-        self.impact.extend(elements);
-        self
-    }
-
     #[must_use]
     pub fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
         self.remedy = vec![what_to_do.into()];
@@ -194,13 +142,6 @@ impl Finding {
     #[must_use]
     pub fn undo(mut self, how: impl Into<String>) -> Self {
         self.undo = how.into();
-        self
-    }
-
-    /// Sets the text that is sent when the problem is over.
-    #[must_use]
-    pub fn recovers_as(mut self, words: impl Into<String>) -> Self {
-        self.recovery = words.into();
         self
     }
 
@@ -224,39 +165,21 @@ impl Finding {
         let mut nodes = self.subject.nodes();
         if nodes.is_empty() {
             nodes.extend(self.evidence.iter().map(|evidence| &evidence.node));
-            let lost = self.symptoms.iter().chain(&self.impact);
+            let lost = self.shows_at.iter().chain(&self.effects);
             let own = lost.filter(|element| !matches!(element, Element::Knet { .. }));
             nodes.extend(own.flat_map(Element::nodes));
         }
         nodes.into_iter().cloned().collect()
     }
 
-    /// Returns the lost elements through which this fault can hurt guests. A plan hurts nobody,
-    /// and below [`Severity::Critical`] nothing has stopped.
-    pub(crate) fn harmful_losses(&self) -> Vec<Element> {
-        if self.is_plan() || self.severity < Severity::Critical {
-            return Vec::new();
-        }
-
-        let mut losses = Vec::new();
-        if let Element::Service(_) = self.subject {
-            losses.push(self.subject.clone());
-        }
-        for lost in &self.impact {
-            if Harm::can_come_from(lost) {
-                losses.push(lost.clone());
-            }
-        }
-
-        for lost in self.impact.iter().chain([&self.subject]) {
-            let Element::Storage(id) = lost else {
-                continue;
-            };
-            for node in &self.nodes {
-                losses.push(Element::Need(node.clone(), Purpose::Storage(id.clone())));
-            }
-        }
-        losses
+    /// Returns every element that the finding is about.
+    pub fn elements(&self) -> impl Iterator<Item = &Element> {
+        let others = self
+            .shows_at
+            .iter()
+            .chain(&self.effects)
+            .chain(&self.suspects);
+        std::iter::once(&self.subject).chain(others)
     }
 
     /// The nodes whose reports are the evidence.
@@ -267,13 +190,13 @@ impl Finding {
     /// Whether this finding is a cause of `other`: its impact covers everything that `other`
     /// reports as lost, and more. Or it tells which of the suspects of `other` is at fault.
     pub fn explains(&self, other: &Self) -> bool {
-        let takes_all = !other.symptoms.is_empty()
-            && other.symptoms.iter().all(|element| self.is_taken(element));
+        let takes_all = !other.shows_at.is_empty()
+            && other.shows_at.iter().all(|element| self.is_taken(element));
         let locates = other.suspects.contains(&self.subject) && self.rule == other.rule;
 
         (takes_all || locates)
             && self.key() != other.key()
-            && !other.impact_covers_symptoms_of(self)
+            && !other.covers_with_one_effect(self)
             && (!self.is_plan() || self.plan_predicts(other))
     }
 
@@ -296,16 +219,16 @@ impl Finding {
         }
     }
 
-    /// Whether this fault takes the element down, that is, whether `impact` covers it.
+    /// Whether this fault takes the element down, that is, whether `effects` covers it.
     pub(crate) fn is_taken(&self, element: &Element) -> bool {
-        self.impact.iter().any(|taken| taken.holds(element))
+        self.effects.iter().any(|taken| taken.holds(element))
     }
 
-    /// Whether one entry of `self.impact` covers all symptoms of `other`. `false` if `other` has no
+    /// Whether one entry of `self.effects` covers all symptoms of `other`. `false` if `other` has no
     /// symptoms, as with a deliberate shutdown.
-    fn impact_covers_symptoms_of(&self, other: &Self) -> bool {
-        let holds_all = |taken: &Element| other.symptoms.iter().all(|element| taken.holds(element));
-        !other.symptoms.is_empty() && self.impact.iter().any(holds_all)
+    fn covers_with_one_effect(&self, other: &Self) -> bool {
+        let holds_all = |taken: &Element| other.shows_at.iter().all(|element| taken.holds(element));
+        !other.shows_at.is_empty() && self.effects.iter().any(holds_all)
     }
 
     pub fn key(&self) -> (RuleId, &Element) {
@@ -320,20 +243,14 @@ impl Finding {
             && self.values == other.values
     }
 
-    /// Whether `other` is this fault on another node, with the same headline.
+    /// Whether the words of this finding also describe `other`, which is on another node.
     pub fn shares_line_with(&self, other: &Self) -> bool {
-        let (Some(node), Some(other_node)) = (self.subject.node(), other.subject.node()) else {
-            return false;
-        };
-
         self.is_same_fault(other)
-            && merge::is_same_sentence(
-                (node, &self.text.headline),
-                (other_node, &other.text.headline),
-            )
+            && self.subject != other.subject
+            && self.prediction.is_some() == other.prediction.is_some()
     }
 
-    /// Combines findings into one for display, with the rule and the subject of the first.
+    /// Combines findings that share a line into one, with the subject and the words of the first.
     pub fn merged(all: &[&Self]) -> Option<Self> {
         let (first, others) = all.split_first()?;
         let mut merged = (*first).clone();
@@ -341,37 +258,15 @@ impl Finding {
             merged.severity = merged.severity.max(other.severity);
             merged.nodes.extend(other.nodes.iter().cloned());
             merged.evidence.extend(other.evidence.iter().cloned());
-            merged.symptoms.extend(other.symptoms.iter().cloned());
-            merged.impact.extend(other.impact.iter().cloned());
+            merged.shows_at.extend(other.shows_at.iter().cloned());
+            merged.effects.extend(other.effects.iter().cloned());
         }
 
-        let (mut texts, mut remedies) = (Vec::new(), Vec::new());
-        let (mut undos, mut recoveries) = (Vec::new(), Vec::new());
-        for finding in all {
-            let Some(node) = finding.subject.node().or(finding.nodes.first()) else {
-                return Some(merged.with_texts_of(others));
-            };
-            texts.push((node, &finding.text));
-            remedies.push((node, finding.remedy.as_slice()));
-            undos.push((node, finding.undo.as_str()));
-            recoveries.push((node, finding.recovery.as_str()));
-        }
-
-        merged.text = merge::texts(&texts);
-        merged.remedy = merge::steps(&remedies);
-        merged.undo = merge::sentences(&undos);
-        merged.recovery = merge::sentences(&recoveries);
+        let nodes = OtherNodes::of_subjects(all.iter().map(|finding| &finding.subject));
+        merged.text = nodes.text(all.iter().map(|finding| &finding.text));
+        merged.remedy = nodes.steps(&first.remedy);
+        merged.recovery = nodes.after(&first.recovery);
         Some(merged)
-    }
-
-    /// Appends the texts of `others` to this finding's detail, each as an `also …` clause.
-    fn with_texts_of(mut self, others: &[&Self]) -> Self {
-        for other in others {
-            let fault = Text::new(&other.text.headline, &other.text.detail);
-            self.text = self.text.and(&format!("also {fault}"));
-            self.text.add_hurt(&other.text.hurt);
-        }
-        self
     }
 }
 
@@ -395,9 +290,9 @@ mod tests {
     #[test]
     fn cause_explains_its_effects_but_not_itself() {
         let ports = [iface("pve-01", "eno1"), iface("pve-02", "eno1")];
-        let switch = finding(Element::Switch("a".to_owned())).impact(ports.clone());
-        let bond = finding(iface("pve-01", "bond0")).with_symptoms([ports[0].clone()]);
-        let other = finding(iface("pve-01", "bond1")).with_symptoms([iface("pve-01", "eno9")]);
+        let switch = finding(Element::Switch("a".to_owned())).causing(ports.clone());
+        let bond = finding(iface("pve-01", "bond0")).showing_at([ports[0].clone()]);
+        let other = finding(iface("pve-01", "bond1")).showing_at([iface("pve-01", "eno9")]);
         assert!(switch.explains(&bond));
         assert!(!switch.explains(&other));
         assert!(!bond.explains(&switch));
@@ -418,15 +313,21 @@ mod tests {
         assert!(!first.is_same_fault(&second.clone().identified_by([30])));
 
         let merged = Finding::merged(&[&first, &second]).unwrap();
-        assert_eq!(merged.text.headline, "bond0 of pve-01, pve-02 is degraded");
-        assert_eq!(merged.remedy, ["Check the cables of pve-01, pve-02."]);
+        assert_eq!(
+            merged.text.headline,
+            "bond0 of pve-01 is degraded; the same on pve-02"
+        );
+        assert_eq!(
+            merged.remedy,
+            ["Check the cables of pve-01.", "Do the same for pve-02."]
+        );
         assert_eq!(merged.nodes.len(), 2);
         assert_eq!(Finding::merged(&[&first]), Some(first));
     }
 
     #[test]
     fn lost_node_explains_links_to_it() {
-        let down = finding(Element::Node(node("pve-04"))).impact([Element::Node(node("pve-04"))]);
+        let down = finding(Element::Node(node("pve-04"))).causing([Element::Node(node("pve-04"))]);
         let link = LinkNumber::try_from(0).unwrap();
         let knet = |from, to| Element::Knet {
             from: node(from),
@@ -439,8 +340,8 @@ mod tests {
 
     #[test]
     fn findings_that_cause_each_other_do_not_explain_each_other() {
-        let one = finding(iface("pve-01", "bond0")).impact([iface("pve-01", "eno1")]);
-        let other = finding(iface("pve-01", "eno1")).impact([iface("pve-01", "bond0")]);
+        let one = finding(iface("pve-01", "bond0")).causing([iface("pve-01", "eno1")]);
+        let other = finding(iface("pve-01", "eno1")).causing([iface("pve-01", "bond0")]);
         assert!(!one.explains(&other));
         assert!(!other.explains(&one));
     }

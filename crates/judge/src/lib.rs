@@ -9,6 +9,8 @@
 pub mod scene;
 
 pub mod cause;
+#[cfg(any(test, feature = "testing"))]
+pub mod ceph_testing;
 pub mod finding;
 pub mod merge;
 pub mod prediction;
@@ -44,6 +46,8 @@ pub mod version;
 pub mod why;
 
 // Fixtures for tests.
+#[cfg(test)]
+mod boot_testing;
 #[cfg(any(test, feature = "testing"))]
 pub mod network_testing;
 #[cfg(any(test, feature = "testing"))]

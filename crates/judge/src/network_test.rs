@@ -6,7 +6,6 @@ use crate::cause::Causes;
 use crate::finding::Finding;
 use crate::rule;
 use crate::rule::faults;
-use crate::rule::network::{mtu_mismatch, path_test_failed, vlan_missing};
 use crate::scene::Scene;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
@@ -16,10 +15,10 @@ use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::port::Signal;
 use health::state::proof::Proof;
 use health::topology::PortId;
 use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
+use health::world::port::Signal;
 
 /// The time that spanning tree on a switch can take to forward on a new link.
 const LINK_SETTLES_MS: u64 = 60_000;
@@ -151,21 +150,17 @@ fn count_quorate_nodes(outcome: &Outcome) -> usize {
 /// Sums up the current results of the echo and frame tests on all nodes.
 pub fn summary(scene: &Scene<'_>) -> Summary {
     let mut faults = rule::findings(scene);
-    faults.retain(|found| found.is_fault() && is_in_the_network(scene, found));
+    faults.retain(|found| found.is_fault() && is_in_the_network(found));
 
     // An effect is left out, unless a test has measured it.
     let all = faults.clone();
     let causes = Causes::among(&all);
     faults.retain(|found| is_tested(found) || causes.cause_of(found).is_none());
 
-    let mut unneeded = path_test_failed::faults(scene, false);
-    unneeded.extend(vlan_missing::faults_in_unused_vlans(scene));
-    unneeded.extend(mtu_mismatch::faults_in_unused_vlans(scene));
-
     let mut summary = Summary {
         not_tested: describe_test_gaps(scene, faults.iter().any(is_tested)),
         faults,
-        unneeded,
+        unneeded: faults::in_unused_vlans(scene),
         stops: rule::findings_of(faults::FRAME_TESTS_STOPPED, scene),
         ports: plan(scene),
         unproven: describe_unproven_needs(scene),
@@ -190,7 +185,7 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     summary
 }
 
-fn is_in_the_network(scene: &Scene<'_>, found: &Finding) -> bool {
+fn is_in_the_network(found: &Finding) -> bool {
     // Ceph's faults name its networks only as possible causes, and a stop has its own list.
     let listed_elsewhere = [
         faults::CEPH_DAEMONS_DOWN,
@@ -202,7 +197,7 @@ fn is_in_the_network(scene: &Scene<'_>, found: &Finding) -> bool {
         return false;
     }
 
-    rule::touched(scene, found).iter().any(|element| {
+    found.elements().any(|element| {
         matches!(
             element,
             Element::Need(..) | Element::Iface(..) | Element::Vlan(..) | Element::Knet { .. }

@@ -4,14 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 use facts::name_list::listed;
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::text::Text;
-use health::cluster::{Cluster, FreshNode, Now};
-
-/// A reset can come this much earlier or later than predicted.
-const TOLERANCE_MS: i64 = 30_000;
+use health::cluster::{Cluster, Now};
+use health::words::time_of_day;
+use health::world::reset::{Reset, TOLERANCE_MS, is_overdue};
 
 /// The resets that the text of a finding announces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,18 +23,19 @@ pub struct Prediction {
 }
 
 impl Prediction {
-    pub(crate) fn new(nodes: &[&FreshNode<'_>], due_unix_ms: Option<i64>, without: Text) -> Self {
-        let mut boot_ids = BTreeMap::new();
-        for node in nodes {
-            boot_ids.insert(node.name().clone(), node.node.seen.boot_id.clone());
-        }
+    /// Returns `None` if no reset is coming.
+    pub(crate) fn of(resets: &[Reset], without: Text) -> Option<Box<Self>> {
+        let due_unix_ms = resets.iter().map(|reset| reset.due_unix_ms).min()?;
+        let boots = resets
+            .iter()
+            .map(|reset| (reset.node.clone(), reset.boot_id.clone()));
 
-        Self {
-            boot_ids,
+        Some(Box::new(Self {
+            boot_ids: boots.collect(),
             // Milliseconds would differ between two evaluations.
             due_unix_ms: due_unix_ms.map(|ms| ms - ms.rem_euclid(1_000)),
             without,
-        }
+        }))
     }
 
     /// Whether the reset of this node is due at about the given time.
@@ -88,15 +87,4 @@ impl Prediction {
         }
         Some(text)
     }
-}
-
-/// Whether a node that still runs has missed the reset that was due at this time.
-pub(crate) fn is_overdue(due_unix_ms: i64, now_unix_ms: i64) -> bool {
-    now_unix_ms >= due_unix_ms.saturating_add(TOLERANCE_MS)
-}
-
-/// Formats a Unix time in milliseconds as `03:13:05 UTC`.
-pub(crate) fn time_of_day(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
-    at.strftime("%H:%M:%S UTC").to_string()
 }

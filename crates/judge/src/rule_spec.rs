@@ -11,7 +11,6 @@ use std::ops::Deref;
 use serde::{Serialize, Serializer};
 
 pub(crate) use crate::kind::ReasonKind;
-pub(crate) use health::delay::Delay;
 
 /// Everything about a rule except the function that evaluates it.
 #[derive(Debug)]
@@ -21,7 +20,6 @@ pub struct Rule {
     pub name: &'static str,
     /// The Markdown that `quorate explain` prints. Its first line is the title.
     pub page: &'static str,
-    pub input: RuleInput,
     pub urgency: Urgency,
     pub maintenance: InMaintenance,
     pub gate: GateEffect,
@@ -77,27 +75,6 @@ impl Rule {
             self.page
         )
     }
-}
-
-/// The data that a rule reads. It decides what must be known before an incident can close.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RuleInput {
-    /// The nodes' current reports.
-    Facts,
-    /// Like `Facts`, but the rule finds nothing in the report of a node without quorum.
-    Quorate,
-    /// Like `Facts`, but the rule also needs the guests' configurations in `/etc/pve`.
-    Guests,
-    /// Like `Facts`, but the rule counts events over some minutes, and a restart loses that count.
-    Rates,
-    /// The cluster's maintenance leases.
-    Leases,
-    /// The state of the nodes' certificates, which is always known.
-    Identities,
-    /// What the collector knows about the agents and itself.
-    Monitoring,
-    /// Journal lines that arrive long after they were written. They open incidents without a finding.
-    LateEvents,
 }
 
 /// How soon an alert is sent for a finding. The least urgent variant comes first.
@@ -224,7 +201,6 @@ impl RuleId {
     pub const UNKNOWN: Self = Self(&Rule {
         name: "unknown-rule",
         page: "# A rule of another version of Quorate\n",
-        input: RuleInput::Facts,
         urgency: Urgency::IfItLasts,
         maintenance: InMaintenance::Expected,
         gate: GateEffect::Counts {

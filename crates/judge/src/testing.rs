@@ -172,3 +172,36 @@ pub fn disk_errors(fixture: &mut ClusterFixture, node: &str, times: u32) {
         fixture.log(node, "kernel", "I/O error, dev sda, sector 2048");
     }
 }
+
+/// Gives a finding by hand what propagation gives a real one.
+impl Finding {
+    #[must_use]
+    pub fn showing_at(self, elements: impl IntoIterator<Item = Element>) -> Self {
+        Self {
+            shows_at: elements.into_iter().collect(),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn ends_with(self, element: Element) -> Self {
+        Self {
+            ends_with: Some(element),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn recovers_as(self, headline: &str) -> Self {
+        Self {
+            recovery: headline.to_owned(),
+            ..self
+        }
+    }
+
+    #[must_use]
+    pub fn causing(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
+        self.effects.extend(elements);
+        self
+    }
+}

@@ -5,7 +5,6 @@
 //!
 //! Names of people, and whatever they typed, are only ever in an [`Attribution`].
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::identity::short_name;
@@ -100,11 +99,7 @@ impl Text {
 
     /// Adds hurt guests. Each guest is listed once, with its worst harm.
     pub fn add_hurt(&mut self, more: &[HurtGuest]) {
-        self.hurt.extend_from_slice(more);
-        self.hurt.sort();
-
-        let mut seen = BTreeSet::new();
-        self.hurt.retain(|hurt| seen.insert(hurt.guest.id));
+        HurtGuest::add_to(&mut self.hurt, more);
     }
 
     /// The consequence, then the headline: `VM 402 "db" has no network: vmbr0 of pve-04 is down`.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use facts::name::{NodeId, NodeName};
 use health::cluster::{Cluster, FreshNode, Now};
-use health::state::knet;
+use health::world::knet;
 
 use crate::text;
 

@@ -15,5 +15,5 @@ pub use description::{
     without_prefix,
 };
 pub use event::{Edit, Event, Harmless, NodeFault, PortFault, SwitchFault, variant_name};
-pub use simulator::{MLAG_SYSTEM, NotSimulated, Simulator, parse_duration};
+pub use simulator::{Defect, MLAG_SYSTEM, Need, NotSimulated, Part, Simulator, parse_duration};
 pub use unit_edit::UnitEdit;

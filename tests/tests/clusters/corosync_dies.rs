@@ -5,7 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use judge::rule::corosync::corosync_not_running::RULE;
+use judge::rule::faults::NOT_RUNNING as RULE;
 use quorate_collector::RELOADED;
 use quorate_tests::{Delivery, Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 

@@ -3,7 +3,7 @@
 //! Needs root, corosync, iproute2 and util-linux.
 use std::time::Duration;
 
-use judge::rule::{self, RuleId};
+use judge::rule::RuleId;
 use proto::v1;
 use quorate_collector::RELOADED;
 use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
@@ -36,7 +36,7 @@ fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
     .unwrap();
 
     cluster.rack.begin_shutdown("pve-01").unwrap();
-    wait_for_incident(&cluster, rule::node::node_shutting_down::RULE);
+    wait_for_incident(&cluster, judge::rule::faults::NODE_SHUTTING_DOWN);
     cluster.rack.stop_corosync("pve-01").unwrap();
     cluster.rack.stop_node("pve-01").unwrap();
     cluster.forget_stopped_agents();
@@ -51,17 +51,14 @@ fn reboot_that_loses_quorum_sends_an_alert() {
         Ok(hook.deliveries().into_iter().next())
     });
     let incident = &first.unwrap().body["incident"];
-    assert_eq!(
-        incident["rule"],
-        rule::corosync::corosync_quorum_lost::RULE.name
-    );
+    assert_eq!(incident["rule"], judge::rule::faults::QUORUM_LOST.name);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn reboot_that_keeps_quorum_sends_no_alert() {
     let (cluster, hook) = shut_down_one_of(3);
-    wait_for_incident(&cluster, rule::corosync::corosync_node_left::RULE);
+    wait_for_incident(&cluster, judge::rule::faults::NODE_LEFT);
     std::thread::sleep(QUIET_FOR);
     let sent = Vec::from_iter(hook.deliveries().into_iter().map(|one| one.body));
     assert!(sent.is_empty(), "{sent:#?}");

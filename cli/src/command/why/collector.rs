@@ -11,7 +11,6 @@ use facts::past::Past;
 use facts::report::Fact;
 use facts::shell;
 use jiff::Timestamp;
-use judge::rule;
 use judge::why::{Line, Question};
 use proto::fact::ReadFact;
 use proto::v1;
@@ -242,7 +241,7 @@ fn is_relevant(incident: &v1::Incident, target: Option<&v1::Thing>, since_ms: i6
 
 /// Adds a note for each open weak point, if quorum was lost in the period.
 fn add_weak_points(records: &mut Records, incidents: &[v1::Incident], since_ms: i64) {
-    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE.name;
+    let quorum_lost = judge::rule::faults::QUORUM_LOST.name;
     let has_lost_quorum = incidents
         .iter()
         .any(|incident| incident.has_rule(quorum_lost) && incident.opened_unix_ms >= since_ms);

@@ -8,7 +8,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
 use health::cluster::ConnectionState;
-use health::state::votes::VoteCount;
+use health::world::votes::VoteCount;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
 use crate::keeper::Now;

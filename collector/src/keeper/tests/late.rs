@@ -41,7 +41,7 @@ fn beat(harness: &mut KeeperHarness, stream: StreamId, skew_ms: i64) {
 fn late_sentences(harness: &mut KeeperHarness) -> Vec<String> {
     let incidents = harness.view().incidents;
     let all = incidents.open().chain(incidents.closed());
-    let late = all.filter(|one| one.rule == judge::rule::node::late_history::RULE);
+    let late = all.filter(|one| one.rule == judge::rule::faults::LATE_HISTORY);
     late.map(|one| one.said.text.to_string()).collect()
 }
 

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use health::cluster::ConnectionState;
-use health::state::votes::PartitionVotes;
+use health::world::votes::PartitionVotes;
 use judge::finding::Severity;
 
 use super::family::{MetricLines, ms_to_seconds};

@@ -66,7 +66,7 @@ impl ElementReader {
             }
 
             let scene = declared.scene(&cluster.view.seen, cluster.now);
-            let scene = judge::rule::diagnosed(&scene, &cluster.view.found);
+
             let health = scene.health();
             let mut pass = ClusterPass {
                 health,

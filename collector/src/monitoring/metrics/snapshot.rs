@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use health::state::votes::PartitionVotes;
 use health::state::{Measures, State};
+use health::world::votes::PartitionVotes;
 
 use crate::authorization::refusal::RefusalReason;
 use crate::grpc::receivers::ReceiverHealth;

@@ -6,7 +6,7 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Facts as _, Family, NodeReport};
 use health::element::Element;
-use health::fault::Kind;
+use health::fault::{Kind, PresenceFault, Stall};
 use health::purpose::Purpose;
 use health::state::State;
 use judge::finding::Finding;
@@ -25,23 +25,17 @@ const REGROUPS_MS: u64 = 60_000;
 /// Returns each way in which states, findings and the first screen contradict each other. Also
 /// returns the unexplained elements whose rules wait for a timer.
 fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSet<Element>) {
-    let scene = rule::diagnosed(scene, found);
     let health = scene.health();
     let (mut wrong, mut waiting) = (Vec::new(), BTreeSet::new());
 
-    let explained = explained_by(&scene, found);
+    let explained = explained_by(scene, found);
     for element in health.elements() {
-        if health.state(&element) != State::Broken || is_explained(&scene, &element, &explained) {
+        if health.state(&element) != State::Broken || is_explained(scene, &element, &explained) {
             continue;
         }
         match element {
-            Element::Cluster
-            | Element::Margin
-            | Element::Node(_)
-            | Element::Membership(_)
-            | Element::Network(_)
-            | Element::Knet { .. }
-            | Element::Lrm(_) => waiting.extend([element]),
+            Element::Network(_) | Element::Knet { .. } => waiting.extend([element]),
+            _ if has_passing_fault(scene, &element) => waiting.extend([element]),
             _ => wrong.push(format!(
                 "no problem explains {element}: {}",
                 health.status(&element)
@@ -54,7 +48,7 @@ fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSe
         .iter()
         .filter(|finding| finding.is_fault() && !finding.is_settling)
     {
-        for element in must_not_work(&scene, finding) {
+        for element in must_not_work(scene, finding) {
             let status = match &element {
                 Element::Node(name) => health.node_summary(name, &problems),
                 _ => health.status(&element),
@@ -74,7 +68,7 @@ fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSe
             .enrolled()
             .map(|node| node_health(health, &node.name))
             .collect(),
-        overview: Some(overview(&scene)),
+        overview: Some(overview(scene)),
         ..cluster_health(health)
     };
     if Summary::new(&status, &[]).headline().text == "Nothing is wrong" {
@@ -88,6 +82,18 @@ fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSe
     (wrong, waiting)
 }
 
+/// Whether the element has a fault that ends by itself or is followed by a named one.
+fn has_passing_fault(scene: &Scene<'_>, element: &Element) -> bool {
+    scene
+        .health()
+        .faults_on(element)
+        .any(|(fault, _)| match &fault.kind {
+            Kind::Presence(fault) => matches!(fault, PresenceFault::Leaving { .. }),
+            Kind::Watchdog(fault) => fault.stall == Stall::Lrm { is_expected: true },
+            _ => false,
+        })
+}
+
 /// Returns the elements that the findings are about.
 fn explained_by(scene: &Scene<'_>, found: &[Finding]) -> BTreeSet<Element> {
     let mut explained = BTreeSet::new();
@@ -95,7 +101,7 @@ fn explained_by(scene: &Scene<'_>, found: &[Finding]) -> BTreeSet<Element> {
         .iter()
         .filter(|finding| finding.rule.urgency > Urgency::WeakPoint)
     {
-        explained.extend(rule::touched(scene, finding));
+        explained.extend(touched(scene, finding));
         if finding.subject == Element::Cluster && finding.is_fault() {
             explained.extend(finding.nodes.iter().cloned().map(Element::Membership));
         }
@@ -110,20 +116,33 @@ fn explained_by(scene: &Scene<'_>, found: &[Finding]) -> BTreeSet<Element> {
     explained
 }
 
+/// Returns the elements that a finding names, and the needs on its storage.
+fn touched(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
+    let mut elements = BTreeSet::from_iter(finding.elements().cloned());
+    if let Element::Storage(id) = &finding.subject {
+        let nodes = finding
+            .nodes
+            .iter()
+            .filter(|name| scene.node(name).is_some());
+        elements
+            .extend(nodes.map(|name| Element::Need(name.clone(), Purpose::Storage(id.clone()))));
+    }
+
+    // Their states are those of the votes.
+    elements.retain(|element| !matches!(element, Element::Cluster | Element::Margin));
+    elements
+}
+
 /// Returns what a problem touches. The symptoms of a detector's fault are only its possible causes,
 /// and links or networks that it explains can still work.
 fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
-    let mut faults = scene.health().faults().iter();
     let mut own = finding.clone();
-    if !faults.any(
-        |fault| matches!(&fault.kind, Kind::OfRule(found) if found.headline == own.text.headline),
-    ) {
-        own.symptoms.clear();
-        own.impact.retain(|element| matches!(element, Element::Need(_, purpose) if !matches!(purpose, Purpose::CephPublic | Purpose::CephCluster)));
-    }
+    own.shows_at.clear();
+    own.suspects.clear();
+    own.effects.retain(|element| matches!(element, Element::Need(_, purpose) if !matches!(purpose, Purpose::CephPublic | Purpose::CephCluster)));
 
     // During a migration, the guest can already run on its other node.
-    let mut elements = rule::touched(scene, &own);
+    let mut elements = touched(scene, &own);
     for hurt in &own.text.hurt {
         if scene
             .health()

@@ -12,7 +12,6 @@ use super::planner::AlertInput;
 use crate::incident::{CloseReason, Fault};
 use health::element::Element;
 use judge::finding::{Finding, Severity};
-use judge::rule::RuleInput;
 use judge::text::Text;
 
 pub(super) struct Composer<'a> {
@@ -96,10 +95,7 @@ impl Composer<'_> {
         let mut listed = vec![top.fault];
         let mut sentences = Vec::new();
         for fault in faults {
-            if listed
-                .iter()
-                .any(|known| known.is_same_or_counterpart(fault))
-            {
+            if listed.iter().any(|known| known.shares_line_with(fault)) {
                 continue;
             }
             listed.push(fault);
@@ -144,7 +140,7 @@ impl Composer<'_> {
 
         let text = match fault.close_reason {
             // Late history is in the past tense already.
-            _ if fault.rule.input == RuleInput::LateEvents => last.text.clone(),
+            _ if fault.is_history() => last.text.clone(),
             // The element does not work, so this is no good news.
             Some(why @ CloseReason::StillDegraded) => {
                 return self.closing_message(MessageKind::Joined, &why.describe(&impact), thread);

@@ -3,10 +3,10 @@
 
 use std::collections::BTreeSet;
 
-use super::due::give_up_overdue;
 use super::planner::{AlertInput, Update, plan_updates};
 use super::policy::Policy;
 use super::progress::due_rollout_message;
+use super::unsent::give_up_overdue;
 use super::weekly::due_weekly_message;
 use super::{AlertStep, AlertTransition, Alerts, PendingMessage};
 use crate::incident::FaultId;

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeSet;
 
-use super::due::has_outlasted_delay;
 use super::policy::Route;
+use crate::incident::wait::has_outlasted_delay;
 use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
 use judge::finding::Finding;
-use judge::rule::{RuleInput, Urgency};
+use judge::rule::Urgency;
 
 /// The fault that a receiver's message about one fault group is mainly about.
 pub(super) struct Lead<'a> {
@@ -110,15 +110,16 @@ impl<'a> LeadSelector<'a> {
 
     /// Whether the fault already has a message thread, or has lasted long enough to start one.
     fn is_due(&self, fault: &Fault) -> bool {
+        let found = fault.finding(self.findings);
         self.in_threads.contains(&fault.id)
-            || (has_outlasted_delay(fault, self.findings, self.incidents, self.unix_ms)
+            || (has_outlasted_delay(fault, found, self.incidents, self.unix_ms)
                 && self.is_still_found(fault))
     }
 
     /// Whether a rule still finds the fault. It stays open for a while after its problem has
     /// disappeared, and must not trigger an alert then.
     fn is_still_found(&self, fault: &Fault) -> bool {
-        fault.rule.input == RuleInput::LateEvents || fault.finding(self.findings).is_some()
+        fault.is_history() || fault.finding(self.findings).is_some()
     }
 
     fn route_for(&self, fault: &Fault) -> Option<&'a Route> {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::incident::{Fault, FaultId, Number};
 use facts::name_list::group_by_words;
 use facts::text::is_unprintable;
-use health::state::votes::PartitionVotes;
+use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
 use judge::text::{Text, numbered};

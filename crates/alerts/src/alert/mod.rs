@@ -11,7 +11,6 @@ mod compose;
 mod decide;
 mod delayed;
 mod deliveries;
-mod due;
 mod lead;
 mod message;
 mod mute;
@@ -20,6 +19,7 @@ mod policy;
 mod progress;
 #[cfg(test)]
 mod tests;
+mod unsent;
 mod weekly;
 
 use std::cell::LazyCell;
@@ -37,7 +37,6 @@ use weekly::Week;
 pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::{decide, decide_with_muted};
 pub use deliveries::AlertDelivery;
-pub use due::has_unsent_critical;
 pub use judge::text::format_duration;
 pub use message::{
     Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, format_time,
@@ -45,6 +44,7 @@ pub use message::{
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
+pub use unsent::has_unsent_critical;
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.

@@ -14,7 +14,6 @@ use health::element::Element;
 use health::state::Harm;
 use judge::finding::{Finding, Severity};
 use judge::kind::ReasonKind;
-use judge::rule::ha::ha_watchdog_expiring;
 use judge::rule::{RuleId, Urgency};
 
 const MAX_MUTES: usize = 500;
@@ -61,7 +60,7 @@ impl FaultExtent {
         if let Some(found) = fault.finding(findings) {
             extent.severity = extent.severity.max(found.severity);
             extent.nodes.extend(found.nodes.iter().cloned());
-            extent.symptoms.clone_from(&found.symptoms);
+            extent.symptoms.clone_from(&found.shows_at);
             extent.values.clone_from(&found.values);
         }
 
@@ -82,7 +81,7 @@ impl FaultExtent {
 /// Whether the fault says that a watchdog is about to reset a node.
 fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
     let found = fault.finding(findings);
-    fault.rule == ha_watchdog_expiring::RULE
+    fault.rule == judge::rule::faults::HA_WATCHDOG_EXPIRING
         || fault.said.prediction.is_some()
         || found.is_some_and(|found| found.prediction.is_some())
 }

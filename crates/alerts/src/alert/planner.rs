@@ -8,16 +8,16 @@ use super::lead::{Lead, LeadSelector};
 use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
 use super::{Alerts, MAX_PENDING, PendingMessage, Thread};
+use crate::incident::wait::CAUSE_SETTLES_MS;
 use crate::incident::{
-    CAUSE_SETTLES_MS, Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS,
-    is_recent,
+    Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
 };
 use health::element::Element;
 use health::state::Harm;
-use health::state::votes::PartitionVotes;
+use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::lease::rollout::Rollout;
-use judge::rule::{InMaintenance, RuleInput};
+use judge::rule::InMaintenance;
 
 /// How long a fault that has reopened before must stay closed until it is announced as resolved. A
 /// fault that comes and goes every few minutes thus causes one message, not many.
@@ -26,6 +26,9 @@ const RESOLVE_DELAY_MS: i64 = 300_000;
 const CHANGES_EVERY_MS: i64 = 30_000;
 /// During a cluster-wide fault, news that is not worse notifies at most once in this time.
 const CLUSTER_WIDE_QUIET_MS: i64 = 1_800_000;
+/// Replaces it for critical faults that have nothing to do with the cluster-wide one. When power
+/// returns, several of them can thus share a message.
+const UNRELATED_QUIET_MS: i64 = 60_000;
 
 /// The cluster state from which alert messages are computed.
 #[derive(Debug, Clone, Copy)]
@@ -299,8 +302,7 @@ impl Planner<'_> {
             head,
             members: target.leads.iter().map(|lead| lead.fault.id).collect(),
             group: target.group.clone(),
-            ends_quietly: !top.route.sends_resolved
-                || top.fault.rule.input == RuleInput::LateEvents,
+            ends_quietly: !top.route.sends_resolved || top.fault.is_history(),
             message: self
                 .composer
                 .message(MessageKind::Opened, top, &target.leads),
@@ -351,6 +353,13 @@ impl Planner<'_> {
             if self.is_end_worth_announcing(last, top, thread) {
                 return self.resolve_thread(thread);
             }
+        }
+
+        let unrelated = leads
+            .iter()
+            .filter(|lead| self.is_unrelated_news(lead, thread));
+        if let Some(news) = top_lead(unrelated.copied()) {
+            return Some(self.build_update(MessageKind::More, thread, news, leads));
         }
         if leads
             .iter()
@@ -516,6 +525,33 @@ impl Planner<'_> {
     fn has_cluster_wide_fault(&self, incident: Number) -> bool {
         let mut open = self.input.incidents.open();
         open.any(|fault| fault.place.incident == incident && fault.is_cluster_wide())
+    }
+
+    /// Whether a critical lead is in its incident only because it began during a cluster-wide fault,
+    /// and nobody was notified of it.
+    fn is_unrelated_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
+        let (fault, root) = (lead.fault, lead.cause.unwrap_or(lead.fault));
+        let (input, sent) = (self.input, thread.sent);
+
+        let is_unrelated = root.is_attached() && !root.can_follow_from_lost_nodes();
+        if !is_unrelated
+            || fault.said.severity != Severity::Critical
+            || fault.finding(input.findings).is_none()
+            || is_recent(sent.notified_unix_ms, UNRELATED_QUIET_MS, input.unix_ms)
+        {
+            return false;
+        }
+
+        // It can have had a thread of its own before the cluster-wide fault took it in.
+        let was_sent = self.threads.values().any(|other| {
+            other.sent.notified.contains(&fault.id)
+                && other.sent.notified_unix_ms >= fault.since_unix_ms()
+        });
+        let mut notified = sent
+            .notified
+            .iter()
+            .filter_map(|id| input.incidents.get(*id));
+        !was_sent && !notified.any(|known| known.shares_line_with(fault))
     }
 
     /// Whether a lead that is not worse must still notify: its incident is new in a shared thread, or

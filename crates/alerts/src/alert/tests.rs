@@ -17,7 +17,7 @@ use super::*;
 use crate::incident::{self, CloseReason, IncidentDetails, Incidents, Place, Role};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
-use health::state::votes::{self, PartitionVotes};
+use health::world::votes::{self, PartitionVotes};
 use judge::finding::Finding;
 use judge::lease::rollout::{News, Rollout};
 
@@ -134,7 +134,7 @@ impl AlertHarness {
                 ..found
             };
             if found.is_plan() {
-                found.with_symptoms([]).impact([open.subject.clone()])
+                found.showing_at([]).causing([open.subject.clone()])
             } else {
                 found
             }
@@ -801,7 +801,7 @@ fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     harness.after(MIN);
     assert!(is_unsent(&harness));
     let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
-    let given_up = due::give_up_overdue(&harness.alerts, &harness.incidents, later);
+    let given_up = unsent::give_up_overdue(&harness.alerts, &harness.incidents, later);
     assert_eq!((harness.alerts.pending().count(), given_up.count()), (2, 1));
 }
 

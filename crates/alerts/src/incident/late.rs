@@ -10,7 +10,7 @@ use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use health::element::Element;
 use judge::finding::Severity;
-use judge::rule::node::late_history::RULE;
+use judge::rule::faults::LATE_HISTORY as RULE;
 use judge::text::Text;
 
 /// A journal line that is older than this when it arrives is history.

@@ -6,16 +6,16 @@
 //! after a restart nothing is known about any node, so nothing closes.
 
 mod cause;
-mod confirm;
 mod cost;
 mod group;
-mod intermittent;
 pub mod late;
 mod past;
 mod place;
 mod resolve;
 mod share;
 mod summary;
+mod touched;
+pub(crate) mod wait;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -29,15 +29,18 @@ use health::cluster::RememberedValue;
 use health::element::Element;
 use judge::finding::{Finding, Severity};
 use judge::prediction::Prediction;
-use judge::rule::{InMaintenance, RuleId, RuleInput, Urgency};
+use judge::rule::faults::LATE_HISTORY;
+use judge::rule::{InMaintenance, RuleId, Urgency};
 use judge::text::{Text, format_duration};
 
 pub use cost::{Cost, Downtime, NodeRestart};
 pub use group::FaultGroup;
 pub use share::MAX_OPEN;
 pub use summary::{Incident, Line};
-pub(crate) use watch::{CAUSE_SETTLES_MS, OUTLIVES_MS};
-pub use watch::{IncidentWatch, WINDOW_MS};
+pub use touched::Touched;
+pub use wait::WINDOW_MS;
+pub use watch::IncidentWatch;
+pub(crate) use watch::OUTLIVES_MS;
 
 /// An incident's sequence number within its cluster.
 pub type Number = u64;
@@ -161,13 +164,17 @@ pub struct IncidentDetails {
     /// The text for when the fault is over: `switch sw-b is back`. If empty, `text` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
+    /// The numbers that tell two faults of one subject apart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub values: Vec<u32>,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
-    /// The facts that must be known before the fault can close.
+    /// The witnesses: the facts that must be read again before the fault can close. A fault without
+    /// any is the collector's own record.
     pub rests_on: BTreeSet<(NodeName, Family)>,
-    /// Whether the fault can close once any one fact in `rests_on` is known, rather than all.
+    /// Whether the fault is a count of past events, which the collector loses in a restart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_over_by_any: bool,
+    pub is_count: bool,
     /// The element that must work before the fault can close, if that is not its subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub element: Option<Element>,
@@ -177,15 +184,20 @@ pub struct IncidentDetails {
     /// stored here because the collector loses its history on restart.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
+    #[serde(default)]
+    pub touched: Touched,
 }
 
 impl IncidentDetails {
     pub fn new(severity: Severity, text: impl Into<Text>) -> Self {
-        Self::of(&Finding::new(severity, Element::Cluster, text))
+        Self::of(&Finding::new(severity, Element::Cluster, text), None)
     }
 
-    /// Copies the stored part of a finding.
-    fn of(finding: &Finding) -> Self {
+    /// Copies the stored part of a finding. `fault` is the one that it continues.
+    fn of(finding: &Finding, fault: Option<&Fault>) -> Self {
+        let mut touched = fault.map_or_else(Touched::default, |fault| fault.said.touched.clone());
+        touched.add(finding);
+
         let mut rests_on = BTreeSet::from_iter(finding.other_inputs.iter().cloned());
         for seen in &finding.evidence {
             rests_on.insert((seen.node.clone(), seen.family));
@@ -195,12 +207,14 @@ impl IncidentDetails {
             severity: finding.severity,
             text: finding.text.clone(),
             recovery: finding.recovery.clone(),
+            values: finding.values.clone(),
             nodes: finding.nodes.clone(),
             rests_on,
-            is_over_by_any: finding.is_over_by_any,
+            is_count: finding.last_event_ms.is_some(),
             element: finding.ends_with.clone(),
             prediction: finding.prediction.clone(),
             recalls: finding.recalls.clone(),
+            touched,
         }
     }
 }
@@ -324,9 +338,39 @@ impl Fault {
         self.rule.maintenance == InMaintenance::Plan
     }
 
+    /// Whether the fault reports events that arrived late. It has no finding.
+    pub(crate) fn is_history(&self) -> bool {
+        self.rule == LATE_HISTORY
+    }
+
     /// Whether this is a critical fault of the whole cluster.
     pub(crate) fn is_cluster_wide(&self) -> bool {
         is_cluster_wide(self.rule, &self.subject, self.said.severity)
+    }
+
+    /// Whether a loss of quorum or of nodes is enough to account for this fault: it is about corosync,
+    /// pmxcfs, HA or the presence of a node.
+    pub(crate) fn can_follow_from_lost_nodes(&self) -> bool {
+        use Family::{Agent, Cmap, Corosync, Ha, Members};
+
+        match self.subject {
+            Element::Node(_) => {
+                let mut families = self.said.rests_on.iter().map(|(_, family)| family);
+                self.said.prediction.is_some()
+                    || families.any(|family| [Agent, Cmap, Corosync, Ha, Members].contains(family))
+            }
+            Element::Cluster
+            | Element::Margin
+            | Element::Membership(_)
+            | Element::Qdevice
+            | Element::Network(_)
+            | Element::Knet { .. }
+            | Element::Pmxcfs(_)
+            | Element::Ha
+            | Element::Lrm(_)
+            | Element::Agent(_) => true,
+            _ => false,
+        }
     }
 
     /// Whether `other` is this fault, or the same one on another node.
@@ -337,6 +381,19 @@ impl Fault {
                 && self.subject.node().is_some()
                 && self.subject != other.subject
                 && self.subject.is_counterpart_of(&other.subject))
+    }
+
+    /// Whether the words of this fault also describe `other`. Those of closed faults only say that
+    /// they are over.
+    pub(crate) fn shares_line_with(&self, other: &Self) -> bool {
+        let (own, others) = (&self.said, &other.said);
+        let is_same_news = own.severity == others.severity
+            && own.values == others.values
+            && own.prediction.is_some() == others.prediction.is_some();
+
+        self.is_same_or_counterpart(other)
+            && self.is_open() == other.is_open()
+            && (is_same_news || !self.is_open())
     }
 
     /// The key that orders faults from mild to bad: severity first, then urgency.
@@ -452,7 +509,7 @@ impl Fault {
 fn is_acute(rule: RuleId) -> bool {
     rule.urgency > Urgency::WeakPoint
         && rule.maintenance != InMaintenance::Plan
-        && rule.input != RuleInput::LateEvents
+        && rule != LATE_HISTORY
 }
 
 /// Whether these describe a critical, ongoing failure of the whole cluster, such as lost quorum.

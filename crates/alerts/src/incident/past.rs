@@ -5,12 +5,19 @@
 //! links of a node, then for some node pairs. A cause can also disappear before all of its effects
 //! have recovered.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::wait::has_outlasted_delay;
 use super::{Fault, FaultId, Incidents};
+use health::cluster::Now;
 use health::element::Element;
-use judge::finding::Finding;
+use judge::cause::Causes;
+use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
+
+/// A repair causes events itself, and their reports can take this long.
+const REPAIR_SHOWS_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
@@ -18,6 +25,8 @@ pub(super) struct FindingPast {
     last: BTreeMap<FaultId, (Finding, u64)>,
     /// For each rule, the components that it currently reports as lost, in any of its findings.
     lost: BTreeMap<RuleId, BTreeMap<Element, LossTimes>>,
+    /// For each count of past events, the last time at which its cause was found.
+    explained_ms: BTreeMap<(RuleId, Element), u64>,
 }
 
 /// The times at which a component was first and last reported as lost.
@@ -28,11 +37,78 @@ struct LossTimes {
 }
 
 impl FindingPast {
+    /// Records until when each count of past events had a cause.
+    pub(super) fn record_counts(&mut self, findings: &[Finding], incidents: &Incidents, now: Now) {
+        let mut before = std::mem::take(&mut self.explained_ms);
+        for count in findings
+            .iter()
+            .filter(|found| found.last_event_ms.is_some())
+        {
+            let key = (count.rule, count.subject.clone());
+            let until_ms = before
+                .remove(&key)
+                .max(self.last_explained_ms(count, incidents, now));
+            self.explained_ms
+                .extend(until_ms.map(|until_ms| (key, until_ms)));
+        }
+    }
+
+    /// Returns when a cause of the count was last found. A cause that was too short for an alert does
+    /// not count: if it keeps coming back, the count is the only news of it.
+    fn last_explained_ms(&self, count: &Finding, incidents: &Incidents, now: Now) -> Option<u64> {
+        let under = incidents
+            .open_fault_for(count)
+            .and_then(|fault| fault.place.under);
+
+        let mut latest_ms = None;
+        for (id, (last, found_ms)) in &self.last {
+            let Some(cause) = incidents.open.get(id) else {
+                continue;
+            };
+            if under != Some(*id) && !last.explains(count) {
+                continue;
+            }
+
+            let ago_ms = now.mono_ms.saturating_sub(*found_ms);
+            let then = now.unix_ms.saturating_sub_unsigned(ago_ms);
+            let was_due = last.severity > Severity::Info
+                && has_outlasted_delay(cause, Some(last), incidents, then);
+            if was_due || cause.is_plan() {
+                latest_ms = latest_ms.max(Some(*found_ms));
+            }
+        }
+        latest_ms
+    }
+
+    /// Leaves out the counts whose cause has been repaired, if nothing has happened since.
+    pub(super) fn without_outdated<'a>(&self, findings: &'a [Finding]) -> Cow<'a, [Finding]> {
+        if self.explained_ms.is_empty() {
+            return Cow::Borrowed(findings);
+        }
+
+        let causes = Causes::among(findings.iter().filter(|found| !self.is_explained(found)));
+        let mut current = findings.to_vec();
+        current.retain(|found| !self.is_explained(found) || causes.cause_of(found).is_some());
+        Cow::Owned(current)
+    }
+
+    /// Whether the finding is a count that has not risen since it last had a cause.
+    fn is_explained(&self, finding: &Finding) -> bool {
+        let Some(event_ms) = finding.last_event_ms else {
+            return false;
+        };
+
+        let until_ms = self
+            .explained_ms
+            .get(&(finding.rule, finding.subject.clone()));
+        until_ms.is_some_and(|until_ms| event_ms <= until_ms.saturating_add(REPAIR_SHOWS_MS))
+    }
+
     /// Records the components that `findings` report as lost, and forgets all others.
     pub(super) fn record_losses(&mut self, findings: &[Finding], now_ms: u64) {
         for finding in findings {
             let losses = self.lost.entry(finding.rule).or_default();
-            for element in &finding.symptoms {
+            for element in &finding.shows_at {
                 if let Some(times) = losses.get_mut(element) {
                     times.seen_ms = now_ms;
                 } else {
@@ -85,7 +161,7 @@ impl FindingPast {
     ) -> Option<FaultId> {
         let losses = self.lost.get(&finding.rule)?;
         let began_ms = finding
-            .symptoms
+            .shows_at
             .iter()
             .filter_map(|element| losses.get(element))
             .map(|times| times.since_ms)
@@ -99,8 +175,8 @@ impl FindingPast {
         None
     }
 
-    /// The open faults that are no longer found because their rule now reports all of their
-    /// symptoms in other findings.
+    /// The open faults that are no longer found, and that other findings can have replaced: they were
+    /// not located yet, or their rule still reports all of their symptoms.
     pub(super) fn superseded_faults<'a>(
         &'a self,
         incidents: &'a Incidents,
@@ -108,18 +184,18 @@ impl FindingPast {
     ) -> impl Iterator<Item = (FaultId, &'a Finding)> {
         self.vanished_roots(incidents, found)
             .map(|(id, (last, _))| (id, last))
-            .filter(move |(_, last)| self.are_symptoms_reported(last))
+            .filter(move |(_, last)| !last.suspects.is_empty() || self.are_symptoms_reported(last))
     }
 
-    /// Whether the finding's rule still reports each of its symptoms or one of its suspects, in any
-    /// finding.
+    /// Whether the finding's rule still reports each of its symptoms, in any finding.
     fn are_symptoms_reported(&self, finding: &Finding) -> bool {
         let Some(losses) = self.lost.get(&finding.rule) else {
             return false;
         };
-
-        let is_reported = |element| losses.contains_key(element);
-        finding.symptoms.iter().all(is_reported) || finding.suspects.iter().any(is_reported)
+        finding
+            .shows_at
+            .iter()
+            .all(|element| losses.contains_key(element))
     }
 
     /// The open faults that have no cause and no current finding.

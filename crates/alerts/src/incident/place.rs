@@ -153,7 +153,7 @@ impl Placer<'_> {
 
     /// Returns a recent incident that the finding explains completely.
     fn incident_explained_by(&self, finding: &Finding) -> Option<Number> {
-        if !is_acute(finding.rule) || finding.impact.is_empty() {
+        if !is_acute(finding.rule) || finding.effects.is_empty() {
             return None;
         }
 
@@ -268,7 +268,7 @@ impl Fault {
 
 /// Whether the finding is critical and takes out a node or a corosync link.
 fn is_node_loss(finding: &Finding) -> bool {
-    let mut taken = finding.impact.iter();
+    let mut taken = finding.effects.iter();
     finding.severity == Severity::Critical
         && taken.any(|element| matches!(element, Element::Node(_) | Element::Knet { .. }))
 }

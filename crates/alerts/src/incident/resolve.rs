@@ -1,5 +1,7 @@
-//! Decides whether a fault whose finding has vanished is over. Good news needs evidence: the rule
-//! must have been able to find it, and its element must work.
+//! Decides whether a fault whose finding has vanished is over. Good news needs evidence: its
+//! witnesses must have read their facts again, and its element must work.
+
+use std::collections::BTreeSet;
 
 use super::Fault;
 use facts::name::NodeName;
@@ -8,7 +10,7 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 use health::state::{Health, State};
 use judge::finding::Severity;
-use judge::rule::{self, RuleInput, Urgency};
+use judge::rule::Urgency;
 use judge::scene::Scene;
 
 /// What is known about a fault that its rule no longer finds.
@@ -35,14 +37,20 @@ pub(super) fn assess_recovery(
     let works = RecoveryState::Works {
         remains: String::new(),
     };
-    // A weak point is advice, and a lease or a key is the collector's own record.
-    if fault.rule.urgency == Urgency::WeakPoint
-        || matches!(fault.rule.input, RuleInput::Leases | RuleInput::Identities)
-    {
+    // Neither claims that its element fails.
+    if fault.rule.urgency == Urgency::WeakPoint || is_record_about_cluster(fault) {
         return works;
     }
 
     let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
+    // The state of an HA manager is part of HA's status, even if the journal showed the fault.
+    if let Element::Lrm(name) = element
+        && !has_left_cluster(name, scene)
+        && let Some(why) = why_unreadable(name, Family::Ha, scene, health)
+    {
+        return RecoveryState::Unconfirmed(why);
+    }
+
     let status = health.status(element);
     if status.is_absent || status.state <= State::Assumed || health.world.is_unused(element) {
         return works;
@@ -73,44 +81,65 @@ fn is_aggregate_element(element: &Element) -> bool {
     )
 }
 
-/// Returns why the rule could not find the fault now, even if it were there.
+/// Whether the fault is the collector's record about a part of the cluster, such as a lease.
+fn is_record_about_cluster(fault: &Fault) -> bool {
+    fault.said.rests_on.is_empty()
+        && !matches!(fault.subject, Element::Collector(_) | Element::Agent(_))
+}
+
+/// Returns why the fault could not be found now, even if it were there.
 pub(super) fn missing_input_reason(
     fault: &Fault,
     scene: &Scene<'_>,
     health: &Health<'_>,
 ) -> Option<String> {
-    match fault.rule.input {
-        RuleInput::Leases if scene.leases.is_none() => {
-            return Some("the leases cannot be read".to_owned());
-        }
-        RuleInput::Leases | RuleInput::Identities | RuleInput::Monitoring => return None,
-        RuleInput::Facts
-        | RuleInput::Rates
-        | RuleInput::Quorate
-        | RuleInput::Guests
-        | RuleInput::LateEvents => {}
+    if is_record_about_cluster(fault) && scene.leases.is_none() {
+        return Some("the leases cannot be read".to_owned());
     }
 
-    let (mut has_witness, mut missing) = (false, None);
+    let (mut read, mut unread) = (BTreeSet::new(), Vec::new());
     for (name, family) in &fault.said.rests_on {
         // The other witnesses decide for a node that will never report again.
         if has_left_cluster(name, scene) {
             continue;
         }
-        match why_unreadable(name, *family, fault.rule.input, scene, health) {
-            Some(why) => missing = missing.or(Some(why)),
-            None => has_witness = true,
+        if let Some(why) = why_unreadable(name, *family, scene, health) {
+            unread.push((*family, why));
+        } else {
+            read.insert(*family);
         }
     }
 
-    if !has_witness {
-        return missing.or_else(|| Some("no node that reported it is left".to_owned()));
+    for (family, why) in unread {
+        if !read.contains(&family) || !needs_only_one_witness(family) {
+            return Some(why);
+        }
     }
-    if missing.is_some() && !fault.said.is_over_by_any {
-        return missing;
+    if read.is_empty() && !fault.said.rests_on.is_empty() {
+        return Some("no node that reported it is left".to_owned());
     }
-    rule::may_persist(fault.rule, &fault.subject, &fault.said.nodes, scene)
-        .then(|| "the rule cannot check it at present".to_owned())
+    // A weak point of the whole cluster shows only if all nodes can be compared.
+    let mut nodes = scene.world().enrolled();
+    let silent = nodes.find(|node| scene.node(&node.name).is_none())?;
+    (fault.rule.urgency == Urgency::WeakPoint && fault.subject == Element::Cluster)
+        .then(|| format!("{} does not report", silent.name))
+}
+
+/// Whether one witness speaks for all. Every node gets the same answer from Ceph. A silence that
+/// several agents share is broken by any of them.
+fn needs_only_one_witness(family: Family) -> bool {
+    matches!(family, Family::Ceph | Family::Agent)
+}
+
+/// Returns the parts of a node without which its reading of a family means nothing. Without pmxcfs,
+/// what is configured in /etc/pve looks uninstalled. Without quorum, the cluster's files are old.
+fn prerequisites(name: &NodeName, family: Family) -> Vec<Element> {
+    let pmxcfs = Element::Pmxcfs(name.clone());
+    match family {
+        Family::Ha | Family::CorosyncConf => vec![pmxcfs, Element::Membership(name.clone())],
+        Family::Guests | Family::Storage | Family::Ceph => vec![pmxcfs],
+        _ => Vec::new(),
+    }
 }
 
 /// Whether the node was removed from the cluster, or its certificate was revoked.
@@ -120,11 +149,10 @@ fn has_left_cluster(name: &NodeName, scene: &Scene<'_>) -> bool {
         || node.is_some_and(|node| node.seen.connection == ConnectionState::Revoked)
 }
 
-/// Returns why one fact of a node is of no use to a rule with this input.
+/// Returns why one fact of a node is of no use.
 fn why_unreadable(
     name: &NodeName,
     family: Family,
-    input: RuleInput,
     scene: &Scene<'_>,
     health: &Health<'_>,
 ) -> Option<String> {
@@ -137,22 +165,8 @@ fn why_unreadable(
             family.key()
         ));
     }
-    if input == RuleInput::Guests && node.has_failed(Family::Guests) {
-        return Some(format!("{name} cannot read its guests"));
-    }
 
-    // Without pmxcfs, what is configured in /etc/pve can look uninstalled.
-    let mut needed = Vec::new();
-    if matches!(input, RuleInput::Quorate | RuleInput::Guests)
-        || matches!(family, Family::Ha | Family::Storage | Family::Ceph)
-    {
-        needed.push(Element::Pmxcfs(name.clone()));
-    }
-    if input == RuleInput::Quorate {
-        needed.push(Element::Membership(name.clone()));
-    }
-
-    for element in needed {
+    for element in prerequisites(name, family) {
         let status = health.status(&element);
         if !status.is_absent && !status.state.is_usable() {
             return Some(format!("{element} is {}", status.state));

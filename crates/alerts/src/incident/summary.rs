@@ -1,13 +1,15 @@
 //! An incident as people see it: all faults with one number.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::wait::CAUSE_SETTLES_MS;
 use super::{Cost, Fault, Impact, Incidents, Number};
-use facts::name::NodeName;
+use health::element::Element;
+use health::state::HurtGuest;
 use judge::finding::{Finding, Severity};
-use judge::merge;
-use judge::rule::{InMaintenance, RuleInput, Urgency};
+use judge::merge::OtherNodes;
+use judge::rule::{InMaintenance, Urgency};
 use judge::text::Text;
 
 /// One problem: its cause, its effects, and the same fault on other nodes.
@@ -63,6 +65,17 @@ impl Incidents {
 }
 
 impl Fault {
+    /// Whether the harm of `lead` lasts as long as this fault. One that is much older had another cause.
+    fn prolongs(&self, lead: &Self) -> bool {
+        let earliest_ms = lead
+            .opened_unix_ms
+            .saturating_sub_unsigned(CAUSE_SETTLES_MS);
+        self.was_effect
+            && self.said.severity == Severity::Critical
+            && self.opened_unix_ms >= earliest_ms
+            && !lead.is_plan()
+    }
+
     /// The key by which one of several faults is chosen for a headline. The greatest wins.
     pub(crate) fn precedence(&self) -> impl Ord + use<> {
         (
@@ -159,6 +172,32 @@ impl<'a> Incident<'a> {
             .collect()
     }
 
+    /// Returns every guest that the incident has ever hurt, the worst first.
+    pub fn hurt_guests(&self) -> Vec<HurtGuest> {
+        let mut guests = Vec::new();
+        for fault in &self.faults {
+            HurtGuest::add_to(&mut guests, &fault.said.touched.guests);
+        }
+        guests
+    }
+
+    /// Returns every element that the incident has ever touched, including the hurt guests.
+    pub fn touched(&self) -> BTreeSet<Element> {
+        let mut elements = BTreeSet::new();
+        for fault in &self.faults {
+            let touched = &fault.said.touched;
+            elements.insert(fault.subject.clone());
+            elements.extend(touched.elements.iter().cloned());
+            elements.extend(
+                touched
+                    .guests
+                    .iter()
+                    .map(|hurt| Element::Guest(hurt.guest.id)),
+            );
+        }
+        elements
+    }
+
     /// The numbers of the incidents that have become part of this one.
     pub fn former_numbers(&self) -> Vec<Number> {
         let places = self.faults.iter().filter_map(|fault| fault.former);
@@ -172,11 +211,8 @@ impl<'a> Incident<'a> {
     /// describes them all.
     pub fn line_of(&self, first: &'a Fault) -> Line<'a> {
         let mut faults = vec![first];
-        faults.extend(self.faults.iter().filter(|other| {
-            other.id != first.id
-                && other.is_same_or_counterpart(first)
-                && other.is_open() == first.is_open()
-        }));
+        let others = self.faults.iter().filter(|other| other.id != first.id);
+        faults.extend(others.filter(|other| first.shares_line_with(other)));
         Line { first, faults }
     }
 
@@ -214,7 +250,7 @@ impl<'a> Incident<'a> {
 
     /// Describes how the incident began. Later texts can describe its recovery.
     pub fn onset(&self) -> String {
-        if self.lead.rule.input == RuleInput::LateEvents {
+        if self.lead.is_history() {
             return self.lead.said.text.to_string();
         }
 
@@ -225,13 +261,13 @@ impl<'a> Incident<'a> {
         format!("{lead}; cause: {}", self.line_of(self.cause).onset())
     }
 
-    /// Returns how long the line of `lead` lasted in its outages since the given time, and what the
-    /// whole incident has cost.
+    /// Returns how long the line of `lead` or its critical effects lasted in their outages since the
+    /// given time, and what the whole incident has cost.
     pub fn impact_since(&self, lead: &'a Fault, unix_ms: i64) -> Impact {
         let mut total = lead.impact_since(unix_ms);
         for fault in &self.faults {
             let impact = fault.impact_since(unix_ms);
-            if fault.is_same_or_counterpart(lead) {
+            if fault.is_same_or_counterpart(lead) || fault.prolongs(lead) {
                 total.lasted_ms = total.lasted_ms.max(impact.lasted_ms);
             }
             total.cost.merge_concurrent(&impact.cost);
@@ -264,16 +300,10 @@ impl Line<'_> {
         Finding::merged(&Vec::from_iter(found))
     }
 
-    /// Merges the current texts of the line's faults into one that names all their nodes.
+    /// Returns the current text of the first fault, with the other nodes and all hurt guests.
     pub fn text(&self, findings: &[Finding]) -> Text {
-        let mut parts = Vec::new();
-        for fault in &self.faults {
-            let Some(node) = fault.subject.node() else {
-                return fault.text(findings).clone();
-            };
-            parts.push((node, fault.text(findings)));
-        }
-        merge::texts(&parts)
+        let texts = self.faults.iter().map(|fault| fault.text(findings));
+        self.other_nodes().text(texts)
     }
 
     fn remedy(&self, findings: &[Finding]) -> Vec<String> {
@@ -283,23 +313,16 @@ impl Line<'_> {
 
     /// The text for the end: `switch sw-b is back`.
     pub fn recovery(&self) -> String {
-        self.merge_sentences(|fault| &fault.said.recovery)
+        self.other_nodes().after(&self.first.said.recovery)
     }
 
-    /// Merges the texts that the line's faults opened with.
+    /// Returns the text that the line opened with.
     fn onset(&self) -> String {
-        self.merge_sentences(|fault| fault.lines.front().map_or("", |line| &line.sentence))
+        let opening = self.first.lines.front().map_or("", |line| &line.sentence);
+        self.other_nodes().after(opening)
     }
 
-    /// Merges one sentence per fault into a single one that names all their nodes.
-    fn merge_sentences(&self, sentence_of: impl Fn(&Fault) -> &str) -> String {
-        let mut parts: Vec<(&NodeName, &str)> = Vec::new();
-        for fault in &self.faults {
-            let Some(node) = fault.subject.node() else {
-                return sentence_of(fault).to_owned();
-            };
-            parts.push((node, sentence_of(fault)));
-        }
-        merge::sentences(&parts)
+    fn other_nodes(&self) -> OtherNodes<'_> {
+        OtherNodes::of_subjects(self.faults.iter().map(|fault| &fault.subject))
     }
 }

@@ -5,10 +5,10 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing;
+use judge::ceph_testing;
 use judge::finding::Finding;
 use judge::network_testing::set_inactive;
-use judge::rule::storage::ceph_testing;
-use judge::rule::{self, RuleInput};
+use judge::rule;
 use judge::testing::{ClusterFixture, finding_of, iface, known, name, value};
 
 /// A test cluster together with the incidents that its findings produce.
@@ -120,7 +120,8 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let subject = health::element::Element::Iface(node.clone(), iface("eno1"));
     let severity = judge::finding::Severity::Warning;
     let found = finding_of(rule::faults::LINK_FLAPPING, severity, subject, "eno1 flaps");
-    let found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
+    let mut found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
+    found.last_event_ms = Some(0);
     watched.found_for_s(10, &[found]);
     watched.watch = IncidentWatch::default();
     watched.wait_s(590);
@@ -330,7 +331,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     let bond = |of: &str| {
         let bond = Element::Iface(name(of), iface("bond0"));
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
-        let found = found.with_symptoms([port(of)]);
+        let found = found.showing_at([port(of)]);
         Finding {
             rule: rule::faults::BOND_DEGRADED,
             ..found.with_evidence(&name(of), Family::Bonds, "down")
@@ -338,9 +339,9 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     };
     let switch = Element::Switch("a".to_owned());
     let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
-    let found = found.impact([port("pve-01"), port("pve-02")]);
+    let found = found.causing([port("pve-01"), port("pve-02")]);
     let switch = Finding {
-        rule: rule::network::switch_down::RULE,
+        rule: judge::rule::faults::SWITCH_DOWN,
         ..found.with_evidence(&name("pve-01"), Family::Bonds, "down")
     };
     (switch, [bond("pve-01"), bond("pve-02")])
@@ -350,10 +351,10 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
 fn effect_with_a_new_subject_keeps_its_cause_until_that_closes() {
     let mut watched = Watched::healthy();
     let (switch, [one, other]) = switch_and_bonds();
-    let both = one.symptoms.union(&other.symptoms).cloned();
+    let both = one.shows_at.union(&other.shows_at).cloned();
     let both = Finding {
         subject: Element::Cluster,
-        ..one.clone().with_symptoms(both)
+        ..one.clone().showing_at(both)
     };
     watched.found_for_s(5, &[switch.clone(), both]);
     watched.found_for_s(10, std::slice::from_ref(&other));
@@ -408,6 +409,43 @@ fn ended_fault_is_not_attributed_to_later_cause() {
     assert!(watched.placed().contains(&(1, "bond-degraded", None)));
 }
 
+#[test]
+fn incident_keeps_what_it_touched_for_a_moment() {
+    let mut watched = Watched::healthy();
+    let (switch, _) = switch_and_bonds();
+    let nas = Element::Storage("nas".to_owned());
+    let mut worse = switch.clone().causing([nas.clone()]);
+    let guest = health::state::Guest {
+        id: 101,
+        kind: facts::guests::GuestKind::Container,
+        name: None,
+        node: name("pve-01"),
+    };
+    let harm = health::state::Harm::Storage;
+    worse.text.hurt = vec![health::state::HurtGuest { harm, guest }];
+
+    let switch = [switch.ends_with(Element::Cluster)];
+    watched.found_for_s(5, &switch);
+    watched.found_for_s(1, &[worse]);
+    for _ in 0..2 {
+        watched.found_for_s(5, &switch);
+        watched.found_for_s(35, &[]);
+    }
+
+    let mut restored = Incidents::default();
+    for step in &watched.written {
+        let stored = serde_json::to_string(step).unwrap();
+        restored.apply(&serde_json::from_str(&stored).unwrap());
+    }
+    let incident = restored.incident(1).unwrap();
+    assert!(!incident.is_open());
+    assert!(
+        incident
+            .touched()
+            .is_superset(&[nas, Element::Guest(101)].into())
+    );
+}
+
 /// Generates findings about guests, with random cause-and-effect relations between them.
 fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     const GUESTS: u32 = 5;
@@ -422,7 +460,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
     let mut findings: Vec<Finding> = (0..GUESTS).filter(|_| chance.bool()).map(found).collect();
     for finding in &mut findings {
         let impact = (0..GUESTS).filter(|_| chance.u8(..3) == 0);
-        finding.impact = impact.map(Element::Guest).collect();
+        finding.effects = impact.map(Element::Guest).collect();
     }
     findings
 }
@@ -492,7 +530,7 @@ fn flood_from_one_node_takes_only_its_own_share() {
     };
     assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-01"), MAX_OPEN);
     assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-02"), 1);
-    assert_eq!(count(rule::corosync::corosync_node_left::RULE, "pve-03"), 1);
+    assert_eq!(count(judge::rule::faults::NODE_LEFT, "pve-03"), 1);
 }
 
 #[test]
@@ -501,7 +539,7 @@ fn incident_closes_without_a_revoked_witness() {
     let watch_for_a_minute = |watched: &mut Watched| {
         for _ in 0..6 {
             let scene = watched.fixture.advance_s(10).scene();
-            let found = rule::findings_of(rule::corosync::corosync_node_left::RULE, &scene);
+            let found = rule::findings_of(judge::rule::faults::NODE_LEFT, &scene);
             watched.look_at(&found);
         }
         watched.incidents.open().count()
@@ -545,7 +583,10 @@ fn disagreement_is_an_incident_after_five_minutes() {
     watched.fixture.edit("pve-02", |report| {
         value(&mut report.corosync).members.as_mut().unwrap().pop();
     });
-    let found = rule::findings_of(rule::node::nodes_disagree::RULE, &watched.fixture.scene());
+    let found = rule::findings_of(
+        judge::rule::faults::NODES_DISAGREE,
+        &watched.fixture.scene(),
+    );
     watched.found_for_s(300, &found);
     assert!(watched.open().is_empty());
     watched.found_for_s(1, &found);
@@ -553,14 +594,20 @@ fn disagreement_is_an_incident_after_five_minutes() {
 }
 
 #[test]
-fn every_rule_that_needs_a_witness_waits_for_one() {
-    for id in rule::all() {
-        let needs_quorum = id.input == RuleInput::Quorate;
-        if !needs_quorum && id.input != RuleInput::Guests {
-            continue;
-        }
+fn files_of_the_cluster_count_only_with_pmxcfs_or_quorum() {
+    for (family, needs_quorum) in [
+        (Family::Ha, true),
+        (Family::CorosyncConf, true),
+        (Family::Guests, false),
+        (Family::Storage, false),
+        (Family::Ceph, false),
+    ] {
+        let id = family.key();
         let mut watched = Watched::of(ClusterFixture::with_nodes(3));
-        let found = finding_of(id, Severity::Warning, Element::Cluster, "it is wrong");
+        // The end of a weak point depends on its witnesses alone.
+        let rule = rule::faults::BOOT_WEAK_POINT;
+        let found = finding_of(rule, Severity::Warning, Element::Cluster, "it is wrong");
+        let found = found.with_evidence(&name("pve-01"), family, "wrong");
         watched.found_for_s(10, &[found]);
         watched.fixture.edit_all(|_, report| {
             if needs_quorum {
@@ -579,6 +626,24 @@ fn every_rule_that_needs_a_witness_waits_for_one() {
         watched.found_for_s(60, &[]);
         assert!(watched.open().is_empty(), "{id}");
     }
+}
+
+#[test]
+fn one_agent_ends_the_silence_of_all() {
+    let mut watched = Watched::of(ClusterFixture::with_nodes(3));
+    for node in ["pve-01", "pve-02", "pve-03"] {
+        watched.fixture.connection(node, ConnectionState::Silent);
+    }
+    let found = rule::findings_of(rule::faults::CLUSTER_OUT_OF_SIGHT, &watched.fixture.scene());
+    watched.found_for_s(15, &found);
+    watched.found_for_s(40, &[]);
+    assert_eq!(watched.open().len(), 1);
+
+    watched
+        .fixture
+        .connection("pve-02", ConnectionState::Connected);
+    watched.found_for_s(40, &[]);
+    assert_eq!(watched.open(), [], "{}", unconfirmed(&watched));
 }
 
 #[test]
@@ -651,7 +716,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
 #[test]
 fn warning_about_the_cluster_ends_while_a_node_is_down() {
     let mut watched = Watched::of(ClusterFixture::with_nodes(3));
-    let rule = rule::node::node_clock_skew::RULE;
+    let rule = judge::rule::faults::NODE_CLOCK_SKEW;
     let found = finding_of(
         rule,
         Severity::Warning,
@@ -677,7 +742,7 @@ fn countdown_is_replaced_by_what_happened() {
             "watchdog-mux",
             "client watchdog is about to expire",
         );
-        let found = rule::findings_of(rule::ha::ha_watchdog_expiring::RULE, &fixture.scene());
+        let found = rule::findings_of(judge::rule::faults::HA_WATCHDOG_EXPIRING, &fixture.scene());
         let mut watched = Watched::of(fixture);
         watched.found_for_s(20, &found);
 

@@ -4,25 +4,23 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cause::CauseFinder;
-use super::confirm::is_confirmed;
 use super::cost::CostWatch;
-use super::intermittent::Intermittent;
 use super::past::FindingPast;
 use super::place::Placer;
 use super::resolve::{RecoveryState, assess_recovery, missing_input_reason};
 use super::share::OpenFaultQuota;
+use super::wait::{Ages, WINDOW_MS};
 use super::{
     CloseReason, Fault, FaultId, Impact, IncidentDetails, IncidentStep, IncidentTransition,
     Incidents, Place, RETURN_MS, is_cluster_wide, is_recent,
 };
 use facts::name::NodeName;
 use health::delay::Delay;
-use health::element::Element;
 use health::panic_guard::PanicGuard;
 use health::state::Health;
 use judge::cause::Causes;
 use judge::finding::{Finding, Severity};
-use judge::rule::{self, RuleId, RuleInput, Urgency};
+use judge::rule;
 use judge::scene::Scene;
 use judge::text::Text;
 
@@ -38,10 +36,6 @@ const DEGRADED_MS: u64 = 900_000;
 /// prediction is stored at once.
 const CHANGES_EVERY_MS: u64 = 600_000;
 
-/// The longest time that an effect is delayed while its cause is too new to open a fault.
-pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
-/// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
-const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
 /// The longest time that a cause stays open waiting for its effects to close. It closes after them
 /// so that no effect shows up as a separate problem.
 pub(crate) const OUTLIVES_MS: u64 = 150_000;
@@ -54,21 +48,15 @@ const CLOCK_JUMP_MS: u64 = 1_000;
 /// The time over which rules count errors and retransmissions.
 const RATE_WINDOW_MS: u64 = 600_000;
 
-/// The minimum age of a finding that opens a fault. All effects of one cause arrive within this time.
-pub const WINDOW_MS: u64 = 300;
-
 /// Decides when faults open, change, move and close. It holds the timers between two evaluations;
 /// losing them in a restart is harmless.
 #[derive(Debug, Clone)]
 pub struct IncidentWatch {
-    window_ms: u64,
+    ages: Ages,
     /// The monotonic time of the first update, and the last fault from before it.
     began: Option<(u64, FaultId)>,
     /// The monotonic time at which the next new finding becomes old enough to open a fault.
     settled_ms: Option<u64>,
-    /// The time since which each finding has been found continuously.
-    found_ms: BTreeMap<(RuleId, Element), u64>,
-    intermittent: Intermittent,
     past: FindingPast,
     /// The wall clock minus the monotonic clock, at the last update.
     clock_offset_ms: Option<i64>,
@@ -137,11 +125,9 @@ impl IncidentWatch {
     /// Creates a watch that opens no fault until its finding is `window_ms` old.
     pub fn waiting(window_ms: u64) -> Self {
         Self {
-            window_ms,
+            ages: Ages::new(window_ms),
             began: None,
             settled_ms: None,
-            found_ms: BTreeMap::new(),
-            intermittent: Intermittent::default(),
             past: FindingPast::default(),
             clock_offset_ms: None,
             costs: CostWatch::default(),
@@ -161,7 +147,7 @@ impl IncidentWatch {
     /// therefore left out while a newer one is found.
     pub fn recovering(&self, incidents: &Incidents, findings: &[Finding]) -> BTreeSet<FaultId> {
         let mut newest_ms = None;
-        for finding in findings {
+        for finding in self.past.without_outdated(findings).iter() {
             if finding.severity > Severity::Info {
                 let fault = incidents.open_fault_for(finding);
                 newest_ms = newest_ms.max(Some(fault.map_or(i64::MAX, Fault::since_unix_ms)));
@@ -197,14 +183,9 @@ impl IncidentWatch {
         let mut findings = rule::findings(scene);
         for finding in &mut findings {
             finding.is_settling = incidents.open_fault_for(finding).is_none()
-                && self.found_for_ms(finding, scene) < finding.delay.ms();
+                && self.ages.found_for_ms(finding, scene) < finding.delay.ms();
         }
         findings
-    }
-
-    fn found_for_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
-        let since = self.found_ms.get(&(finding.rule, finding.subject.clone()));
-        since.map_or(0, |since| scene.now.mono_ms.saturating_sub(*since))
     }
 
     /// Returns the next transitions, in order. The caller stores them and then applies them.
@@ -218,6 +199,9 @@ impl IncidentWatch {
         self.began.get_or_insert((now_ms, incidents.last_fault));
         self.timers.retain(|id, _| incidents.open.contains_key(id));
         self.compensate_clock_jump(incidents, scene);
+
+        self.past.record_counts(findings, incidents, scene.now);
+        let findings = &*self.past.without_outdated(findings);
         self.past.record_losses(findings, now_ms);
 
         let mut draft = Draft {
@@ -303,7 +287,7 @@ impl IncidentWatch {
 
         let mut health = None;
         for fault in incidents.open() {
-            if finder.judged.contains(&fault.id) || fault.rule.input == RuleInput::LateEvents {
+            if finder.judged.contains(&fault.id) || fault.is_history() {
                 continue;
             }
             let health = health.get_or_insert_with(|| scene.health());
@@ -329,8 +313,8 @@ impl IncidentWatch {
         changes
     }
 
-    /// Judges whether a fault without a finding has recovered. After a collector restart, a fault
-    /// based on rates stays unconfirmed for one counting window.
+    /// Judges whether a fault without a finding has recovered. After a collector restart, a count
+    /// stays unconfirmed for one counting window.
     fn assess_recovery(
         &self,
         fault: &Fault,
@@ -338,7 +322,7 @@ impl IncidentWatch {
         health: &Health<'_>,
     ) -> RecoveryState {
         let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
-        let is_recounting = fault.rule.input == RuleInput::Rates
+        let is_recounting = fault.said.is_count
             && self.began.is_some_and(|(at_ms, last)| {
                 fault.id <= last && scene.now.mono_ms < at_ms.saturating_add(window_ms)
             });
@@ -379,12 +363,11 @@ impl IncidentWatch {
                 .place_new(finding, earlier);
 
             // A fault that returns in another incident is a new one, so that both keep their history.
-            let said = IncidentDetails::of(finding);
+            let earlier = earlier.filter(|fault| fault.place.incident == place.incident);
+            let said = IncidentDetails::of(finding, earlier);
             let (id, step) = match earlier {
-                Some(fault) if fault.place.incident == place.incident => {
-                    (fault.id, IncidentStep::CameBack { said })
-                }
-                _ => {
+                Some(fault) => (fault.id, IncidentStep::CameBack { said }),
+                None => {
                     let (rule, subject) = (finding.rule, finding.subject.clone());
                     let step = IncidentStep::Opened {
                         rule,
@@ -398,7 +381,7 @@ impl IncidentWatch {
             finder.judged.insert(id);
 
             let timers = Timers {
-                extra_ms: self.found_for_ms(finding, scene).cast_signed(),
+                extra_ms: self.ages.found_for_ms(finding, scene).cast_signed(),
                 ..Timers::default()
             };
             self.timers.insert(id, timers);
@@ -413,20 +396,22 @@ impl IncidentWatch {
         scene: &Scene<'_>,
     ) -> Vec<&'a Finding> {
         let now_ms = scene.now.mono_ms;
-        self.record_found_times(finder.findings, now_ms);
+        self.ages.update(finder.findings, now_ms);
 
         let mut new = Vec::from_iter(finder.findings);
         new.retain(|finding| incidents.open_fault_for(finding).is_none());
-        self.intermittent.update(new.iter().copied(), now_ms);
 
         let shortest_ms = new
             .iter()
-            .map(|finding| self.remaining_delay_ms(finding, scene))
+            .map(|finding| self.ages.remaining_ms(finding, scene))
             .filter(|left_ms| *left_ms > 0)
             .min();
         self.settled_ms = shortest_ms.map(|left_ms| now_ms.saturating_add(left_ms));
 
-        new.retain(|finding| self.is_ready_to_open(finding, incidents, finder, scene));
+        new.retain(|finding| {
+            self.ages
+                .can_open(finding, &finder.causes, incidents, scene)
+        });
         if new.is_empty() {
             return new;
         }
@@ -441,54 +426,6 @@ impl IncidentWatch {
             }
         }
         admitted
-    }
-
-    /// Records since when each finding has been found, and forgets those that are gone.
-    fn record_found_times(&mut self, findings: &[Finding], now_ms: u64) {
-        let before = std::mem::take(&mut self.found_ms);
-        for finding in findings {
-            let key = (finding.rule, finding.subject.clone());
-            let since_ms = before.get(&key).copied().unwrap_or(now_ms);
-            self.found_ms.insert(key, since_ms);
-        }
-    }
-
-    /// The time until a finding is old enough to open a fault.
-    fn remaining_delay_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
-        let delay_ms = finding.delay.ms().max(self.window_ms);
-        delay_ms.saturating_sub(self.found_for_ms(finding, scene))
-    }
-
-    /// Whether a finding is old enough, and rests on more than one slow reading.
-    fn is_old_and_confirmed(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
-        self.remaining_delay_ms(finding, scene) == 0
-            && is_confirmed(finding, self.found_for_ms(finding, scene), scene)
-    }
-
-    /// Whether a finding can open a fault now. An effect waits a limited time for its cause to open
-    /// first.
-    fn is_ready_to_open(
-        &self,
-        finding: &Finding,
-        incidents: &Incidents,
-        finder: &CauseFinder<'_>,
-        scene: &Scene<'_>,
-    ) -> bool {
-        if self.intermittent.is_settled(finding) {
-            return true;
-        }
-        if !self.is_old_and_confirmed(finding, scene) {
-            return false;
-        }
-
-        let longest_ms = match finding.rule.urgency {
-            Urgency::AtOnce => URGENT_CAUSE_SETTLES_MS,
-            Urgency::IfItLasts | Urgency::WeakPoint => CAUSE_SETTLES_MS,
-        };
-        self.found_for_ms(finding, scene) >= longest_ms
-            || finder.causes.cause_of(finding).is_none_or(|cause| {
-                incidents.open_fault_for(cause).is_some() || self.is_old_and_confirmed(cause, scene)
-            })
     }
 
     /// Applies changes of cause. A fault moves under a cause at once, but leaves one only after a
@@ -535,13 +472,12 @@ impl IncidentWatch {
     ) -> Vec<(FaultId, IncidentStep)> {
         let mut steps = Vec::new();
         for fault in incidents.open() {
-            let why = match fault.rule.input {
-                RuleInput::LateEvents => {
-                    let timers = self.timers.entry(fault.id).or_default();
-                    let is_complete = timers.has_all_late_lines(fault, scene.now.mono_ms);
-                    is_complete.then_some(CloseReason::AllTold)
-                }
-                _ => self.close_reason(fault, incidents, scene),
+            let why = if fault.is_history() {
+                let timers = self.timers.entry(fault.id).or_default();
+                let is_complete = timers.has_all_late_lines(fault, scene.now.mono_ms);
+                is_complete.then_some(CloseReason::AllTold)
+            } else {
+                self.close_reason(fault, incidents, scene)
             };
 
             if let Some(why) = why {
@@ -699,17 +635,36 @@ impl Timers {
         matches!(self.recovery, Some(RecoveryState::Works { .. }))
     }
 
-    /// Returns the details of a fault that is still found, if it is time to store them again.
+    /// Returns the details of a fault that is still found, if they must be stored again. What it has
+    /// touched is stored at once, because that can pass before its text has settled.
     fn details_to_store(
         &mut self,
         fault: &Fault,
         finding: &Finding,
         now_ms: u64,
     ) -> Option<IncidentDetails> {
-        let current = IncidentDetails::of(finding);
-        if fault.said == current {
+        let current = IncidentDetails::of(finding, Some(fault));
+        if self.is_change_due(fault, &current, finding.delay, now_ms) {
+            return Some(current);
+        }
+
+        (current.touched != fault.said.touched).then(|| IncidentDetails {
+            touched: current.touched,
+            ..fault.said.clone()
+        })
+    }
+
+    /// Whether it is time to store other details than the fault has.
+    fn is_change_due(
+        &mut self,
+        fault: &Fault,
+        current: &IncidentDetails,
+        delay: Delay,
+        now_ms: u64,
+    ) -> bool {
+        if fault.said == *current {
             self.pending_text = None;
-            return None;
+            return false;
         }
 
         let is_minor = fault.said.severity == current.severity
@@ -718,27 +673,35 @@ impl Timers {
             .changed_ms
             .is_some_and(|last_ms| now_ms < last_ms.saturating_add(CHANGES_EVERY_MS));
         if is_minor && is_soon {
-            return None;
+            return false;
         }
+
+        // Harm can come and go while its cause stays, as that of a loop does.
+        let ends_harm = current.severity == Severity::Info && fault.said.severity > Severity::Info;
+        let least = if ends_harm {
+            Delay::LASTING
+        } else {
+            Delay::CONFIRM
+        };
 
         // Skip transient texts. A text that never stops changing is still stored now and then.
         let (text, since_ms) = self
             .pending_text
             .get_or_insert_with(|| (current.text.clone(), now_ms));
         let due_ms = if *text == current.text {
-            since_ms.saturating_add(finding.delay.max(Delay::CONFIRM).ms())
+            since_ms.saturating_add(delay.max(least).ms())
         } else {
             let began_ms = self.changed_ms.unwrap_or(*since_ms);
             (*text, *since_ms) = (current.text.clone(), now_ms);
             began_ms.saturating_add(CHANGES_EVERY_MS)
         };
         if now_ms < due_ms {
-            return None;
+            return false;
         }
 
         self.pending_text = None;
         self.changed_ms = Some(now_ms);
-        Some(current)
+        true
     }
 
     /// Whether no late journal line has arrived for `MIN_ABSENCE_MS`. A new line restarts that

@@ -199,6 +199,35 @@ impl<'a> NodeView<'a> {
         running.chain(configured.copied())
     }
 
+    /// Returns the interface that was configured for the subnet of `other`, and its address there, if
+    /// the node has no address in that subnet now.
+    pub fn lost_address_towards(&self, other: IpAddr) -> Option<(&'a str, IpAddr)> {
+        let is_unread = self.links.iter().any(|link| link.addresses.is_none());
+        if is_unread || self.addresses().any(|(_, own)| covers(own, other)) {
+            return None;
+        }
+
+        for interface in &self.configuration?.applied().interfaces {
+            let Some(details) = interface
+                .details
+                .as_ref()
+                .filter(|details| interface.auto && !details.stays_down)
+            else {
+                continue;
+            };
+            for own in &details.addresses {
+                let subnet = own
+                    .prefix_len
+                    .and_then(|length| ipnet::IpNet::new(own.address, length).ok());
+                let is_lost = self.interfaces_with(own.address).next().is_none();
+                if is_lost && subnet.is_some_and(|subnet| subnet.contains(&other)) {
+                    return Some((&interface.name, own.address));
+                }
+            }
+        }
+        None
+    }
+
     /// Returns the configured interfaces that come up at boot.
     fn automatic_interfaces(&self) -> impl Iterator<Item = &'a Interface> {
         let all = self

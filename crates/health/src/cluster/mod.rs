@@ -251,6 +251,11 @@ impl<'a> FreshNode<'a> {
         self.links()?.iter().find(|link| link.name == *name)
     }
 
+    pub fn is_booting(&self) -> bool {
+        self.power()
+            .is_some_and(|power| power.state == PowerState::Booting)
+    }
+
     pub fn is_shutting_down(&self) -> bool {
         self.power()
             .is_some_and(|power| power.state == PowerState::ShuttingDown)

@@ -81,6 +81,11 @@ impl Counter {
         self.samples.push_back(Sample { at_ms, count });
     }
 
+    /// Returns when the counter was last seen to rise.
+    pub fn rose_at_ms(&self) -> u64 {
+        self.rose_at_ms
+    }
+
     /// Returns how much the counter rose in the last `window_ms`.
     pub fn rose_within(&self, window_ms: u64, now: Now) -> u64 {
         let since = now.mono_ms.saturating_sub(window_ms);

@@ -20,7 +20,6 @@ use facts::corosync_conf::CorosyncConf;
 use facts::ha::Ha;
 use facts::name::NodeName;
 use facts::report::{Fact, Facts as _, Family};
-use facts::shell;
 
 /// The number of witnesses that good news needs.
 pub const NEEDED: usize = 2;
@@ -396,20 +395,6 @@ impl<'a> Dispute<'a> {
         match self.sides.as_slice() {
             [most, rest] if most.len() >= NEEDED && rest.len() == 1 => rest.first().copied(),
             _ => None,
-        }
-    }
-
-    /// Returns advice for the operator on how to end the dispute.
-    pub fn remedy(&self) -> String {
-        match self.dissenter() {
-            Some(node) => format!(
-                "If this lasts, check the agent and the clock of {node}. If it is broken or its key \
-                 was stolen, run `{}`.",
-                shell!("quorate-collector node revoke {}", node)
-            ),
-            None => "If this lasts, compare `quorate-agent snapshot` on these nodes with their real state. If one is broken \
-                     or its key was stolen, run `quorate-collector node revoke NAME`."
-                .to_owned(),
         }
     }
 }

@@ -7,9 +7,9 @@ use facts::name::IfaceName;
 use facts::network::signal::{Signal, lacp_states};
 use facts::report::Family;
 
-use super::port::{flaps, knows_duplex};
+use super::port::{flaps, knows_duplex, link_fault};
 use crate::cluster::FreshNode;
-use crate::fault::{Fault, LacpWait, LinkFault, PortCount, Rate, Than};
+use crate::fault::{Fault, Kind, LacpWait, LinkFault, PortCount, Rate, Than};
 use crate::world::{Bond, World, configured};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
@@ -27,7 +27,8 @@ fn detect_in(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond, faults: &mut 
     let mut found = lacp_faults(node, bond, &up);
     let mut refused = Vec::from_iter(found.iter().map(|(name, _)| (*name).clone()));
     refused.retain(|name| *name != bond.name);
-    faults.extend(lacking_ports(node, bond, refused));
+    let lacking = lacking_ports(node, bond, refused, faults);
+    faults.extend(lacking);
     faults.extend(instability(world, node, bond));
 
     if bond.is_unmonitored && bond.ports.len() > 1 {
@@ -44,7 +45,12 @@ fn detect_in(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond, faults: &mut 
 /// The bond's own status is no help: the kernel keeps it `up` for a bond that was taken down.
 ///
 /// The ports that LACP has `refused` have their own faults. They count here if they stop the bond.
-fn lacking_ports(node: &FreshNode<'_>, bond: &Bond, mut refused: Vec<IfaceName>) -> Option<Fault> {
+fn lacking_ports(
+    node: &FreshNode<'_>,
+    bond: &Bond,
+    mut refused: Vec<IfaceName>,
+    known: &[Fault],
+) -> Option<Fault> {
     let mut down = names(bond.ports.iter().filter(|port| is_down(node, port)));
     let mut working = bond.ports.len() - down.len();
     if working >= bond.min_ports + refused.len() {
@@ -78,18 +84,35 @@ fn lacking_ports(node: &FreshNode<'_>, bond: &Bond, mut refused: Vec<IfaceName>)
     }
 
     let rests_on_file = !count.missing.is_empty();
-    let mut fault = Fault::of_link(
-        node.name(),
-        &bond.name,
-        LinkFault::LacksPorts(count),
-        bond.family,
-    );
+    let kind = LinkFault::LacksPorts(count);
+    let ports = kind.ports();
+    if !ports.is_empty()
+        && ports
+            .iter()
+            .all(|port| is_dead_direct_cable(node, port, known))
+    {
+        return None;
+    }
+
+    let mut fault = Fault::of_link(node.name(), &bond.name, kind, bond.family);
     if rests_on_file {
         fault
             .witnesses
             .push((node.name().clone(), Family::Interfaces));
     }
     Some(fault)
+}
+
+/// Whether the port's own fault is about a cable to another node. That fault names both ends, so it
+/// says more than one of the bond.
+fn is_dead_direct_cable(node: &FreshNode<'_>, port: &IfaceName, known: &[Fault]) -> bool {
+    known.iter().any(|fault| match &fault.kind {
+        Kind::Link(LinkFault::NoLink {
+            outage: Some(outage),
+            ..
+        }) => outage.is_direct_cable && fault.at.interface() == Some((node.name(), port)),
+        _ => false,
+    })
 }
 
 /// A bond without monitoring never notices a lost carrier, so the port's own state counts too.
@@ -117,7 +140,7 @@ fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<F
             changes,
             ports: names(&bond.ports),
         };
-        return Some(Fault::of_link(node.name(), &bond.name, kind, Family::Links));
+        return Some(link_fault(node, &bond.name, kind, Family::Links));
     }
 
     let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
@@ -128,7 +151,7 @@ fn instability(world: &World<'_>, node: &FreshNode<'_>, bond: &Bond) -> Option<F
     }
 
     let kind = LinkFault::FailsOver(Rate { times, window_ms });
-    Some(Fault::of_link(node.name(), &bond.name, kind, bond.family))
+    Some(link_fault(node, &bond.name, kind, bond.family))
 }
 
 /// Compares a port with the others that are `up`. A standby port may be slower on purpose.

@@ -4,20 +4,27 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::ceph::{Ceph, DaemonKind, HealthStatus};
 use facts::name::NodeName;
+use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::witness;
 use crate::element::Element;
 use crate::fault::{CephFault, Complaint, DownDaemons, Fault, Kind};
+use crate::purpose::Purpose;
+use crate::topology::locate::{Located, Probe};
 use crate::world::World;
 use crate::world::ceph::{self, is_usual, osds_down, waits_for_ceph};
 
 /// The flags with which Ceph accepts no writes.
 const STOPPING_FLAGS: [&str; 2] = ["pausewr", "full"];
 
+/// Ceph averages over 15 minutes, so the heartbeats during an outage show for that long after it.
+const AFTERMATH_MS: u64 = 1_200_000;
+
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     down_daemons(world, faults);
     faults.extend(blocked_io(world).or_else(|| silent_monitors(world)));
+    faults.extend(slow_heartbeats(world));
     faults.extend(complaints(world));
 }
 
@@ -46,6 +53,43 @@ fn down_daemons(world: &World<'_>, faults: &mut Vec<Fault>) {
         let kind = Kind::Ceph(CephFault::DaemonsDown(down));
         faults.push(Fault::new(host, kind).seen_by(witnesses, Family::Ceph));
     }
+}
+
+/// Finds slow heartbeats between OSDs, unless a recent outage explains them.
+fn slow_heartbeats(world: &World<'_>) -> Option<Fault> {
+    let (mut probes, mut networks, mut witnesses) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    for (heartbeat, seen_by) in ceph::faults(&world.nodes, |ceph| ceph.slow_heartbeats.clone()) {
+        let [from, to] = heartbeat
+            .osds
+            .map(|id| world.ceph_host(&seen_by, &DaemonKind::Osd, &id.to_string()));
+        let mut nodes = from.nodes().into_iter().chain(to.nodes());
+        if nodes.any(|node| world.has_returned_to_ceph(node, AFTERMATH_MS)) {
+            continue;
+        }
+
+        probes.push(Probe::new(from, to, Delivery::Lost));
+        networks.insert(if heartbeat.is_back {
+            Purpose::CephCluster
+        } else {
+            Purpose::CephPublic
+        });
+        witnesses.extend(seen_by);
+    }
+    probes.first()?;
+
+    // Ceph lists only the slow pairs.
+    let mut located = Located::default();
+    located.blame_common_parties(&probes);
+    let hosts = BTreeSet::from_iter(probes.iter().flat_map(Probe::parties).cloned());
+    let only = hosts.first().filter(|_| hosts.len() == 1).cloned();
+    let blamed = located.drops.into_keys().next().or(only);
+
+    let kind = Kind::Ceph(CephFault::SlowHeartbeats {
+        hosts,
+        blamed,
+        networks,
+    });
+    Some(Fault::new(Element::Cluster, kind).seen_by(witnesses, Family::Ceph))
 }
 
 fn blocked_io(world: &World<'_>) -> Option<Fault> {

@@ -10,7 +10,7 @@ use crate::cluster::witness;
 use crate::element::Element;
 use crate::fault::{Fault, HaFault, Kind, Stuck};
 use crate::world::World;
-use crate::world::ha::{fault, lacks_master, witnesses};
+use crate::world::ha::{fault, lacks_master, majority_view, witnesses};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     let nodes = &world.nodes;
@@ -28,6 +28,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     stuck_services(world, faults);
+    long_maintenances(world, faults);
 
     for node in nodes {
         if let Some(journal) = node.journal()
@@ -38,6 +39,24 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             });
             let at = Element::Pmxcfs(node.name().clone());
             faults.push(Fault::new(at, kind).seen_by([node.name()], Family::Journal));
+        }
+    }
+}
+
+fn long_maintenances(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let Some(witness) = majority_view(&world.nodes).and_then(|(name, _)| world.node(name)) else {
+        return;
+    };
+
+    let limit_ms = u64::from(world.thresholds.maintenance_without_lease_s) * 1_000;
+    for (name, since_ms) in &witness.node.past.maintenance_since_ms {
+        let duration_ms = world.now.mono_ms.saturating_sub(*since_ms);
+        if duration_ms > limit_ms {
+            let kind = Kind::Ha(HaFault::LongMaintenance {
+                minutes: duration_ms / 60_000,
+            });
+            let fault = Fault::new(Element::Node(name.clone()), kind);
+            faults.push(fault.seen_by([witness.name()], Family::Ha));
         }
     }
 }

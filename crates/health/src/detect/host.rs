@@ -1,11 +1,13 @@
-//! The faults of a node as a machine: its journal, its clock, its certificates and its corosync.conf.
+//! The faults of a node as a machine: its journal, its clock, its certificates, its corosync.conf, and
+//! reports that contradict those of the others.
 
 use facts::corosync_conf::CorosyncConf;
 use facts::journal::{Certainty, Symptom, SymptomKind};
 use facts::report::{Facts as _, Family};
 use facts::tasks::TaskKind;
 
-use crate::cluster::{FreshNode, witness};
+use crate::cluster::FreshNode;
+use crate::cluster::witness::{self, Topic};
 use crate::element::Element;
 use crate::fault::{Difference, Drift, Fault, HostFault, Kind};
 use crate::world::World;
@@ -30,7 +32,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     faults.extend(unsynchronised_clocks(world));
+    skewed_clocks(world, faults);
     expiring_certificates(world, faults);
+    faults.extend(disagreement(&world.nodes));
 
     let inputs = [Family::Corosync, Family::CorosyncConf];
     let cache = &world.cluster.cache;
@@ -66,6 +70,75 @@ fn unsynchronised_clocks(world: &World<'_>) -> Option<Fault> {
         without_server,
     };
     Some(Fault::new(Element::Cluster, Kind::Host(kind)).seen_by(&nodes, Family::Time))
+}
+
+/// Finds clocks that differ from the others. If the nodes agree, the collector's clock is wrong.
+fn skewed_clocks(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut skews = Vec::new();
+    for node in &world.nodes {
+        if let Some(skew_ms) = node.node.seen.skew_ms {
+            skews.push((skew_ms, node.name()));
+        }
+    }
+    skews.sort_unstable();
+
+    // With three or more nodes, their median is a better reference than the collector's clock.
+    let median = skews.get(skews.len() / 2).filter(|_| skews.len() >= 3);
+    for &(skew_ms, name) in &skews {
+        let ahead_ms = skew_ms - median.map_or(0, |(median_ms, _)| *median_ms);
+        if ahead_ms.unsigned_abs() > u64::from(world.thresholds.for_node(name).clock_skew_ms()) {
+            let kind = Kind::Host(HostFault::Skewed {
+                ahead_ms,
+                has_median: median.is_some(),
+            });
+            faults.push(Fault::on_node(name, kind, Family::Agent));
+        }
+    }
+
+    if let Some(&(ahead_ms, witness)) = median
+        && ahead_ms.unsigned_abs() > u64::from(world.thresholds.clock_skew_ms)
+    {
+        let kind = Kind::Host(HostFault::CollectorSkewed {
+            ahead_ms,
+            nodes: skews.len(),
+        });
+        faults.push(Fault::new(Element::Cluster, kind).seen_by([witness], Family::Agent));
+    }
+}
+
+/// Returns one fault for the disputes with the same dissenting node, or for those without one. That
+/// node is broken, or somebody else uses its key.
+fn disagreement(nodes: &[FreshNode<'_>]) -> Option<Fault> {
+    let mut disputes = Vec::new();
+    for topic in Topic::ALL {
+        disputes.extend(topic.dispute(nodes).map(|dispute| (topic, dispute)));
+    }
+    if disputes.is_empty() {
+        return None;
+    }
+
+    let dissenter = disputes.iter().find_map(|(_, dispute)| dispute.dissenter());
+    disputes.retain(|(_, dispute)| dispute.dissenter() == dissenter);
+
+    let (mut topics, mut witnesses) = (Vec::new(), Vec::new());
+    for (topic, dispute) in disputes {
+        let mut sides = Vec::new();
+        for side in dispute.sides {
+            witnesses.extend(side.first().map(|&node| (node.clone(), topic.family())));
+            sides.push(side.into_iter().cloned().collect());
+        }
+        topics.push((topic, sides));
+    }
+
+    // It is a fault of the cluster, so that it stays the same when a majority turns into a tie.
+    let kind = Kind::Host(HostFault::Disagreement {
+        dissenter: dissenter.cloned(),
+        topics,
+    });
+    Some(Fault {
+        witnesses,
+        ..Fault::new(Element::Cluster, kind)
+    })
 }
 
 /// Returns the node's symptoms, the most telling first.

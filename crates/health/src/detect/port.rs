@@ -9,6 +9,7 @@ use facts::name::IfaceName;
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
+use super::cable;
 use crate::cluster::FreshNode;
 use crate::fault::{Errors, Fault, Hang, LinkFault, Rate, Than};
 use crate::thresholds::NodeThresholds;
@@ -30,6 +31,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     for node in &world.nodes {
         detect_on(world, node, faults);
     }
+    cable::mark_needed_ports(world, faults);
 }
 
 fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
@@ -55,8 +57,40 @@ fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
             slowdown(node, link),
         ];
         for kind in kinds.into_iter().flatten() {
-            faults.push(Fault::of_link(node.name(), &link.name, kind, Family::Links));
+            faults.push(link_fault(node, &link.name, kind, Family::Links));
         }
+    }
+}
+
+/// Creates the fault of an interface, with the time of the latest event that it counts.
+pub(super) fn link_fault(
+    node: &FreshNode<'_>,
+    name: &IfaceName,
+    kind: LinkFault,
+    seen_in: Family,
+) -> Fault {
+    let past = &node.node.past;
+    let last_event_ms = match (&kind, past.ports.get(name)) {
+        (LinkFault::FailsOver(_), _) => {
+            let bond = past.bonds.get(name);
+            bond.and_then(|bond| bond.active_changes.latest_ms())
+        }
+        (LinkFault::Flaps { .. }, Some(port)) => {
+            let counted_ms = port.carrier_changes.rose_at_ms();
+            port.carrier.latest_ms().max(Some(counted_ms))
+        }
+        (LinkFault::Errors(_), Some(port)) => {
+            Some(port.damaged.rose_at_ms().max(port.tx_errors.rose_at_ms()))
+        }
+        (LinkFault::Overflows { .. }, Some(port)) => {
+            port.overflows.back().map(|sample| sample.at_ms)
+        }
+        _ => None,
+    };
+
+    Fault {
+        last_event_ms,
+        ..Fault::of_link(node.name(), name, kind, seen_in)
     }
 }
 
@@ -72,6 +106,7 @@ fn no_link(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
     Some(LinkFault::NoLink {
         is_disabled: signal == Signal::Disabled,
         driver_error: error.map(|symptom| symptom.quote.clone()),
+        outage: None,
     })
 }
 

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::bridge::Bridge;
+use facts::interfaces::Interface;
 use facts::name::IfaceName;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::fault::{Fault, Kind, LackedPorts, SettingFault};
+use crate::fault::{Fault, InterfaceKind, Kind, LackedPorts, SettingFault};
 use crate::purpose::Purpose;
 use crate::topology::{contradictions, is_nic};
 use crate::world::{World, configured, uplinks};
@@ -25,7 +26,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             if let Some((at, defect)) = world.blamed_setting(node.name(), need)
                 && !found
                     .iter()
-                    .any(|fault| fault.at == at && fault.kind != MISSING_OTHER)
+                    .any(|fault| fault.at == at && !is_missing_non_bridge(fault))
             {
                 let mut fault = Fault::new(at, Kind::Setting(SettingFault::Defect(defect.clone())));
                 for family in [
@@ -62,25 +63,39 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 }
 
-const MISSING_OTHER: Kind = Kind::Setting(SettingFault::Missing { is_bridge: false });
+fn is_missing_non_bridge(fault: &Fault) -> bool {
+    matches!(fault.kind, Kind::Setting(SettingFault::Missing(kind)) if kind != InterfaceKind::Bridge)
+}
+
+/// Returns the kind of a configured interface, or `None` if the kernel may not list it.
+fn kind_of(interface: &Interface) -> Option<InterfaceKind> {
+    // The kernel does not list the bonds of Open vSwitch. Only the name tells them from its bridges.
+    match (&interface.bridge, &interface.vlan) {
+        _ if interface.is_ovs && interface.name.starts_with("vmbr") => Some(InterfaceKind::Bridge),
+        (None, Some(_)) => Some(InterfaceKind::Vlan),
+        _ if interface.is_ovs => None,
+        (Some(_), _) => Some(InterfaceKind::Bridge),
+        (None, None) => Some(InterfaceKind::Other),
+    }
+}
 
 /// Compares the running interfaces with the configured ones.
 fn missing_parts(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Fault> {
     let mut faults = Vec::new();
-    for is_bridge in [true, false] {
-        // The kernel does not list the bonds of Open vSwitch. Only the name tells them from its bridges.
-        let missing = configured::missing_interfaces(node, |interface| match interface.is_ovs {
-            true => is_bridge && interface.name.starts_with("vmbr"),
-            false => is_bridge == interface.bridge.is_some(),
-        });
-        for name in missing {
-            let fault = on_interface(
-                node,
-                &name,
-                SettingFault::Missing { is_bridge },
-                Family::Links,
-            );
-            faults.push(fault.seen_by([node.name()], Family::Interfaces));
+    for kind in [
+        InterfaceKind::Bridge,
+        InterfaceKind::Vlan,
+        InterfaceKind::Other,
+    ] {
+        for name in
+            configured::missing_interfaces(node, |interface| kind_of(interface) == Some(kind))
+        {
+            let fault = on_interface(node, &name, SettingFault::Missing(kind), Family::Links);
+            let mut fault = fault.seen_by([node.name()], Family::Interfaces);
+            if kind != InterfaceKind::Other {
+                fault = fault.seen_by([node.name()], Family::Guests);
+            }
+            faults.push(fault);
         }
     }
 

@@ -52,11 +52,11 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
                 Family::Storage
             };
             witnesses.push((outage.node.clone(), family));
+            witnesses.push((outage.node.clone(), Family::Guests));
         }
         faults.push(Fault {
-            at: Element::Storage(id.clone()),
-            kind: Kind::Storage(fault),
             witnesses,
+            ..Fault::new(Element::Storage(id.clone()), Kind::Storage(fault))
         });
     }
 }

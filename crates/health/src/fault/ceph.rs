@@ -6,6 +6,7 @@ use facts::name::NodeName;
 
 use crate::delay::Delay;
 use crate::element::Element;
+use crate::purpose::Purpose;
 use crate::world::ceph::RETURNS_MS;
 
 /// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
@@ -14,6 +15,8 @@ const RESTARTS_MS: u64 = 50_000;
 /// Nodes take turns to ask Ceph, 30 s apart at most. The last one's timeout comes within this time,
 /// so that a lost quorum is critical from the first message.
 const TURN_MS: u64 = 35_000;
+/// Ceph warns of one slow minute for at least a minute, and agents read that once a minute.
+const SLOW_MINUTE_SHOWS_MS: u64 = 120_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CephFault {
@@ -27,6 +30,12 @@ pub enum CephFault {
     Unanswered {
         nodes: Vec<NodeName>,
         answers_others: bool,
+    },
+    /// The OSDs of these hosts answer each other slowly. `blamed` is what all slow pairs share.
+    SlowHeartbeats {
+        hosts: BTreeSet<Element>,
+        blamed: Option<Element>,
+        networks: BTreeSet<Purpose>,
     },
     /// Ceph's own health checks, without the usual ones. It can also give no reason.
     Complains {
@@ -58,7 +67,7 @@ impl CephFault {
     /// Whether the disks of guests hang.
     pub fn stops_io(&self) -> bool {
         match self {
-            Self::DaemonsDown(_) => false,
+            Self::DaemonsDown(_) | Self::SlowHeartbeats { .. } => false,
             Self::Blocked { .. } => true,
             Self::Unanswered { answers_others, .. } => !answers_others,
             Self::Complains { checks, .. } => checks.iter().any(|check| check.stops_writes),
@@ -68,6 +77,7 @@ impl CephFault {
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::DaemonsDown(down) if down.is_announced => Delay::timer(RETURNS_MS),
+            Self::SlowHeartbeats { .. } => Delay::LASTING.after_timer(SLOW_MINUTE_SHOWS_MS),
             Self::Unanswered { .. } => Delay::timer(TURN_MS),
             Self::Complains { .. } if self.stops_io() => Delay::SPREAD,
             _ => Delay::timer(RESTARTS_MS),

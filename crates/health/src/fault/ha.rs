@@ -3,6 +3,7 @@
 use facts::name::NodeName;
 
 use crate::delay::Delay;
+use crate::guest::Guest;
 
 /// The time that another node gets to become HA master. After a crash of the master, or a power cut
 /// of all nodes, the old lock first has to expire, which takes two minutes.
@@ -13,6 +14,11 @@ pub enum HaFault {
     /// Services still show as started, but nothing moves, starts or recovers them.
     NoMaster,
     Disarmed,
+    /// The node was left in HA's maintenance mode for suspiciously long.
+    LongMaintenance {
+        minutes: u64,
+    },
+    Migration(MigrationFault),
     Service {
         state: Stuck,
         node: Option<NodeName>,
@@ -21,6 +27,18 @@ pub enum HaFault {
     PmxcfsFailed {
         line: String,
     },
+}
+
+/// Guests that cannot leave their node. HA repeats a migration forever, and a shutdown waits for that.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MigrationFault {
+    /// The tasks of these guests keep failing, each with its last error.
+    Fails {
+        guests: Vec<(Guest, String)>,
+        is_shutting_down: bool,
+    },
+    /// HA is moving these guests without any task. Every move begins like this.
+    NotStarted(Vec<Guest>),
 }
 
 /// The states in which HA does not look after a service.
@@ -35,6 +53,7 @@ pub enum Stuck {
 impl HaFault {
     pub(super) fn delay(&self) -> Delay {
         match self {
+            Self::Migration(MigrationFault::NotStarted(_)) => Delay::LASTING,
             Self::NoMaster => Delay::timer(TAKEN_OVER_WITHIN_MS),
             _ => Delay::CONFIRM,
         }

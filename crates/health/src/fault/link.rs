@@ -1,10 +1,11 @@
 //! The faults of ports and bonds.
 
 use facts::hardware_address::HardwareAddress;
-use facts::name::IfaceName;
+use facts::name::{IfaceName, NodeName};
 
 use crate::cluster::RememberedValue;
 use crate::delay::Delay;
+use crate::element::Element;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkFault {
@@ -12,6 +13,8 @@ pub enum LinkFault {
     NoLink {
         is_disabled: bool,
         driver_error: Option<String>,
+        /// `None` if the port needs no link, or its bond stands for it.
+        outage: Option<PortOutage>,
     },
     Hung(Hang),
     /// A port, or a bond with all these `ports`, keeps losing its link.
@@ -51,6 +54,21 @@ pub enum LinkFault {
     Churned {
         port_state: u32,
     },
+}
+
+/// The circumstances of a port that has no link although it is in use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PortOutage {
+    /// The port of another node at the same cable. It has the same fault.
+    pub other_end: Option<Element>,
+    /// A node that the cable can lead to, and that does not report.
+    pub silent_peer: Option<NodeName>,
+    /// Whether the cable carries a need straight to another node.
+    pub is_direct_cable: bool,
+    /// Whether only its bond takes it for down.
+    pub has_carrier: bool,
+    pub was_seen_up: bool,
+    pub(crate) delay: Delay,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +133,19 @@ pub enum LacpWait {
 }
 
 impl LinkFault {
+    /// Whether the port loses frames by this fault, so that probes through it fail.
+    pub(crate) fn loses_frames(&self) -> bool {
+        match self {
+            Self::Errors(errors) => !errors.are_rare,
+            Self::NoLink { .. }
+            | Self::Hung(_)
+            | Self::Flaps { .. }
+            | Self::HalfDuplex
+            | Self::Overflows { .. } => true,
+            _ => false,
+        }
+    }
+
     /// Returns the ports at which a fault of a bond shows.
     pub fn ports(&self) -> Vec<&IfaceName> {
         match self {
@@ -132,7 +163,7 @@ impl LinkFault {
     }
 
     /// Returns what a collector must remember to find the fault again after its restart.
-    pub fn remembered_value(&self, interface: &IfaceName) -> Option<RememberedValue> {
+    pub(super) fn remembered_value(&self, interface: &IfaceName) -> Option<RememberedValue> {
         match *self {
             Self::Slow {
                 usual_mbps,
@@ -156,6 +187,10 @@ impl LinkFault {
                 LacpWait::Over => Delay::SPREAD,
                 _ => Delay::CONFIRM.after_timer(wait.ms()),
             },
+            Self::NoLink {
+                outage: Some(outage),
+                ..
+            } => outage.delay,
             Self::LacksPorts(count) if !count.refused.is_empty() => Delay::SPREAD,
             _ => Delay::CONFIRM,
         }

@@ -3,32 +3,44 @@
 //! A fault has no severity and no effects. [`crate::state`] derives those, and [`crate::words`]
 //! describes it.
 
+mod boot;
 mod ceph;
 mod ha;
 mod host;
 mod link;
+mod network;
 mod own;
+mod path;
+mod presence;
 mod qdevice;
+mod quorum;
+mod rejoin;
 mod setting;
 mod storage;
-
-use std::collections::BTreeSet;
+mod watchdog;
 
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
+use crate::cluster::RememberedValue;
 use crate::delay::Delay;
 use crate::element::Element;
-use crate::guest::HurtGuest;
 
+pub use boot::*;
 pub use ceph::*;
 pub use ha::*;
 pub use host::*;
 pub use link::*;
+pub use network::*;
 pub use own::*;
+pub use path::*;
+pub use presence::*;
 pub use qdevice::*;
+pub use quorum::*;
+pub use rejoin::*;
 pub use setting::*;
 pub use storage::*;
+pub use watchdog::*;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
@@ -36,32 +48,35 @@ pub struct Fault {
     pub kind: Kind,
     /// The readings that show it. It is over only when they have been repeated.
     pub witnesses: Vec<(NodeName, Family)>,
+    /// The past values that show it. A collector needs them to find it again after a restart.
+    pub recalls: Vec<(NodeName, RememberedValue)>,
+    /// The monotonic time of the latest event, if the fault is a count of past events, such as flaps.
+    pub last_event_ms: Option<u64>,
 }
 
-/// What is wrong, by subject.
+/// The kinds of fault, by subject.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Kind {
     Link(LinkFault),
     Setting(SettingFault),
+    Network(NetworkFault),
+    Path(PathFault),
+    Knet(KnetFault),
+    Loop(LoopFault),
     Storage(StorageFault),
     Ceph(CephFault),
     Ha(HaFault),
     Qdevice(QdeviceFault),
+    Presence(PresenceFault),
+    Quorum(QuorumFault),
+    Watchdog(WatchdogFault),
     Host(HostFault),
+    Boot(BootFault),
+    Rejoin(RejoinFault),
+    Replication(ReplicationFault),
     Own(OwnFault),
     /// Guests have lost a network or a storage, and no other fault explains that.
     Unexplained,
-    OfRule(RuleFault),
-}
-
-/// What a rule has found. Rules still name the place and the effects of a fault themselves.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RuleFault {
-    pub headline: String,
-    pub is_critical: bool,
-    pub touches: BTreeSet<Element>,
-    /// The guests that it hurts.
-    pub hurt: Vec<HurtGuest>,
 }
 
 impl Fault {
@@ -70,6 +85,8 @@ impl Fault {
             at,
             kind,
             witnesses: Vec::new(),
+            recalls: Vec::new(),
+            last_event_ms: None,
         }
     }
 
@@ -85,7 +102,17 @@ impl Fault {
         seen_in: Family,
     ) -> Self {
         let at = Element::Iface(node.clone(), interface.clone());
-        Self::new(at, Kind::Link(kind)).seen_by([node], seen_in)
+        let value = kind.remembered_value(interface);
+        Self::new(at, Kind::Link(kind))
+            .seen_by([node], seen_in)
+            .recalling(node, value)
+    }
+
+    #[must_use]
+    pub(crate) fn recalling(mut self, node: &NodeName, value: Option<RememberedValue>) -> Self {
+        self.recalls
+            .extend(value.map(|value| (node.clone(), value)));
+        self
     }
 
     #[must_use]
@@ -103,15 +130,25 @@ impl Fault {
     pub fn delay(&self) -> Delay {
         match &self.kind {
             Kind::Setting(fault) => fault.delay(),
+            Kind::Network(fault) => fault.delay(),
+            Kind::Path(fault) => fault.delay(),
+            Kind::Knet(fault) => fault.delay,
+            Kind::Loop(fault) => fault.delay(),
             Kind::Storage(fault) => fault.delay(),
             Kind::Ceph(fault) => fault.delay(),
             Kind::Ha(fault) => fault.delay(),
             Kind::Qdevice(fault) => fault.delay(),
+            Kind::Presence(fault) => fault.delay(),
+            Kind::Quorum(fault) => fault.delay(),
+            Kind::Watchdog(fault) => fault.delay(),
             Kind::Host(fault) => fault.delay(),
+            Kind::Boot(fault) => fault.delay(),
+            // A changed file has to reach all nodes, and corosync has to reload it.
+            Kind::Rejoin(_) => Delay::SPREAD,
+            Kind::Replication(fault) => fault.delay(),
             Kind::Own(fault) => fault.delay(),
             // The fault that explains it can need some time to show.
             Kind::Unexplained => Delay::LASTING,
-            Kind::OfRule(_) => Delay::AT_ONCE,
             Kind::Link(fault) => fault.delay(),
         }
     }

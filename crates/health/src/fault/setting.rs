@@ -12,9 +12,7 @@ use crate::topology::{Contradiction, Defect};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingFault {
     /// The configuration brings the interface up at boot, but it does not exist.
-    Missing {
-        is_bridge: bool,
-    },
+    Missing(InterfaceKind),
     LacksPorts(LackedPorts),
     /// A needed path is broken, although its cables are fine.
     Defect(Defect),
@@ -28,6 +26,13 @@ pub enum SettingFault {
     /// The switch took the port down while it was tested.
     ShutByTest,
     TestsStopped(Stop),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InterfaceKind {
+    Bridge,
+    Vlan,
+    Other,
 }
 
 /// The ports that a bridge should have, and lacks. The usual cause is a renamed card.

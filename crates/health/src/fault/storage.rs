@@ -1,10 +1,13 @@
-//! A storage that some nodes cannot use.
+//! A storage that some nodes cannot use, and replication that does not work.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
+use facts::storage::ReplicationJob;
 
 use crate::delay::Delay;
+use crate::guest::Guest;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StorageFault {
@@ -29,6 +32,34 @@ impl StorageFault {
         match self.outages.iter().any(|outage| outage.was_active) {
             true => Delay::SPREAD,
             false => Delay::LASTING,
+        }
+    }
+}
+
+/// The jobs of one node whose replicas grow old. A crash then loses more data than was planned for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplicationFault {
+    pub jobs: Vec<(Guest, ReplicationJob)>,
+}
+
+impl ReplicationFault {
+    /// Whether a job fails. Otherwise they are only overdue.
+    pub(crate) fn keeps_failing(&self) -> bool {
+        self.jobs.iter().any(|(_, job)| job.keeps_failing())
+    }
+
+    pub(crate) fn targets(&self) -> BTreeSet<&NodeName> {
+        self.jobs
+            .iter()
+            .filter_map(|(_, job)| job.target.as_ref())
+            .collect()
+    }
+
+    /// After a long downtime, overdue jobs need a while to catch up.
+    pub(super) fn delay(&self) -> Delay {
+        match self.keeps_failing() {
+            true => Delay::CONFIRM,
+            false => Delay::TREND,
         }
     }
 }

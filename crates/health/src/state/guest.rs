@@ -64,7 +64,11 @@ impl Health<'_> {
             }
             Element::SiteVlan(id) => self
                 .all_guests_with_need(|need| need.stacks().any(|stack| stack.vlans.contains(id))),
-            Element::SwitchLink(..) | Element::UnknownSwitches | Element::Clock(_) => Vec::new(),
+            Element::SwitchLink(..)
+            | Element::UnknownSwitches
+            | Element::Clock(_)
+            | Element::NextStart(_)
+            | Element::Replication(_) => Vec::new(),
             Element::Switch(name) | Element::LacpSystem(name) => self
                 .ports_at(name)
                 .into_iter()

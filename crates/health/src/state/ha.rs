@@ -15,13 +15,11 @@ use crate::fault::{HaFault, Kind, Stuck};
 use crate::world::ha::{majority_view, pmxcfs_failure};
 use crate::world::membership::lacks_quorum;
 
-/// Judges the node's `/etc/pve`: broken if pmxcfs does not answer, degraded if it is
-/// read-only without quorum.
+/// Judges the node's `/etc/pve`, which is read-only without quorum.
 pub(super) fn pmxcfs_status(node: &FreshNode<'_>) -> Status {
     let name = node.name();
-    if let Some(error) = pmxcfs_failure(node) {
-        let words = format!("pmxcfs on {name} does not answer: {}", error.detail);
-        return Status::seen(State::Broken, node, Family::Members, words);
+    if pmxcfs_failure(node).is_some() {
+        return Status::without_evidence();
     }
     if node.members().is_none() {
         return Status::unread(node, Family::Members);
@@ -49,11 +47,11 @@ pub(super) fn lrm_status(node: &FreshNode<'_>) -> Status {
 
     let (state, words) = match ha.lrm.get(node.name()) {
         Some(lrm) if lrm.state == Some(LrmState::LostAgentLock) => {
-            (State::Broken, "has lost its lock")
+            return Status::without_evidence();
         }
         // Many admins disable the service on a cluster without HA guests.
         Some(lrm) if lrm.is_old == Some(true) && !ha.has_services() => return Status::absent(),
-        Some(lrm) if lrm.is_old == Some(true) => (State::Broken, "has stopped"),
+        Some(lrm) if lrm.is_old == Some(true) => return Status::without_evidence(),
         Some(lrm) => match &lrm.mode {
             Some(LrmMode::Active) => (State::Working, "is active"),
             Some(LrmMode::Maintenance) => (State::Degraded, "is in maintenance mode"),

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::name::NodeName;
 use facts::report::Facts as _;
 
 use super::{Guest, Health, State};
@@ -55,9 +54,12 @@ impl Health<'_> {
     ) -> Vec<HurtGuest> {
         let harm = match element {
             Element::Service(_) if self.state(element) == State::Broken => Harm::Stopped,
-            Element::Need(name, _) if self.has_vanished(name) => Harm::MayBeOffline,
+            Element::Need(name, _) if self.world.presence(name).has_vanished() => {
+                Harm::MayBeOffline
+            }
             Element::Node(name)
-                if self.has_vanished(name) && self.state(element) == State::Broken =>
+                if self.world.presence(name).has_vanished()
+                    && self.state(element) == State::Broken =>
             {
                 Harm::MayBeOffline
             }
@@ -84,12 +86,6 @@ impl Health<'_> {
             self.reported_guest(guest.id)
                 .is_some_and(|report| report.running == Some(true))
         })
-    }
-
-    /// Whether a node went silent without an orderly shutdown, which stops or moves its guests.
-    fn has_vanished(&self, name: &NodeName) -> bool {
-        let node = self.world.cluster.nodes.get(name);
-        self.world.node(name).is_none() && node.is_some_and(|node| node.going_down().is_none())
     }
 
     fn reported_guest(&self, id: u32) -> Option<&facts::guests::Guest> {

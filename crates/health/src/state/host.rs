@@ -1,112 +1,49 @@
-//! Whether a node can be trusted: the mishaps of its record that were its own.
+//! The health of a node's clock, its replication, and corosync's next start.
 
-use facts::journal::{Mishap, RECORD_DAYS, Record, RecordEntry};
-use facts::name::NodeName;
-use facts::report::Facts as _;
-use jiff::{SignedDuration, Timestamp};
+use facts::report::{Facts as _, Family};
 
-use super::Health;
+use super::{Health, State, Status};
 use crate::cluster::FreshNode;
+use crate::detect::rejoin::is_partly_unchecked;
+use crate::fault::Kind;
+use crate::world::input::Gap;
 
-/// Nodes notice one event this far apart: a fence follows the loss of quorum by a minute.
-const SAME_EVENT: SignedDuration = SignedDuration::from_mins(3);
+pub(super) fn clock_status(node: &FreshNode<'_>) -> Status {
+    let Some(time) = node.time() else {
+        return Status::unread(node, Family::Time);
+    };
+
+    let (state, words) = match time.synchronised {
+        Some(true) => (State::Working, "it is synchronised"),
+        Some(false) => return Status::without_evidence(),
+        None => (State::Unknown, "no time service reports on it"),
+    };
+    Status::seen(state, node, Family::Time, words)
+}
+
+/// Returns `Unknown` if the jobs or their state can be among the files that the node could not read.
+pub(super) fn replication_status(node: &FreshNode<'_>) -> Status {
+    match Gap::of(node, Family::Storage) {
+        Some(gap) => Status::seen(State::Unknown, node, Family::Storage, gap.to_string()),
+        None => Status::without_evidence(),
+    }
+}
 
 impl Health<'_> {
-    /// Returns the node's own mishaps of the last 30 days, oldest first, if their kind came more than
-    /// once. All ways of leaving the cluster are one kind.
-    pub fn repeated_mishaps<'n>(&self, node: &'n FreshNode<'_>) -> Vec<&'n RecordEntry> {
-        let Some(journal) = node.journal() else {
-            return Vec::new();
-        };
-
-        let mut own = Vec::new();
-        for entry in &journal.record.entries {
-            let is_recent = node.age_ms(entry.at) < RECORD_DAYS * 86_400_000;
-            if is_recent && self.is_caused_by_node(node.name(), entry) {
-                own.push(entry);
+    /// Judges whether the node would rejoin the cluster. A certain failure hides the lesser risks.
+    pub(super) fn next_start_status(&self, node: &FreshNode<'_>) -> Status {
+        for fault in self.faults() {
+            if let Kind::Rejoin(rejoin) = &fault.kind
+                && rejoin.is_certain
+                && rejoin.risks.iter().any(|risk| risk.node == *node.name())
+            {
+                return Status::new(State::Broken, "the node would not rejoin");
             }
         }
 
-        let mut repeated = own.clone();
-        repeated.retain(|entry| own.iter().any(|other| is_recurrence(entry, other)));
-        repeated
-    }
-
-    /// Whether the node itself caused a recorded mishap, rather than planned work, its peers or a
-    /// power cut of the site.
-    fn is_caused_by_node(&self, name: &NodeName, entry: &RecordEntry) -> bool {
-        match entry.mishap {
-            Mishap::Planned => false,
-            Mishap::KernelCrash | Mishap::DaemonCrash(_) | Mishap::CardHang(_) => true,
-            // A node also loses quorum when its peers leave. So half of the nodes must have carried on.
-            Mishap::DropOut | Mishap::Fenced => {
-                let peers = self.peer_records(name);
-                let carried_on = peers
-                    .filter(|record| was_in_cluster(record, entry.at))
-                    .count();
-                let nodes = self.node_names().len();
-                nodes == 1 || 2 * carried_on >= nodes
-            }
-            // If most nodes end at once, the site lost its power.
-            Mishap::NoTrace => {
-                let peers = self.peer_records(name);
-                let with_it = peers
-                    .filter(|record| went_down_at_same_time(record, entry))
-                    .count();
-                with_it == 0 || 2 * (with_it + 1) <= self.node_names().len()
-            }
+        match is_partly_unchecked(&self.world, node) {
+            true => Status::new(State::Unknown, "its files cannot be checked at present"),
+            false => Status::without_evidence(),
         }
     }
-
-    /// Returns the 30-day records of mishaps of the other reporting nodes.
-    fn peer_records(&self, name: &NodeName) -> impl Iterator<Item = &Record> {
-        let peers = self
-            .world
-            .nodes
-            .iter()
-            .filter(move |peer| peer.name() != name);
-        peers.filter_map(|peer| Some(&peer.journal()?.record))
-    }
-}
-
-/// Whether two entries are separate occasions of one kind. A crash of one daemon often takes others
-/// with it.
-fn is_recurrence(entry: &RecordEntry, other: &RecordEntry) -> bool {
-    let is_same_kind = match (&entry.mishap, &other.mishap) {
-        (Mishap::DaemonCrash(_), Mishap::DaemonCrash(_))
-        | (Mishap::CardHang(_), Mishap::CardHang(_)) => true,
-        (first, second) => first.is_absence() && second.is_absence(),
-    };
-    is_same_kind && entry.at.duration_since(other.at).abs() > SAME_EVENT
-}
-
-/// Whether a node's record covers `time`, and shows no absence from the cluster around then.
-fn was_in_cluster(record: &Record, time: Timestamp) -> bool {
-    let mut absences = record
-        .entries
-        .iter()
-        .filter(|entry| entry.mishap.is_absence());
-    record.since.is_some_and(|since| since <= time)
-        && !absences.any(|absence| overlaps(absence, time, Some(time)))
-}
-
-/// Whether `record` shows its node going down together with `end`: without a trace too, or in a
-/// shutdown that a UPS may have started.
-fn went_down_at_same_time(record: &Record, end: &RecordEntry) -> bool {
-    record.entries.iter().any(|entry| {
-        let began_together = entry.at.duration_since(end.at).abs() <= SAME_EVENT;
-        match entry.mishap {
-            Mishap::NoTrace => overlaps(entry, end.at, end.until),
-            Mishap::Planned => began_together,
-            _ => false,
-        }
-    })
-}
-
-/// Whether the entry overlaps the period from `from` to `until`, give or take [`SAME_EVENT`].
-fn overlaps(entry: &RecordEntry, from: Timestamp, until: Option<Timestamp>) -> bool {
-    until.is_none_or(|until| entry.at.duration_since(until) <= SAME_EVENT)
-        && entry
-            .until
-            .is_none_or(|ended| from.duration_since(ended) <= SAME_EVENT)
 }

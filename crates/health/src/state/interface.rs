@@ -6,10 +6,11 @@ use facts::name::{IfaceName, NodeName};
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
-use super::{Health, State, Status, port};
+use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::topology::{Defect, Need, PathState, PortGrouping, Stack, is_port};
+use crate::world::port;
 use crate::world::{Bond, linux_bond_of};
 
 impl Health<'_> {

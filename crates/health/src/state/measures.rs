@@ -5,8 +5,8 @@ use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
 
 use super::Health;
-use super::knet::statistic;
 use crate::element::Element;
+use crate::world::knet::statistic;
 
 /// The measurements of one element. A value is `None` if it is unknown, stale or does not apply.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

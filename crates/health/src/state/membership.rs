@@ -1,31 +1,18 @@
 //! The health of corosync's membership: who is in the cluster, and whether it has quorum.
 
-use std::collections::BTreeSet;
-
 use facts::name::NodeName;
-use facts::name_list::listed;
-use facts::read_error::ReadErrorKind;
 use facts::report::Family;
 use facts::text::counted;
 
-use super::votes::{PartitionVotes, partitions};
-use super::{Health, State, Status, knet};
+use super::{Health, State, Status};
 use crate::cluster::FreshNode;
+use crate::element::Element;
 use crate::world::membership::{
-    VoteMargin, agreed_membership, corosync_failure, has_quorum, id_of, is_quorate, names,
-    peers_that_miss,
+    VoteMargin, agreed_membership, has_corosync_ended, id_of, is_quorate, lacks_quorum,
 };
+use crate::world::votes::{PartitionVotes, partitions};
 
 impl Health<'_> {
-    /// Returns the names of the nodes that are enrolled or in the nodelist.
-    pub fn node_names(&self) -> BTreeSet<NodeName> {
-        let mut all = BTreeSet::from_iter(self.world.enrolled().map(|node| node.name.clone()));
-        if let Some(conf) = self.world.nodelist() {
-            all.extend(names(conf).map(|(_, name)| name));
-        }
-        all
-    }
-
     /// Returns the votes of each partition, the quorate one first.
     pub fn partitions(&self) -> Vec<PartitionVotes> {
         partitions(self.world.cluster, self.world.now)
@@ -48,7 +35,13 @@ impl Health<'_> {
             return Status::new(State::Unknown, "no node reports");
         }
 
-        let views = Vec::from_iter(self.world.nodes.iter().map(own_membership_status));
+        let mut views = Vec::new();
+        for node in &self.world.nodes {
+            views.push(match lacks_quorum(node) || has_corosync_ended(node) {
+                true => self.status(&Element::Membership(node.name().clone())),
+                false => own_membership_status(node),
+            });
+        }
         let without_quorum = views
             .iter()
             .filter(|view| view.state == State::Broken)
@@ -66,10 +59,8 @@ impl Health<'_> {
 
     /// Whether a node of the nodelist is missing. After `pvecm expected`, the votes do not show that.
     fn lacks_a_member(&self) -> bool {
-        let Some(conf) = self.world.nodelist() else {
-            return false;
-        };
-        names(conf).any(|(id, name)| peers_that_miss(&self.world.nodes, id, &name).is_some())
+        let mut all = self.world.presences().values();
+        all.any(|presence| !presence.missed_by.is_empty())
     }
 
     /// Judges the spare votes. A cluster that has none by design has a weak point, not a fault.
@@ -77,7 +68,14 @@ impl Health<'_> {
         let mut status = self.quorum_status();
         match VoteMargin::smallest(&self.world.nodes) {
             Some(votes) if votes.margin == 0 && votes.total < votes.expected => {
-                status.add(State::Broken, "no vote to spare");
+                if self.lacks_a_member() || self.faults_on(&Element::Qdevice).next().is_some() {
+                    status.add(State::Broken, "no vote to spare");
+                } else {
+                    status.add(
+                        State::Unknown,
+                        "a node counts too few votes, but none is missing",
+                    );
+                }
             }
             Some(votes) => {
                 status.add(
@@ -94,27 +92,23 @@ impl Health<'_> {
     /// peers.
     pub(super) fn membership_status(&self, name: &NodeName) -> Status {
         let own = self.on_node(name, own_membership_status);
-        let Some(conf) = self.world.nodelist() else {
+        let conf = self.world.nodelist();
+        let id = conf.and_then(|conf| id_of(conf, name));
+
+        // A node that was removed from the cluster often stays off.
+        let is_removed = conf.is_some() && !self.world.presence(name).reports();
+        if id.is_none() && (is_removed || own.is_absent) {
+            return Status::absent();
+        }
+        if self.has_breaking_fault(&Element::Membership(name.clone())) {
+            return Status::without_evidence();
+        }
+        let Some(id) = id else {
             return own;
         };
-        let Some(id) = id_of(conf, name) else {
-            // A node that was removed from the cluster often stays off.
-            return self.world.node(name).map_or_else(Status::absent, |_| own);
-        };
-
-        if let Some(peers) = peers_that_miss(&self.world.nodes, id, name) {
-            let words = format!("{name} is not among the members of {}", listed(peers));
-            let since_ms = own.since_ms.filter(|_| own.state != State::Working);
-            return Status::new(State::Broken, words).since(since_ms);
-        }
-
-        // Corosync takes several seconds to remove an unreachable node.
-        if own.state != State::Broken && knet::is_cut_off(&self.world.nodes, id, name) {
-            return Status::new(State::Broken, format!("no node reaches {name}"));
-        }
 
         match (own.state, agreed_membership(&self.world.nodes, id)) {
-            (State::Broken, _) | (State::Working, Some(true)) => own,
+            (State::Working, Some(true)) => own,
             (_, Some(true)) => Status::new(
                 State::Working,
                 format!("the quorate nodes have {name} as a member"),
@@ -127,23 +121,17 @@ impl Health<'_> {
     }
 }
 
-/// Returns what a node says about its own membership.
+/// Returns whether a node itself reports quorum. That it has none is a fault.
 fn own_membership_status(node: &FreshNode<'_>) -> Status {
-    // Corosync stays stopped on a node that is in no cluster.
-    if !is_quorate(node) && node.is_absent(Family::CorosyncConf) {
-        return Status::absent();
+    if is_quorate(node) {
+        let words = format!("{} has quorum", node.name());
+        return Status::seen(State::Working, node, Family::Corosync, words)
+            .since(node.node.past.regained_quorum_ms);
     }
 
-    let past = &node.node.past;
-    let (state, words, since_ms) = match (has_quorum(node), corosync_failure(node)) {
-        (Some(true), _) => (State::Working, "has quorum", past.regained_quorum_ms),
-        (Some(false), _) => (State::Broken, "has no quorum", past.lost_quorum_ms),
-        (None, Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed)) => {
-            (State::Broken, "runs without corosync", past.lost_quorum_ms)
-        }
-        (None, _) => return Status::unread(node, Family::Corosync),
-    };
-
-    let words = format!("{} {words}", node.name());
-    Status::seen(state, node, Family::Corosync, words).since(since_ms)
+    // Corosync stays stopped on a node that is in no cluster.
+    if node.is_absent(Family::CorosyncConf) {
+        return Status::absent();
+    }
+    Status::unread(node, Family::Corosync)
 }

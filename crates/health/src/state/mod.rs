@@ -1,7 +1,7 @@
 //! The health of a cluster: the state of each element, its evidence, and the guests that depend on it.
 //!
 //! `propagate` lowers the states by the faults. Each other module collects the evidence for one kind of
-//! element. Those of corosync, switches and VLANs also decide what is wrong, for the rules.
+//! element.
 
 mod ceph;
 mod guest;
@@ -10,13 +10,11 @@ mod harm;
 mod host;
 pub mod impact;
 mod interface;
-pub mod knet;
-pub mod mac;
+mod knet;
 mod measures;
 mod membership;
 mod monitoring;
 mod need;
-pub mod port;
 pub mod proof;
 mod propagate;
 mod qdevice;
@@ -27,10 +25,6 @@ mod summary;
 pub mod switch;
 #[cfg(test)]
 mod tests;
-pub mod transfer;
-mod uplink;
-pub mod vlan;
-pub mod votes;
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -42,7 +36,6 @@ use facts::report::{Facts as _, Family};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::detect;
 use crate::element::Element;
-use crate::fault::Fault;
 use crate::thresholds::Thresholds;
 use crate::topology::Site;
 use crate::world::World;
@@ -66,7 +59,10 @@ pub struct Health<'a> {
 
 impl<'a> Health<'a> {
     pub fn of(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
-        let world = World::new(cluster, now, thresholds, site);
+        Self::of_world(World::new(cluster, now, thresholds, site))
+    }
+
+    pub fn of_world(world: World<'a>) -> Self {
         Self {
             found: OnceLock::new(),
             traffic: vec![OnceLock::new(); world.nodes.len()],
@@ -74,23 +70,9 @@ impl<'a> Health<'a> {
         }
     }
 
-    /// Returns the same snapshot with further faults.
-    #[must_use]
-    pub fn with_faults(&self, faults: Vec<Fault>) -> Self {
-        let mut found = self.found().clone();
-        found.add(&self.world, faults);
-        Self {
-            world: self.world.clone(),
-            found: found.into(),
-            traffic: self.traffic.clone(),
-        }
-    }
-
     fn found(&self) -> &propagate::Found {
         self.found.get_or_init(|| {
-            let mut found = propagate::Found::default();
-            found.add(&self.world, detect::faults(&self.world, detect::ALL));
-            found
+            propagate::Found::new(&self.world, detect::faults(&self.world, detect::ALL))
         })
     }
 
@@ -138,7 +120,9 @@ impl<'a> Health<'a> {
 
             Element::Pmxcfs(name) => self.on_node(name, ha::pmxcfs_status),
             Element::Lrm(name) => self.on_node(name, ha::lrm_status),
-            Element::Clock(name) => self.on_node(name, clock_status),
+            Element::Clock(name) => self.on_node(name, host::clock_status),
+            Element::NextStart(name) => self.on_node(name, |node| self.next_start_status(node)),
+            Element::Replication(name) => self.on_node(name, host::replication_status),
             Element::Ha => self.ha_status(),
             Element::Service(id) => self.service_status(id),
             Element::Guest(id) => self.guest_status(*id),
@@ -172,7 +156,13 @@ impl<'a> Health<'a> {
         elements.retain(|element| !self.status(element).is_absent);
 
         elements.extend(self.knet_networks().into_iter().map(Element::Network));
-        elements.extend(self.switches().into_keys().flatten().map(Element::Switch));
+        elements.extend(
+            self.world
+                .switches()
+                .into_keys()
+                .flatten()
+                .map(Element::Switch),
+        );
         elements
     }
 
@@ -235,38 +225,19 @@ impl<'a> Health<'a> {
 
     /// Judges whether the machine runs, and is sound. Its parts have their own states.
     fn node_status(&self, name: &NodeName) -> Status {
-        if self.world.node(name).is_none() {
-            let membership = self.membership_status(name);
-            if membership.state == State::Broken {
-                return membership;
-            }
+        let presence = self.world.presence(name);
+        if !presence.reports() && self.has_breaking_fault(&Element::Node(name.clone())) {
+            return Status::without_evidence();
         }
 
-        self.on_node(name, reporting_node_status)
+        self.on_node(name, |node| {
+            let returned_ms = node.node.past.last_return.map(|back| back.at_ms);
+            let (state, words, since_ms) = match presence.power {
+                PowerState::Booting => (State::Degraded, "is booting", None),
+                PowerState::ShuttingDown => (State::Degraded, "is shutting down", None),
+                _ => (State::Working, "reports", returned_ms),
+            };
+            Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms)
+        })
     }
-}
-
-/// Judges a node that reports by its power state.
-fn reporting_node_status(node: &FreshNode<'_>) -> Status {
-    let name = node.name();
-    let returned_ms = node.node.past.last_return.map(|back| back.at_ms);
-    let (state, words, since_ms) = match node.power().map(|power| power.state) {
-        Some(PowerState::Booting) => (State::Degraded, "is booting", None),
-        Some(PowerState::ShuttingDown) => (State::Degraded, "is shutting down", None),
-        _ => (State::Working, "reports", returned_ms),
-    };
-    Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms)
-}
-
-fn clock_status(node: &FreshNode<'_>) -> Status {
-    let Some(time) = node.time() else {
-        return Status::unread(node, Family::Time);
-    };
-
-    let (state, words) = match time.synchronised {
-        Some(true) => (State::Working, "it is synchronised"),
-        Some(false) => return Status::without_evidence(),
-        None => (State::Unknown, "no time service reports on it"),
-    };
-    Status::seen(state, node, Family::Time, words)
 }

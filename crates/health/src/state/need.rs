@@ -3,11 +3,11 @@
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 
-use super::{Health, State, Status, knet};
+use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::purpose::Purpose;
-use crate::topology::tested::Loss;
+use crate::topology::locate::Loss;
 use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, guest_need};
 use crate::world::need::failed_neighbour;
 
@@ -73,7 +73,7 @@ impl Health<'_> {
         graph.state_after(node.name(), need, &self.found().mute_ports) != PathState::Up
             || graph.tested.breaks_all(node.name(), need, &need.paths)
             || failed_neighbour(node, need).is_some()
-            || !self.deaf_uplinks(node, need).is_empty()
+            || !self.world.deaf_uplinks(node, need).is_empty()
     }
 
     /// Judges a need by its paths, their tests, and the answers of the far end.
@@ -111,7 +111,7 @@ impl Health<'_> {
         {
             status.add(State::Broken, "no working path is left");
         }
-        if !self.deaf_uplinks(node, need).is_empty() {
+        if !self.world.deaf_uplinks(node, need).is_empty() {
             status.add(State::Broken, "its uplink sends, but receives nothing");
         }
         if node.bridges().is_none() && filters_vlans(node, need) {
@@ -140,7 +140,7 @@ impl Health<'_> {
         }
 
         match &need.purpose {
-            Purpose::Corosync(link) => knet::link_reach_status(node, *link),
+            Purpose::Corosync(link) => super::knet::link_reach_status(node, *link),
             Purpose::Storage(id) => Some(self.storage_answer(node, id)),
             _ => None,
         }

@@ -11,10 +11,11 @@ use facts::proof::{Readings, Traffic};
 use facts::report::{Facts as _, Family};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Health, State, Status, knet};
+use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
 use crate::topology::{Need, Stack};
+use crate::world::traffic::{carried_at, has_listened_for};
 
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;
@@ -163,7 +164,7 @@ impl Health<'_> {
 
     /// Returns the proof for a guest network in which traffic arrives. Only tests show partial loss.
     fn proof_with_traffic(&self, node: &FreshNode<'_>, stack: &Stack) -> Proof {
-        if self.has_echo_tests(node, stack) {
+        if self.world.has_echo_tests(node, stack) {
             Proof::Traffic
         } else if self.active_port_passes_tests(node, stack) {
             Proof::Test
@@ -210,7 +211,7 @@ impl Health<'_> {
             };
             need.only_stack()
                 .is_some_and(|other| is_same_network(other, stack))
-                && knet::link_reach_status(node, link)
+                && super::knet::link_reach_status(node, link)
                     .is_some_and(|answer| answer.state == State::Working)
         })
     }
@@ -426,54 +427,9 @@ fn last_traffic_at(node: &FreshNode<'_>, stack: &Stack) -> Option<Timestamp> {
         .max()
 }
 
-/// Returns when the agent last saw a port carry a VLAN. The port is checked again, because the agent
-/// reports its memory only once a minute, and a snapshot reads it from a file.
-pub(super) fn carried_at(
-    node: &FreshNode<'_>,
-    port: &IfaceName,
-    vlan: Option<VlanId>,
-) -> Option<Timestamp> {
-    let mut proofs = node.agent()?.proofs.iter();
-    let proof = proofs.find(|proof| proof.name == *port)?;
-    let at = proof.carried_at(vlan)?;
-    Readings::of(node).confirms(proof).then_some(at)
-}
-
-/// Returns the age of a time on the node's own clock.
-pub(super) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
-    let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
-    let now_ms = node.now.unix_ms.saturating_add(skew_ms);
-    SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
-}
-
 /// Whether all places at which the stack's frames arrive have been learning addresses for this long.
 fn has_stack_listened_for(node: &FreshNode<'_>, stack: &Stack, time: SignedDuration) -> bool {
     receiving_interfaces(stack).all(|(port, _)| has_listened_for(node, port, time))
-}
-
-/// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of
-/// traffic mean anything.
-pub(super) fn has_listened_for(
-    node: &FreshNode<'_>,
-    port: &IfaceName,
-    time: SignedDuration,
-) -> bool {
-    let (past, now) = (&node.node.past, node.now);
-    let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
-
-    let booted_at = node.power().and_then(|power| power.booted_at);
-    if past.boots.within(time_ms, now) > 0 || booted_at.is_some_and(|at| age(node, at) < time) {
-        return false;
-    }
-
-    let Some(port) = past.ports.get(port) else {
-        return false;
-    };
-    // The counter also shows a loss of carrier between two reports.
-    port.carrier_changes.rose_within(time_ms, now) == 0
-        && port
-            .learns_since_ms
-            .is_none_or(|since_ms| now.mono_ms.saturating_sub(since_ms) > time_ms)
 }
 
 #[cfg(test)]

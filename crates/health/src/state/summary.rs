@@ -4,7 +4,10 @@ use facts::name::NodeName;
 
 use super::{Health, Problem, Severity, State, Status};
 use crate::element::Element;
-use crate::fault::{HostFault, Kind, LinkFault};
+use crate::fault::{
+    BootFault, HaFault, HostFault, Kind, LinkFault, MigrationFault, NetworkFault, Outlook,
+    PresenceFault,
+};
 use crate::world::input::Input;
 
 impl Health<'_> {
@@ -53,14 +56,23 @@ impl Problem<'_> {
     /// Returns what the problem makes of a node, if it concerns that node.
     fn state_of(&self, node: &NodeName) -> Option<State> {
         match self.fault.kind {
-            // Whether a port should have a link is for `port-down` to say.
-            Kind::Link(LinkFault::NoLink { .. }) => None,
+            // A shutdown is a plan.
+            Kind::Presence(PresenceFault::ShuttingDown(_)) => None,
+            Kind::Network(NetworkFault::Vlans(ref vlans)) if vlans.may_be_quiet() => None,
             // A weak point is advice.
-            Kind::Link(LinkFault::Unmonitored) => None,
-            Kind::Host(HostFault::Unsynchronised { ref nodes, .. }) => {
-                nodes.contains(node).then_some(State::Degraded)
-            }
+            Kind::Link(LinkFault::Unmonitored)
+            | Kind::Boot(BootFault::Setup {
+                outlook: Outlook::WeakPoint,
+                ..
+            }) => None,
+            // Ordinary work passes through these, and one snapshot does not tell whether they last.
+            Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
+            | Kind::Host(HostFault::Disagreement { .. }) => None,
+            Kind::Host(HostFault::Unstable { ref worst, .. }) if !worst.persists => None,
             _ if self.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
+            _ if self.fault.at == Element::Cluster && self.severity > Severity::Info => {
+                self.nodes.contains(node).then_some(State::Degraded)
+            }
             _ if self.fault.at.node() != Some(node) => None,
             _ => match self.severity {
                 Severity::Info => None,

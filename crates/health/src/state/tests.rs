@@ -119,7 +119,6 @@ fn pulled_cable_breaks_the_guests_behind_it() {
     let mut fixture = separate();
     pull(&mut fixture, "pve-01", "nic3");
     expect![[r#"
-        switch sw-g is degraded: pve-01/nic3 has no link
         pve-01/nic3 is broken: nic3 is down
         pve-01/vmbr1 is broken: nic3 is down
         guest 101 is broken: nic3 is down
@@ -167,7 +166,11 @@ fn one_way_link_degrades_its_network() {
     disconnect(&mut fixture, 0, |from, to| (from, to) == (1, 2));
     expect![[r#"
         corosync network 0 is degraded: link 0 from pve-01 to pve-02 is disconnected
+        pve-01 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
         pve-01 to pve-02 over link 0 is broken: link 0 from pve-01 to pve-02 is disconnected
+        corosync link 0 on pve-01 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
+        pve-02 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
+        corosync link 0 on pve-02 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
     "#]]
     .assert_eq(&troubles(&fixture));
 }
@@ -274,7 +277,11 @@ fn panic_of_a_detector_is_contained() {
 
     let healthy = separate();
     let faults = detect::faults(&health(&fixture).world, &detectors);
-    let health = health(&healthy).with_faults(faults);
+    let health = health(&healthy);
+    health
+        .found
+        .set(propagate::Found::new(&health.world, faults))
+        .unwrap();
     let words = crate::words::describe(health.faults().last().unwrap());
     expect!["a bug in Quorate can hide faults: it cannot judge bonds, and gives no verdicts"]
         .assert_eq(&format!("{}: {}", words.headline, words.detail));

@@ -17,6 +17,7 @@ mod directory;
 mod endpoint_tests;
 mod evaluate;
 mod graph;
+pub mod locate;
 mod need;
 mod pattern;
 mod place;

@@ -110,6 +110,12 @@ impl Need {
         })
     }
 
+    pub(crate) fn leads_to(&self, server: IpAddr) -> bool {
+        self.paths
+            .iter()
+            .any(|path| path.destination == Some(server))
+    }
+
     /// Whether losing it stops guests, their disks or the node's way to the outside.
     pub fn is_vital(&self) -> bool {
         let is_always = matches!(

@@ -170,17 +170,29 @@ fn miscabled_port_is_reported_under_its_declared_switch() {
 }
 
 #[test]
-fn missing_address_is_a_defect_and_silent_node_is_unknown() {
+fn missing_card_or_address_is_a_defect_and_silent_node_is_unknown() {
     let mut fixture = ClusterFixture::healthy();
     fixture.edit("pve-01", |report| {
         value(&mut report.links).retain(|link| link.name != iface("eno3"));
+    });
+    fixture.edit("pve-03", |report| {
+        for link in value(&mut report.links)
+            .iter_mut()
+            .filter(|link| link.name == iface("eno3"))
+        {
+            link.addresses = Some(Vec::new());
+        }
     });
     fixture.connection("pve-02", crate::cluster::ConnectionState::Silent);
     let graph = topology(&fixture).graph;
     let need = |node: &str| graph.need(&name(node), &Purpose::Corosync(1)).unwrap();
     assert_eq!(
         need("pve-01").only_stack().unwrap().defect,
-        Some(Defect::NoAddress("10.1.0.1".parse().unwrap()))
+        Some(Defect::Missing(iface("eno3")))
+    );
+    assert_eq!(
+        need("pve-03").only_stack().unwrap().defect,
+        Some(Defect::NoAddress("10.1.0.3".parse().unwrap()))
     );
     assert_eq!(
         graph.state(&name("pve-02"), need("pve-02")),

@@ -8,7 +8,7 @@ use super::graph::Reporter;
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::purpose::Purpose;
 use facts::guests::{Guest, GuestNet};
-use facts::name::{NodeName, VlanId};
+use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network::stack::{is_loopback, is_vlan_unaware_bridge};
 use facts::network::view::{NodeView, RouteChoice, covers};
 use facts::report::Facts as _;
@@ -194,11 +194,49 @@ impl Tracer<'_, '_> {
             return vec![Stack::internal().into()];
         }
 
+        // The kernel takes the default route instead, but that is not the path that is meant.
+        if let Some(stack) = self.stack_without_address(server)
+            && !self.is_answered_by(server)
+        {
+            return vec![Path {
+                destination: Some(server),
+                ..stack.into()
+            }];
+        }
+
         let mut paths = self.paths_via_hops(self.view.route_to(server, None), Some(server));
         if paths.is_empty() && self.view.routes.is_some() {
             paths.push(Stack::defective(Defect::NoRoute).into());
         }
         paths
+    }
+
+    /// Returns the stack of the interface that should lead to `other`, if it has lost its address.
+    fn stack_without_address(&self, other: IpAddr) -> Option<Stack> {
+        let (name, address) = self.view.lost_address_towards(other)?;
+        let Some(link) = self.view.link(name) else {
+            return Some(Stack::defective(Defect::Missing(
+                IfaceName::new(name).ok()?,
+            )));
+        };
+
+        let mut stack = Stack::below(self.view, &link.name);
+        stack.defect.get_or_insert(Defect::NoAddress(address));
+        Some(stack)
+    }
+
+    /// Whether the server answers echo tests from an address that the node still has.
+    fn is_answered_by(&self, server: IpAddr) -> bool {
+        let mut echoes = self
+            .node
+            .tests()
+            .into_iter()
+            .flat_map(|tests| &tests.echoes);
+        echoes.any(|echo| {
+            echo.destination == server
+                && echo.is_answered()
+                && self.view.interfaces_with(echo.source).next().is_some()
+        })
     }
 
     /// Returns a path for each next hop. Without a `server`, the paths end at their gateways.
@@ -259,8 +297,10 @@ impl Tracer<'_, '_> {
         let Some((home, _)) = self.view.interfaces_with(own).next() else {
             let are_all_read = self.view.links.iter().all(|link| link.addresses.is_some());
             let defect = are_all_read.then_some(Defect::NoAddress(own));
-            need.paths
-                .push(defect.map(Stack::defective).unwrap_or_default().into());
+            let stack = self
+                .stack_without_address(own)
+                .or(defect.map(Stack::defective));
+            need.paths.push(stack.unwrap_or_default().into());
             return Some(need);
         };
 

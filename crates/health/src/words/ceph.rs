@@ -36,6 +36,24 @@ pub(super) fn describe(at: &Element, kind: &CephFault) -> Words {
                 .seen("the query timed out")
                 .fix("Check Ceph's public network, and `systemctl status 'ceph-mon@*'` on each node. More than half of the monitors must run.")
         }
+        CephFault::SlowHeartbeats {
+            hosts,
+            blamed,
+            networks,
+        } => {
+            let with = blamed
+                .as_ref()
+                .map(|host| format!(" with {host}"))
+                .unwrap_or_default();
+            let detail = format!(
+                "between the OSDs of {}, on {}",
+                listed(hosts),
+                enumerated(networks)
+            );
+            Words::new(format!("Ceph's heartbeats{with} are slow"), detail)
+                .seen("slow OSD heartbeats")
+                .fix("Check the cables, MTU and switch ports of that network, and the load of these nodes. `ceph health detail` lists the slowest OSDs.")
+        }
         CephFault::Complains { checks, is_error } => complaints(checks, *is_error),
     }
 }

@@ -3,11 +3,13 @@
 use std::fmt;
 
 use facts::name::enumerated;
+use facts::report::Family;
 use facts::shell;
 
 use super::Words;
 use crate::element::Element;
-use crate::fault::{HaFault, Stuck};
+use crate::fault::{HaFault, MigrationFault, Stuck};
+use crate::guest::Guest;
 
 pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
     match kind {
@@ -20,6 +22,15 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
             .seen("manager_status: disarm")
             .fix("`ha-manager crm-command arm-ha`")
             .undo("`ha-manager crm-command disarm-ha freeze`"),
+        HaFault::LongMaintenance { minutes } => {
+            let disable = shell!("ha-manager crm-command node-maintenance disable {}", at);
+            let enable = shell!("ha-manager crm-command node-maintenance enable {}", at);
+            Words::new(format!("{at} has been in HA maintenance for {minutes} min"), "it takes no HA services")
+                .seen(format!("manager_status: {at} maintenance"))
+                .fix(format!("When the work is done, run `{disable}`. A reboot does not end it."))
+                .undo(format!("`{enable}`"))
+        }
+        HaFault::Migration(fault) => describe_migration(fault).unwrap_or_default(),
         HaFault::Service { state: Stuck::InError, node } => {
             let place = node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
             let disable = shell!("ha-manager set {} --state disabled", at);
@@ -41,6 +52,53 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
             ))
             .fix("Run `systemctl restart pve-cluster`. Guests and corosync keep running."),
     }
+}
+
+fn describe_migration(fault: &MigrationFault) -> Option<Words> {
+    Some(match fault {
+        MigrationFault::Fails {
+            guests,
+            is_shutting_down,
+        } => {
+            let (first, error) = guests.first()?;
+            let node = &first.node;
+            let names = Guest::name_some(guests.iter().map(|(guest, _)| guest), guests.len());
+
+            let mut words = Words::new(format!("{names} cannot migrate from {node}"), error);
+            if guests.iter().any(|(_, other)| other != error) {
+                words = words.and(&format!("that is the error of {first}"));
+            }
+            if *is_shutting_down {
+                words = words.and("this holds up the shutdown");
+            }
+            words
+                .seen(format!("the migration log of {first}"))
+                .recovers_as(format!("no migration from {node} fails any more"))
+                .fix(format!(
+                    "Remove the cause. The task history of {node} has the whole log."
+                ))
+                .fix("Or stop an HA guest: `ha-manager set SERVICE --state stopped`.")
+        }
+        MigrationFault::NotStarted(guests) => {
+            let first = guests.first()?;
+            let node = &first.node;
+            let names = Guest::name_some(guests, guests.len());
+
+            Words::new(
+                format!("{names} cannot migrate from {node}"),
+                "HA keeps trying, but no migration begins",
+            )
+            .seen_on(
+                node,
+                Family::Ha,
+                format!("manager_status: {first} is moving"),
+            )
+            .seen_on(node, Family::Tasks, "no migration task")
+            .fix(format!(
+                "`journalctl -u pve-ha-lrm` on {node} shows the reason."
+            ))
+        }
+    })
 }
 
 impl fmt::Display for Stuck {

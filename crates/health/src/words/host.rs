@@ -1,14 +1,22 @@
 //! The words for a node as a machine.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
-use facts::journal::{Certainty, Symptom, SymptomKind};
+use facts::journal::{Certainty, Meaning, Mishap, RECORD_DAYS, RecordEntry, Symptom, SymptomKind};
+use facts::name::{NodeName, enumerated};
 use facts::name_list::listed;
+use facts::report::Family;
+use facts::shell;
 use facts::text::counted;
 
 use super::Words;
+use crate::cluster::witness::Topic;
 use crate::element::Element;
-use crate::fault::{Difference, Drift, HostFault};
+use crate::fault::{Difference, Distress, Drift, HostFault, Shortage};
+
+/// The number of a record's newest entries that are quoted.
+const MAX_QUOTED: usize = 5;
 
 pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
     let node = at.node().map_or("any node", |node| node.as_str());
@@ -38,6 +46,7 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
                 nodes => format!("chrony follows no server on {}", listed(nodes)),
             };
             Words::new(format!("the clock is not synchronised on {node}"), detail)
+                .in_short("it is not synchronised")
                 .seen("the kernel's clock state: not synchronised")
                 .fix(format!("`chronyc sources -v` on {node}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."))
         }
@@ -64,6 +73,177 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
                 ))
                 .undo("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.")
         }
+        HostFault::Unreliable(entries) => describe_record(node, entries),
+        HostFault::Overloaded(shortage) => describe_overload(node, shortage),
+        HostFault::Unstable { worst, all } => describe_complaints(worst, all),
+        HostFault::Disagreement { dissenter, topics } => {
+            describe_disagreement(dissenter.as_ref(), topics)
+        }
+        HostFault::Skewed {
+            ahead_ms,
+            has_median,
+        } => describe_skew(node, *ahead_ms, *has_median),
+        HostFault::CollectorSkewed { ahead_ms, nodes } => {
+            describe_collector_skew(*ahead_ms, *nodes)
+        }
+    }
+}
+
+fn describe_collector_skew(ahead_ms: i64, nodes: usize) -> Words {
+    let offset = clock_offset(ahead_ms.saturating_neg());
+    let headline = format!("the collector's clock is {offset} the clocks of its {nodes} nodes");
+    Words::new(headline, "they agree among themselves")
+        .seen(format!("skew {ahead_ms} ms"))
+        .fix("Check the collector's own clock: `timedatectl`, `chronyc tracking`.")
+}
+
+fn describe_skew(node: &str, ahead_ms: i64, has_median: bool) -> Words {
+    let offset = clock_offset(ahead_ms);
+    let reference = match has_median {
+        true => "those of the other nodes",
+        false => "the collector's",
+    };
+
+    Words::new(format!("the clock of {node} is {offset} {reference}"), "")
+        .seen(format!("skew {ahead_ms} ms"))
+        .fix(format!(
+            "Run `chronyc tracking` and `chronyc sources` on {node}. HA and Ceph depend on the clock: do not let it \
+             jump back while guests are moved."
+        ))
+}
+
+/// Formats an offset as `5.2 s behind`.
+fn clock_offset(ahead_ms: i64) -> String {
+    let direction = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    let tenths = ahead_ms.unsigned_abs() / 100;
+    format!("{}.{} s {direction}", tenths / 10, tenths % 10)
+}
+
+fn describe_record(node: &str, entries: &[RecordEntry]) -> Words {
+    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
+    for entry in entries {
+        *counts.entry(mishap_name(&entry.mishap)).or_default() += 1;
+    }
+    let parts = Vec::from_iter(counts.iter().map(|(noun, count)| counted(*count, noun)));
+    let last = entries.last().map(format_entry_time).unwrap_or_default();
+
+    let mut words = Words::new(
+        format!(
+            "{node} failed {} times in {RECORD_DAYS} days",
+            entries.len()
+        ),
+        format!("{}; last on {last}", parts.join(", ")),
+    );
+    for entry in entries.iter().rev().take(MAX_QUOTED) {
+        let time = format_entry_time(entry);
+        words = match entry.quote.as_str() {
+            "" => words.seen(format!("{time}: {}", mishap_name(&entry.mishap))),
+            quote => words.seen(format!("{time}: {quote}")),
+        };
+    }
+    words.fix("Find the cause before you rely on this node: `quorate why` shows what preceded each outage.")
+}
+
+fn mishap_name(mishap: &Mishap) -> String {
+    match mishap {
+        Mishap::Fenced => "watchdog reset".to_owned(),
+        Mishap::KernelCrash => "kernel failure".to_owned(),
+        Mishap::NoTrace => "abrupt end".to_owned(),
+        Mishap::DropOut => "drop-out".to_owned(),
+        Mishap::DaemonCrash(daemon) => format!("{daemon} failure"),
+        Mishap::CardHang(port) => format!("{port} hang"),
+        Mishap::Planned => "planned stop".to_owned(),
+    }
+}
+
+fn format_entry_time(entry: &RecordEntry) -> String {
+    entry.at.strftime("%Y-%m-%d %H:%M UTC").to_string()
+}
+
+fn describe_overload(node: &str, shortage: &Shortage) -> Words {
+    let (resource, percent) = (shortage.resource, shortage.waiting_percent);
+    let mut detail = format!("processes wait for {resource} {percent} % of the time");
+    if let Some((load, threads)) = shortage.load {
+        detail = format!("{detail}, at load {load} on {threads} threads");
+    }
+
+    Words::new(format!("{node} is overloaded"), &detail).seen(detail).fix(format!(
+        "Wait, or stop or move guests: `top` on {node} shows the cause. An overloaded node can miss its HA \
+         watchdog when another node leaves."
+    ))
+}
+
+fn describe_complaints(worst: &Distress, all: &[Distress]) -> Words {
+    let node = &worst.node;
+    let news = match worst.meaning {
+        Meaning::DaemonCrashed => "corosync or pmxcfs crashed",
+        Meaning::LoopbackFailed => "corosync drops its own messages",
+        Meaning::CorosyncPaused => "corosync did not get to run in time",
+        Meaning::PmxcfsRetries => "pmxcfs has to wait for corosync",
+        Meaning::PmxcfsWriteLost => "pmxcfs cannot send changes",
+        _ => "the HA manager stalled",
+    };
+
+    let mut words = Words::new(format!("{news} on {node}"), "");
+    let mut others = Vec::new();
+    for complaint in all {
+        words = words.seen_on(&complaint.node, Family::Journal, &complaint.line);
+        if complaint.meaning == worst.meaning && complaint.node != *node {
+            others.push(&complaint.node);
+        }
+    }
+    if !others.is_empty() {
+        words = words.and(&format!("also on {}", listed(others)));
+    }
+
+    words.and(&worst.line).fix(format!(
+        "Find the cause before you take a node down: `journalctl -u corosync -u pve-cluster -u pve-ha-lrm --since -15min` \
+         on {node}. Look for load on the node, its disk or corosync's network."
+    ))
+}
+
+fn describe_disagreement(
+    dissenter: Option<&NodeName>,
+    topics: &[(Topic, Vec<Vec<NodeName>>)],
+) -> Words {
+    let headline = match dissenter {
+        Some(node) => format!("{node} contradicts the other nodes"),
+        None => "the nodes contradict each other".to_owned(),
+    };
+    let names = enumerated(topics.iter().map(|(topic, _)| topic_name(*topic)));
+    let first_sides = topics.iter().take(1).flat_map(|(_, sides)| sides);
+    let parties = Vec::from_iter(first_sides.map(listed)).join(" against ");
+
+    let mut words = Words::new(headline, format!("about {names} ({parties})"));
+    for (topic, sides) in topics {
+        for node in sides.iter().filter_map(|side| side.first()) {
+            words = words.seen_on(node, topic.family(), topic_name(*topic));
+        }
+    }
+    words.fix(dispute_remedy(dissenter))
+}
+
+fn topic_name(topic: Topic) -> &'static str {
+    match topic {
+        Topic::Membership => "the membership",
+        Topic::Nodelist => "the nodelist",
+        Topic::Ha => "HA",
+        Topic::Storage => "the storage configuration",
+        Topic::CephDaemons => "Ceph's daemons",
+        Topic::CephHealth => "Ceph's health",
+    }
+}
+
+/// Returns advice for the operator on how to end a dispute between nodes.
+pub fn dispute_remedy(dissenter: Option<&NodeName>) -> String {
+    match dissenter {
+        Some(node) => format!(
+            "If this lasts, check the agent and the clock of {node}. If it is broken or its key was stolen, run `{}`.",
+            shell!("quorate-collector node revoke {}", node)
+        ),
+        None => "If this lasts, compare `quorate-agent snapshot` on these nodes with their real state. If one is broken \
+                 or its key was stolen, run `quorate-collector node revoke NAME`."
+            .to_owned(),
     }
 }
 

@@ -3,16 +3,27 @@
 use std::fmt;
 
 use facts::name::{IfaceName, NodeName, enumerated};
+use facts::report::Family;
 use facts::shell;
 
 use super::Words;
 use crate::element::Element;
-use crate::fault::{LinkFault, PortCount, Rate, Than};
+use crate::fault::{LinkFault, PortCount, PortOutage, Rate, Than};
 
 pub(super) fn describe(at: &Element, kind: &LinkFault) -> Words {
     let Some((node, name)) = at.interface() else {
         return Words::new(format!("{at} {}", predicate(kind)), detail(kind));
     };
+
+    let clause = format!("{name} {}", predicate(kind));
+    if let LinkFault::NoLink {
+        is_disabled,
+        outage: Some(outage),
+        ..
+    } = kind
+    {
+        return port_outage(node, name, *is_disabled, outage).in_short(clause);
+    }
 
     let reading = match kind {
         LinkFault::Hung(hang) => hang.last_line.clone(),
@@ -22,10 +33,46 @@ pub(super) fn describe(at: &Element, kind: &LinkFault) -> Words {
         format!("{name} of {node} {}", predicate(kind)),
         detail(kind),
     )
-    .in_short(format!("{name} {}", predicate(kind)))
+    .in_short(clause)
     .seen(reading)
     .fix(fix(node, name, kind))
     .undo(undo(node, name, kind))
+}
+
+fn port_outage(node: &NodeName, name: &IfaceName, is_disabled: bool, outage: &PortOutage) -> Words {
+    let mut ends = vec![(node, name)];
+    ends.extend(outage.other_end.as_ref().and_then(Element::interface));
+    ends.sort();
+
+    let (headline, fix) = if is_disabled {
+        let enable = shell!("ip link set {} up", name);
+        (
+            format!("{node} {name} is disabled"),
+            format!("On {node}: `{enable}`."),
+        )
+    } else if outage.other_end.is_some() {
+        let ends = enumerated(ends.iter().map(|(node, name)| format!("{node} {name}")));
+        (
+            format!("the cable between {ends} is down"),
+            format!("Check the cable between {ends}."),
+        )
+    } else {
+        let state = match (outage.has_carrier, outage.was_seen_up) {
+            (true, _) => "is not used by its bond",
+            (false, true) => "lost link",
+            (false, false) => "has no link",
+        };
+        (
+            format!("{node} {name} {state}"),
+            format!("Check the cable of {name} on {node}, and the port at its other end."),
+        )
+    };
+
+    let mut words = Words::new(headline, "").fix(fix);
+    for (node, name) in ends {
+        words = words.seen_on(node, Family::Links, format!("{name}: no link"));
+    }
+    words
 }
 
 /// Returns what the interface does: `runs on 1 of 2 ports`.

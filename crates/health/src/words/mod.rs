@@ -1,20 +1,42 @@
 //! Puts faults into words. Nothing here decides anything, and no code reads the result.
 
+mod boot;
 mod ceph;
 mod ha;
 mod host;
+mod knet;
 mod link;
+mod network;
 mod own;
+mod path;
+mod presence;
 mod qdevice;
+mod quorum;
+mod rejoin;
 mod setting;
 mod storage;
+mod vlan_set;
+mod watchdog;
+
+use std::collections::BTreeSet;
 
 use facts::name::enumerated;
+use jiff::Timestamp;
 
-use crate::fault::{Fault, Kind};
+use crate::fault::{ExitReason, Fault, Kind};
+use crate::purpose::{self, Purpose};
+use crate::topology::Need;
+use facts::name::IfaceName;
+use facts::name::NodeName;
+use facts::report::Family;
 
-pub use host::symptom;
+/// The size of the IPv4 and ICMP headers.
+const PING_HEADERS_BYTES: u32 = 28;
+
+pub use host::{dispute_remedy, symptom};
 pub use own::unmatched_route;
+pub use vlan_set::VlanSet;
+pub use watchdog::coming_resets;
 
 /// Everything that a person reads about one fault.
 #[derive(Debug, Default)]
@@ -25,20 +47,36 @@ pub struct Words {
     pub detail: String,
     /// A short form of the readings that show the fault. Journal lines are verbatim.
     pub evidence: Vec<String>,
+    /// The same, where the witnesses have read different things.
+    pub readings: Vec<(NodeName, Family, String)>,
     /// The steps of the fix.
     pub fix: Vec<String>,
     /// How to take the fix back. Empty if that changes no setting.
     pub undo: String,
+    /// The headline for its end, if that of its name is too general.
+    pub recovery: String,
+    /// If the headline announces a reset: the headline and the detail for when its time has passed.
+    pub without_reset: Option<(String, String)>,
 }
 
 pub fn describe(fault: &Fault) -> Words {
     match &fault.kind {
         Kind::Setting(kind) => setting::describe(&fault.at, kind),
+        Kind::Network(kind) => network::describe(fault, kind),
+        Kind::Path(kind) => path::describe(kind),
+        Kind::Knet(kind) => knet::describe(kind, &fault.witnesses),
+        Kind::Loop(kind) => path::describe_loop(&fault.at, kind),
         Kind::Storage(kind) => storage::describe(&fault.at, kind),
         Kind::Ceph(kind) => ceph::describe(&fault.at, kind),
         Kind::Ha(kind) => ha::describe(&fault.at, kind),
         Kind::Qdevice(kind) => qdevice::describe(kind),
+        Kind::Presence(kind) => presence::describe(&fault.at, kind),
+        Kind::Quorum(kind) => quorum::describe(kind),
+        Kind::Watchdog(kind) => watchdog::describe(&fault.at, kind),
         Kind::Host(kind) => host::describe(&fault.at, kind),
+        Kind::Boot(kind) => boot::describe(&fault.at, kind),
+        Kind::Rejoin(kind) => rejoin::describe(kind),
+        Kind::Replication(kind) => storage::describe_replication(&fault.at, kind),
         Kind::Own(kind) => own::describe(&fault.at, kind),
         Kind::Unexplained => Words::new(
             format!("{} is unreachable", fault.at),
@@ -49,9 +87,47 @@ pub fn describe(fault: &Fault) -> Words {
             "`quorate network {}` shows the path, and what is known about each part of it.",
             enumerated(fault.at.nodes())
         )),
-        Kind::OfRule(found) => Words::new(&found.headline, ""),
         Kind::Link(kind) => link::describe(&fault.at, kind),
     }
+}
+
+/// Formats a Unix time in milliseconds as `2026-11-21 14:02 UTC`.
+pub fn clock(unix_ms: i64) -> String {
+    let at = Timestamp::from_millisecond(unix_ms).ok();
+    at.map_or_else(
+        || "an unknown time".to_owned(),
+        |at| at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
+    )
+}
+
+/// Formats a Unix time in milliseconds as `03:13:05 UTC`.
+pub fn time_of_day(unix_ms: i64) -> String {
+    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
+    at.strftime("%H:%M:%S UTC").to_string()
+}
+
+/// Adds to the headline of a port's fault that further ports of its node have no link either.
+pub fn with_further_ports(headline: &str, ports: &BTreeSet<&IfaceName>) -> String {
+    format!("{headline}, after {}", enumerated(ports))
+}
+
+/// Returns `no path to storage nas1, corosync link 1 is down`. Empty if no need is lost.
+pub fn lost_needs(needs: &[&Need]) -> String {
+    let purposes = BTreeSet::from_iter(needs.iter().map(|need| &need.purpose)).into_iter();
+    let (links, others): (Vec<&Purpose>, Vec<&Purpose>) =
+        purposes.partition(|purpose| matches!(purpose, Purpose::Corosync(_)));
+
+    let mut clauses = Vec::new();
+    if !others.is_empty() {
+        clauses.push(format!("no path to {}", purpose::listed(others)));
+    }
+    if needs.iter().all(|need| need.guests.is_empty())
+        && let Some(guest) = needs.iter().find_map(|need| need.arriving_guest)
+    {
+        clauses.push(format!("HA could move guest {guest} there"));
+    }
+    clauses.extend(links.iter().map(|link| format!("{link} is down")));
+    clauses.join(", ")
 }
 
 impl Words {
@@ -74,16 +150,38 @@ impl Words {
 
     /// Appends a clause to the detail.
     fn and(mut self, clause: &str) -> Self {
-        if !self.detail.is_empty() {
+        if !self.detail.is_empty() && !clause.is_empty() {
             self.detail.push_str("; ");
         }
         self.detail.push_str(clause);
         self
     }
 
+    /// Appends the reason why a daemon has exited, if the journal has one.
+    fn quoting(self, reason: Option<&ExitReason>) -> Self {
+        match reason {
+            Some(ExitReason { node, line }) => {
+                self.and(&format!("the journal of {node} says \"{line}\""))
+            }
+            None => self,
+        }
+    }
+
     fn seen(mut self, reading: impl Into<String>) -> Self {
         self.evidence.push(reading.into());
         self
+    }
+
+    fn seen_on(mut self, node: &NodeName, family: Family, reading: impl Into<String>) -> Self {
+        self.readings.push((node.clone(), family, reading.into()));
+        self
+    }
+
+    fn recovers_as(self, headline: impl Into<String>) -> Self {
+        Self {
+            recovery: headline.into(),
+            ..self
+        }
     }
 
     fn fix(mut self, step: impl Into<String>) -> Self {

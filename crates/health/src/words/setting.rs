@@ -5,7 +5,7 @@ use facts::name_list::listed;
 
 use super::Words;
 use crate::element::Element;
-use crate::fault::{LackedPorts, SettingFault};
+use crate::fault::{InterfaceKind, LackedPorts, SettingFault};
 use crate::purpose;
 use crate::topology::{Contradiction, Defect};
 
@@ -13,7 +13,14 @@ pub(super) fn describe(at: &Element, kind: &SettingFault) -> Words {
     let node = enumerated(at.nodes());
     let name = enumerated(at.interface().map(|(_, name)| name));
     match kind {
-        SettingFault::Missing { .. } => Words::new(format!("{name} is configured on {node} but missing"), "guests that need it cannot start")
+        SettingFault::Missing(InterfaceKind::Vlan) => Words::new(format!("VLAN interface {name} is missing on {node}"), "it is configured, and whatever uses it has no network")
+            .in_short(format!("{name} is missing"))
+            .seen(format!("no interface is called {name}"))
+            .fix(format!(
+                "`journalctl -b -u networking` on {node} says why {name} was not created: does its parent \
+                 interface exist? `ifquery -a -c` shows what else differs from the configuration."
+            )),
+        SettingFault::Missing(_) => Words::new(format!("{name} is configured on {node} but missing"), "guests that need it cannot start")
             .in_short(format!("{name} is missing"))
             .seen(format!("no interface is called {name}"))
             .fix(format!(

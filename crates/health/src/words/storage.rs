@@ -1,11 +1,14 @@
-//! The words for a storage that is down.
+//! The words for a storage that is down, and for replication.
+
+use std::collections::BTreeSet;
 
 use facts::name_list::listed;
 use facts::shell;
 
 use super::Words;
 use crate::element::Element;
-use crate::fault::StorageFault;
+use crate::fault::{ReplicationFault, StorageFault};
+use crate::guest::Guest;
 
 pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
     let id = match at {
@@ -31,5 +34,40 @@ pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
     words.seen(reading).fix(format!(
         "Check the server of {id} and the path to it. `{}` on a node shows the error.",
         shell!("pvesm status --storage {}", id)
+    ))
+}
+
+pub(super) fn describe_replication(node: &Element, fault: &ReplicationFault) -> Words {
+    let Some((_, oldest)) = fault.jobs.iter().min_by_key(|(_, job)| job.state.last_sync) else {
+        return Words::default();
+    };
+
+    let guests = BTreeSet::from_iter(fault.jobs.iter().map(|(guest, _)| guest));
+    let guests = Guest::name_some(&guests, guests.len());
+    let targets = listed(fault.targets());
+    let trouble = match fault.keeps_failing() {
+        true => "keeps failing",
+        false => "has stalled",
+    };
+    let risk = match oldest.state.last_sync {
+        Some(at) => format!(
+            "a crash of {node} would lose the changes since {}",
+            at.strftime("%F %R UTC")
+        ),
+        None => format!("job {} has never made a replica", oldest.id),
+    };
+
+    let mut words = Words::new(
+        format!("replication of {guests} to {targets} {trouble}"),
+        risk,
+    );
+    if let Some(error) = &oldest.state.error {
+        words = words.and(&format!("the job says \"{error}\""));
+    }
+
+    let jobs = listed(fault.jobs.iter().map(|(_, job)| &job.id));
+    words.seen(format!("replication jobs {jobs}")).fix(format!(
+        "`pvesr status` on {node} shows each job's error. After the repair, run `{}`.",
+        shell!("pvesr schedule-now {}", oldest.id)
     ))
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::interfaces::Interface;
+use facts::interfaces::{Configuration, Interface};
 use facts::link::Link;
 use facts::name::IfaceName;
 use facts::report::Facts;
@@ -24,6 +24,39 @@ pub fn interfaces(node: &impl Facts) -> &[Interface] {
         .interfaces()
         .and_then(|interfaces| interfaces.current.as_ref());
     current.map_or(&[], |conf| &conf.interfaces)
+}
+
+/// Returns the network configuration that the next boot applies.
+pub fn next_boot_network_config(node: &impl Facts) -> Option<&Configuration> {
+    let files = node.interfaces()?;
+    files.pending.as_ref().or(files.current.as_ref())
+}
+
+/// Whether the network configuration of the next boot uses a card of this name. A port or the parent
+/// of a VLAN needs no stanza of its own.
+pub fn is_used_at_boot(node: &impl Facts, card: &str) -> bool {
+    let Some(network) = next_boot_network_config(node) else {
+        return false;
+    };
+
+    let mut names = Vec::new();
+    for interface in &network.interfaces {
+        names.push(interface.name.as_str());
+        names.extend(member_ports(interface));
+        if let Some(details) = &interface.details {
+            names.extend(details.vlan_raw_device.as_deref());
+        }
+    }
+    names
+        .into_iter()
+        .any(|name| name == card || is_card_or_its_vlan(name, card))
+}
+
+/// Whether pmxcfs would exit at its next start, because it cannot resolve the host name.
+pub fn lacks_host_address(node: &impl Facts) -> bool {
+    let start = node.corosync_conf().and_then(|files| files.start.as_ref());
+    let host = start.and_then(|start| start.host.as_ref());
+    host.is_some_and(|host| host.address.is_none())
 }
 
 /// Returns the names of the configured `auto` interfaces that do not exist.
@@ -93,6 +126,21 @@ pub fn member_ports(interface: &Interface) -> Vec<&str> {
         .flat_map(|details| &details.ovs.members);
     let all = of_bridge.chain(of_bond).chain(of_ovs);
     all.map(String::as_str).collect()
+}
+
+/// Whether the interface is a VLAN on one of these `names`, or has only those and their VLANs as ports.
+pub(crate) fn rests_only_on(interface: &Interface, names: &BTreeSet<&str>) -> bool {
+    let is_among = |name: &str| {
+        names
+            .iter()
+            .any(|own| *own == name || is_card_or_its_vlan(name, own))
+    };
+    let details = interface.details.as_deref();
+    let parent = details.and_then(|details| details.vlan_raw_device.as_deref());
+    let ports = member_ports(interface);
+
+    is_among(parent.unwrap_or(&interface.name))
+        || (!ports.is_empty() && ports.into_iter().all(is_among))
 }
 
 /// Whether the stanza depends on a card of this name. A leftover `iface NAME inet manual` does not.

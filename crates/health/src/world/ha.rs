@@ -2,7 +2,6 @@
 
 use facts::ha::Ha;
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
@@ -46,10 +45,7 @@ pub fn fault<'a>(
 /// The member list is the probe, because pmxcfs generates it from memory. It does not exist yet
 /// while the node boots.
 pub fn pmxcfs_failure<'a>(node: &'a FreshNode<'_>) -> Option<&'a ReadError> {
-    if node
-        .power()
-        .is_some_and(|power| power.state == PowerState::Booting)
-    {
+    if node.is_booting() {
         return None;
     }
     node.read_error(Family::Members)

@@ -69,9 +69,26 @@ pub fn corosync_failure(node: &FreshNode<'_>) -> Option<ReadErrorKind> {
     Some(node.read_error(Family::Corosync)?.kind)
 }
 
+/// Whether the node is known to have no corosync process.
+pub fn has_corosync_ended(node: &FreshNode<'_>) -> bool {
+    matches!(
+        corosync_failure(node),
+        Some(ReadErrorKind::Stopped | ReadErrorKind::Crashed)
+    )
+}
+
+/// Whether the node is known to run without a corosync process, and not because it shuts down.
+pub fn lacks_corosync(node: &FreshNode<'_>) -> bool {
+    match corosync_failure(node) {
+        Some(ReadErrorKind::Crashed) => true,
+        Some(ReadErrorKind::Stopped) => !node.is_shutting_down(),
+        _ => false,
+    }
+}
+
 /// Returns the peers whose membership lacks this node, unless two witnesses have it as a member. If
 /// any peer is quorate, only quorate nodes are witnesses.
-pub fn peers_that_miss<'a>(
+pub(super) fn peers_that_miss<'a>(
     nodes: &'a [FreshNode<'_>],
     id: u32,
     name: &NodeName,

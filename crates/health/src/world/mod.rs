@@ -5,12 +5,23 @@ pub mod ceph;
 pub mod configured;
 pub mod ha;
 pub mod input;
+pub mod knet;
 pub mod membership;
 pub mod need;
+pub mod place;
+pub mod port;
+pub mod presence;
 pub mod qdevice;
+pub mod reset;
+mod switch;
+pub(crate) mod traffic;
+pub mod transfer;
+mod uplink;
 mod usage;
+pub mod votes;
 pub mod watchdog;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 
@@ -22,9 +33,11 @@ use facts::name::{IfaceName, NodeName};
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::thresholds::Thresholds;
+use crate::topology::SwitchId;
 use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink, place};
 
 pub use bond::Bond;
+pub use switch::{PortSignal, SwitchPort, Switches};
 
 #[derive(Debug, Clone)]
 pub struct World<'a> {
@@ -35,9 +48,12 @@ pub struct World<'a> {
     /// The nodes that report, ordered by name.
     pub nodes: Vec<FreshNode<'a>>,
     pub graph: Arc<Graph>,
+    /// The nodes that a granted maintenance may take down.
+    pub in_maintenance: BTreeSet<NodeName>,
     /// The place in `nodes` of one that has the agreed corosync.conf.
     nodelist: OnceLock<Option<usize>>,
     topology: OnceLock<Arc<Topology>>,
+    presences: OnceLock<BTreeMap<NodeName, presence::Presence>>,
 }
 
 impl<'a> World<'a> {
@@ -50,14 +66,25 @@ impl<'a> World<'a> {
             nodes: cluster.fresh(now).collect(),
             // Whatever traces the paths again then panics too, and reports it.
             graph: catch_unwind(AssertUnwindSafe(|| cluster.graph(now))).unwrap_or_default(),
+            in_maintenance: BTreeSet::new(),
             nodelist: OnceLock::new(),
             topology: OnceLock::new(),
+            presences: OnceLock::new(),
         }
     }
 
     /// Returns the node with this name, if it reports.
     pub fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
         self.nodes.iter().find(|node| node.name() == name)
+    }
+
+    /// Returns the facts of a node that are still fresh, also if it has just gone silent.
+    pub fn last_report(&self, node: &'a Node) -> FreshNode<'a> {
+        FreshNode {
+            cluster: self.cluster,
+            node,
+            now: self.now,
+        }
     }
 
     /// Returns the nodes that should report, whether they do or not.
@@ -73,6 +100,15 @@ impl<'a> World<'a> {
             self.nodes.iter().position(|node| node.name() == name)
         });
         witness::local_conf(self.nodes.get((*index)?)?)
+    }
+
+    /// Returns the names of the nodes that are enrolled or in the nodelist.
+    pub fn node_names(&self) -> BTreeSet<NodeName> {
+        let mut all = BTreeSet::from_iter(self.enrolled().map(|node| node.name.clone()));
+        if let Some(conf) = self.nodelist() {
+            all.extend(membership::names(conf).map(|(_, name)| name));
+        }
+        all
     }
 
     /// Returns the node on which the QDevice's server or the collector runs, if it is one of ours.
@@ -93,6 +129,26 @@ impl<'a> World<'a> {
             let graph = Arc::clone(&self.graph);
             Arc::new(Topology::of_graph(graph, self.cluster, self.now, self.site))
         })
+    }
+
+    /// Returns the name under which [`Self::last_switch`] is shown.
+    pub(crate) fn last_switch_name(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
+        let id = SwitchId(self.last_switch(node, port)?.clone());
+        let chassis = self
+            .cluster
+            .nodes
+            .get(node)?
+            .past
+            .ports
+            .get(port)
+            .and_then(|past| past.chassis.as_ref());
+        match self.topology().switches.get(&id) {
+            Some(switch) => Some(switch.label.clone()),
+            None => chassis
+                .filter(|chassis| chassis.id == id.0)
+                .and_then(|chassis| chassis.name.clone())
+                .or(Some(id.0)),
+        }
     }
 
     /// Returns the id of the switch that is declared for a port, or else the last one that LLDP

@@ -1,6 +1,8 @@
 //! What the graph and the readings say about one need.
 
-use facts::name::NodeName;
+use std::collections::BTreeSet;
+
+use facts::name::{IfaceName, NodeName};
 use facts::network_tests::Delivery;
 use facts::report::Facts as _;
 use facts::routes::NeighbourEntry;
@@ -8,7 +10,7 @@ use facts::routes::NeighbourEntry;
 use super::World;
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::topology::{Defect, Need};
+use crate::topology::{Defect, Failures, Need, PathState};
 
 impl World<'_> {
     /// Returns the silent node that runs the server of a need, or else the need itself.
@@ -18,6 +20,21 @@ impl World<'_> {
             Some(host) => Element::Node(host.node.clone()),
             None => Element::Need(name.clone(), need.purpose.clone()),
         }
+    }
+
+    /// Returns the node's needs that lose their last path, to a server or a peer, without this port.
+    pub(crate) fn needs_lost_with(&self, node: &NodeName, port: &IfaceName) -> Vec<&Need> {
+        let mut lost = Vec::new();
+        for effect in self.graph.evaluate(&Failures::down(node, [port])) {
+            let mut peers = effect.lost_peers.iter();
+            let is_down =
+                effect.after == PathState::Down || peers.any(|peer| peer.after == PathState::Down);
+            let uses_port = effect.need.stacks().any(|stack| stack.has_port(port));
+            if effect.node == node && is_down && uses_port {
+                lost.push(effect.need);
+            }
+        }
+        lost
     }
 
     /// Returns a need's harmful defect, and the interface or node that has it. `None` for the
@@ -36,7 +53,10 @@ impl World<'_> {
             Defect::Missing(name) | Defect::Disabled(name) | Defect::NoUplink(name) => {
                 Element::Iface(node.clone(), name.clone())
             }
-            Defect::NoAddress(_) | Defect::NoRoute => Element::Node(node.clone()),
+            Defect::NoAddress(_) | Defect::NoRoute => match need.stacks().next()?.top() {
+                Some(name) => Element::Iface(node.clone(), name.clone()),
+                None => Element::Node(node.clone()),
+            },
         };
         Some((at, defect))
     }
@@ -49,14 +69,30 @@ impl World<'_> {
         }
 
         let is_harmful = match defect {
-            // A mesh has no routes while the other nodes are down.
-            Defect::NoRoute if need.purpose.is_between_nodes() => false,
+            Defect::NoRoute if need.purpose.is_between_nodes() => self.is_routed_elsewhere(need),
             _ if need.is_vital() || need.purpose.is_between_nodes() => true,
             // A bridge or an SDN zone can be limited to some nodes on purpose.
             Defect::Missing(_) => false,
             _ => need.arriving_guest.is_some() && self.serves_guests_elsewhere(need),
         };
         is_harmful.then_some(defect)
+    }
+
+    /// Whether a mesh has all its cables, and routes between other nodes. Without cables or peers,
+    /// the lack of a route is no fault of its own.
+    fn is_routed_elsewhere(&self, need: &Need) -> bool {
+        let mut routed = 0;
+        for node in &self.nodes {
+            let mut ports = node.node.past.ports.values();
+            if ports.any(|port| port.routed_ms.is_some() && port.lost_carrier_ms.is_some()) {
+                return false;
+            }
+            let theirs = self.graph.need(node.name(), &need.purpose);
+            routed += usize::from(
+                theirs.is_some_and(|theirs| theirs.stacks().any(|stack| stack.defect.is_none())),
+            );
+        }
+        routed >= 2
     }
 
     /// Whether guests on some node use the same network or storage over a path without a defect.
@@ -66,6 +102,34 @@ impl World<'_> {
             .filter_map(|(_, node)| node.need(&need.purpose))
             .filter(|other| !other.guests.is_empty())
             .any(|other| other.stacks().any(|stack| stack.defect.is_none()))
+    }
+
+    /// Returns the needs of a node that share a card or a bridge with these interfaces.
+    pub(crate) fn needs_through(
+        &self,
+        name: &NodeName,
+        interfaces: &BTreeSet<IfaceName>,
+    ) -> Vec<&Need> {
+        let links = self
+            .cluster
+            .nodes
+            .get(name)
+            .and_then(|node| node.seen.links());
+        let mut shared = BTreeSet::from_iter(interfaces);
+        for link in links
+            .into_iter()
+            .flatten()
+            .filter(|link| interfaces.contains(&link.name))
+        {
+            shared.extend(&link.master);
+        }
+
+        let mut needs = Vec::from_iter(self.graph.needs_of(name));
+        needs.retain(|need| {
+            need.stacks()
+                .any(|stack| shared.iter().any(|interface| stack.uses(interface)))
+        });
+        needs
     }
 
     /// Whether all servers of a storage have stopped answering the node: its tests and TCP, or ARP.

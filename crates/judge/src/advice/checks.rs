@@ -17,10 +17,13 @@ use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
 use health::world::membership::VoteMargin;
 use health::world::{Bond, World};
 
+use crate::scene::Scene;
+
 const MIN_CEPH_MBPS: u32 = 10_000;
 
 /// The input of the checks.
 pub(super) struct Setup<'a> {
+    pub(super) scene: &'a Scene<'a>,
     world: &'a World<'a>,
     /// The nodes that report.
     pub(super) nodes: &'a [FreshNode<'a>],
@@ -28,6 +31,7 @@ pub(super) struct Setup<'a> {
     pub(super) conf: &'a CorosyncConf,
 }
 
+#[derive(Clone)]
 pub(super) enum Outcome {
     Passed,
     /// Without `nodes`, it is about the whole cluster. `values` are the names and numbers found.
@@ -60,9 +64,11 @@ impl Outcome {
 }
 
 impl<'a> Setup<'a> {
-    pub(super) fn new(world: &'a World<'a>) -> Self {
+    pub(super) fn new(scene: &'a Scene<'a>) -> Self {
         static NO_CONF: LazyLock<CorosyncConf> = LazyLock::new(CorosyncConf::default);
+        let world = scene.world();
         Self {
+            scene,
             world,
             nodes: &world.nodes,
             conf: world.nodelist().unwrap_or(&NO_CONF),

@@ -1,11 +1,13 @@
 //! Advice: the weak points of a working cluster, most of them from the manual of Proxmox VE.
 
 mod checks;
+mod crashes;
 mod table;
 #[cfg(test)]
 mod tests;
 
 use facts::name_list::listed;
+use facts::report::Family;
 use health::world::input::Gap;
 use health::world::membership::names;
 
@@ -28,7 +30,7 @@ pub(crate) fn all() -> impl Iterator<Item = RuleId> + Clone {
 
 /// Returns a finding for each piece of advice that the cluster does not follow.
 pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
-    let setup = Setup::new(scene.world());
+    let setup = Setup::new(scene);
     let mut found = Vec::new();
     for row in rows_for(&setup) {
         let Some(Outcome::Failed { nodes, values }) = (row.check)(&setup) else {
@@ -40,9 +42,8 @@ pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
             nodes => format!("on {}", listed(nodes)),
         };
         let text = Text::new(row.headline, place).and(&values).and(row.why);
-        let mut finding = Finding::new(Severity::Info, Element::Cluster, text)
-            .remedy(row.fix)
-            .recovers_as(row.rule.recovery);
+        let mut finding = Finding::new(Severity::Info, Element::Cluster, text).remedy(row.fix);
+        finding.recovery = row.rule.recovery.to_owned();
         finding.rule = row.rule;
         finding = match nodes.as_slice() {
             [] => finding.affects(scene.cluster.nodes.keys()),
@@ -50,25 +51,14 @@ pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
         };
 
         if let Some(witness) = finding.nodes.iter().find(|name| scene.node(name).is_some()) {
-            finding.other_inputs = row
-                .inputs
-                .iter()
-                .map(|family| (witness.clone(), *family))
-                .collect();
+            // Every check starts from the nodelist.
+            for family in row.inputs.iter().chain(&[Family::CorosyncConf]) {
+                finding.other_inputs.push((witness.clone(), *family));
+            }
         }
         found.push(finding);
     }
     found
-}
-
-/// Whether this is advice, and the facts do not tell now if the cluster follows it.
-pub(crate) fn cannot_tell(rule: RuleId, scene: &Scene<'_>) -> bool {
-    if all().all(|advice| advice != rule) {
-        return false;
-    }
-
-    let setup = Setup::new(scene.world());
-    rows_for(&setup).any(|row| row.rule == rule && (row.check)(&setup).is_none())
 }
 
 /// The recommendations of Proxmox that have no finding.
@@ -83,7 +73,7 @@ pub struct Review {
 impl Review {
     pub fn new(scene: &Scene<'_>) -> Self {
         let mut review = Self::default();
-        let setup = Setup::new(scene.world());
+        let setup = Setup::new(scene);
         if names(setup.conf).count() > 1
             && names(setup.conf).any(|(_, name)| scene.node(&name).is_none())
         {

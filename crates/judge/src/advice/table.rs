@@ -3,6 +3,7 @@
 use facts::report::Family;
 
 use super::checks::{self, Outcome, Setup};
+use super::crashes;
 use crate::rule_spec::*;
 
 pub(super) struct Row {
@@ -23,7 +24,6 @@ const ADVICE: Rule = Rule {
     name: "",
     page: "",
     recovery: "",
-    input: RuleInput::Quorate,
     urgency: Urgency::WeakPoint,
     maintenance: InMaintenance::Expected,
     gate: GateEffect::Note(ReasonKind::WeakPoint),
@@ -61,10 +61,23 @@ const REDUNDANCY: &str = "chapter-pvecm.html#pvecm_redundancy";
 const BONDS: &str = "chapter-pvecm.html#pvecm_corosync_over_bonds";
 const QDEVICE: &str = "chapter-pvecm.html#_corosync_external_vote_support";
 
+pub(super) const HA_CANNOT_RECOVER: RuleId =
+    rule!("ha-cannot-recover", "HA can recover every guest");
 pub const SINGLE_LINK: RuleId = rule!("corosync-single-link", "corosync has a second link");
 pub const MARGIN: RuleId = rule!("corosync-margin", "the cluster has at least three votes");
 
 pub(super) const ROWS: &[Row] = &[
+    Row {
+        rule: HA_CANNOT_RECOVER,
+        headline: "HA might not recover every guest after a crash",
+        why: "",
+        fix: "`quorate what-if NODE` lists each guest with its reason. Move local disks to shared storage, or \
+              replicate them. Limit a guest to the nodes that can run it, with a strict node affinity rule. If \
+              quorum would be lost, add a node, or a QDevice outside the cluster.",
+        section: "",
+        inputs: &[Family::Guests, Family::Storage],
+        check: crashes::ha_recovers_guests,
+    },
     Row {
         rule: SINGLE_LINK,
         headline: "corosync has one link only",

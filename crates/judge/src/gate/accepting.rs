@@ -124,7 +124,7 @@ pub fn acceptable(
     let mut covered: Vec<AcceptedFinding> = Vec::new();
 
     for finding in own {
-        let kind = if finding.rule == rule::corosync::corosync_node_left::RULE {
+        let kind = if finding.rule == crate::rule::faults::NODE_LEFT {
             Some(ReasonKind::NodeDown)
         } else {
             acceptable_kind_of_rule(finding.rule)

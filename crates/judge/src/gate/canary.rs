@@ -9,7 +9,6 @@ use crate::lease::CardState;
 use crate::lease::canary::{Damage, Regression, is_kernel};
 use crate::recovery::{cards, is_installed_since_boot, kernels};
 use crate::request::Action;
-use crate::rule::boot::boot_problems::is_configured;
 use crate::text::Text;
 use facts::kernel::version_numbers;
 use facts::name::IfaceName;
@@ -20,6 +19,7 @@ use facts::shell_command::ShellCommand;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
+use health::world::configured::is_used_at_boot;
 
 /// The maximum number of packages that a remedy names. The next verdict names the rest.
 const MAX_NAMED: usize = 20;
@@ -137,7 +137,7 @@ fn is_exposed_to_damage(
 ) -> bool {
     match damage {
         Damage::Renamed { card: old, to } => cards.iter().any(|card| {
-            let has_new_name = card.name == *old && is_configured(node, to.as_str());
+            let has_new_name = card.name == *old && is_used_at_boot(node, to.as_str());
             matches_damaged_card(regression, old, card) && !card.is_pinned && !has_new_name
         }),
         Damage::CardLost(lost) => cards

@@ -12,7 +12,6 @@ use crate::kind::ReasonKind;
 use crate::lease::accepted::Acceptance;
 use crate::placement::{Fate, Placement};
 use crate::rule::findings_of;
-use crate::rule::link::port_unreachable;
 use crate::scene::Scene;
 use crate::text::Text;
 use facts::name::NodeName;
@@ -143,7 +142,7 @@ impl<'a> Case<'a> {
 
     /// Returns the finding about the failed port that explains why this node's agent is silent.
     pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<Finding> {
-        let found = findings_of(port_unreachable::RULE, self.scene);
+        let found = findings_of(crate::rule::faults::PORT_UNREACHABLE, self.scene);
         found
             .into_iter()
             .find(|finding| finding.nodes.contains(name))
@@ -177,7 +176,7 @@ impl<'a> Case<'a> {
         }
 
         reason
-            .found_by(found.rule)
+            .found_by(found)
             .seen(seen)
             .remedy_in_steps(found.remedy.clone())
             .undo(found.undo.clone())

@@ -102,6 +102,10 @@ fn policy_for(case: &Case<'_>, finding: &Finding) -> Option<(ReasonKind, GatePol
         GateEffect::Ignore => None,
         _ if is_absence_of_nodes(case, finding) => None,
         GateEffect::Note(kind) => Some((kind, GatePolicy::Note)),
+        // Nothing in use is affected.
+        GateEffect::Counts { kind, .. } if finding.severity == Severity::Info => {
+            Some((kind, GatePolicy::Note))
+        }
         GateEffect::Counts {
             kind, on_target, ..
         } if is_subject => Some((kind, on_target)),
@@ -155,9 +159,9 @@ fn may_run_guests(case: &Case<'_>, name: &NodeName) -> bool {
 /// The `members` check already judges those nodes, and an operator may have accepted that one is
 /// off.
 fn is_absence_of_nodes(case: &Case<'_>, finding: &Finding) -> bool {
-    !finding.symptoms.is_empty()
+    !finding.shows_at.is_empty()
         && finding
-            .symptoms
+            .shows_at
             .iter()
             .all(|element| belongs_to_absent_node(case, element))
 }

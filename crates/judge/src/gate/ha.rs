@@ -9,7 +9,6 @@ use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
 use crate::request::Action;
-use crate::rule::ha::{ha_lrm_lost_lock, ha_lrm_silent};
 use crate::text::Text;
 use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
 use facts::name::NodeName;
@@ -182,7 +181,11 @@ fn stalled_lrm_blocker(
 
     let subject = Element::Node(name.clone());
     let is_found = found.iter().any(|finding| {
-        let is_of_lrm = [ha_lrm_lost_lock::RULE, ha_lrm_silent::RULE].contains(&finding.rule);
+        let is_of_lrm = [
+            crate::rule::faults::HA_LRM_LOST_LOCK,
+            crate::rule::faults::HA_LRM_SILENT,
+        ]
+        .contains(&finding.rule);
         is_of_lrm && finding.subject == subject && finding.severity == Severity::Critical
     });
     if is_found {

@@ -14,8 +14,6 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Topic};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::State;
-use health::state::knet::is_cut_off;
 use health::topology::{SwitchBasis, Topology};
 use health::world::membership;
 
@@ -53,17 +51,18 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     let mut is_known = true;
     let mut silent = Vec::new();
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
+        let presence = case.scene.world().presence(name);
         match case.is_member(*id) {
             // Corosync takes several seconds to remove an unreachable node.
-            Some(true) if is_cut_off(&case.fresh_nodes, *id, name) => {
+            Some(true) if presence.is_unreachable => {
                 reasons.push(unreachable_node_blocker(case, name))
             }
-            Some(true) if has_lost_corosync(case, name) => {
-                reasons.push(leaving_node_blocker(case, name))
+            // A member that only denies having quorum contradicts the others, which the check of the
+            // votes reports.
+            Some(true) if case.node(name).is_some_and(membership::has_corosync_ended) => {
+                reasons.push(leaving_node_blocker(name))
             }
-            Some(true) if case.node(name).is_none() && !has_shut_down(case, name) => {
-                silent.push(name)
-            }
+            Some(true) if presence.has_vanished() => silent.push(name),
             Some(true) => {}
             Some(false) => reasons.push(node_down_reason(case, name)),
             None => {
@@ -72,7 +71,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             }
         }
         // A node outside the membership is already reported as down.
-        if case.is_member(*id) != Some(false) && has_shut_down(case, name) {
+        if case.is_member(*id) != Some(false) && presence.has_shut_down() {
             reasons.push(shut_down_node_blocker(case, name));
         }
     }
@@ -175,31 +174,12 @@ fn unreachable_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
     ))
 }
 
-/// Whether a member reports that its corosync has ended. A member that only denies having quorum
-/// contradicts the others, which the check of the votes reports.
-fn has_lost_corosync(case: &Case<'_>, name: &NodeName) -> bool {
-    case.node(name)
-        .is_some_and(|node| node.corosync().is_none())
-        && case.health.state(&Element::Membership(name.clone())) == State::Broken
-}
-
-fn leaving_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
-    let status = case.health.status(&Element::Membership(name.clone()));
-    let text = Text::new(
-        status.problems().join(", "),
-        "it is about to drop out of the cluster",
-    );
-
+fn leaving_node_blocker(name: &NodeName) -> Reason {
+    let headline = format!("{name} runs without corosync");
+    let text = Text::new(headline, "it is about to drop out of the cluster");
     Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
         "Bring {name} back first: check `systemctl status corosync` there."
     ))
-}
-
-/// Whether a silent node last reported that it was going down. In a shutdown the agent stops long
-/// before corosync, which waits for the guests.
-fn has_shut_down(case: &Case<'_>, name: &NodeName) -> bool {
-    let known = case.scene.cluster.nodes.get(name);
-    case.node(name).is_none() && known.is_some_and(|node| node.going_down().is_some())
 }
 
 fn shut_down_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
@@ -335,45 +315,27 @@ fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'
 fn peer_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
     let name = node.name();
     let subject = Element::Node(name.clone());
-    let Some(power) = node.power() else {
-        let text = format!("{name} does not report if it is shutting down");
-        return Some(Reason::warning(ReasonKind::PowerUnknown, subject, text));
+    let going = |headline: String| {
+        let text = Text::new(headline, "this would be the second node down");
+        Reason::blocker(ReasonKind::NodeGoing, subject.clone(), text)
     };
 
-    let seen = case.evidence(node, Family::Power, power.state.to_string());
-    let reason = match power.state {
+    let state = node.power().map(|power| power.state);
+    let reason = match state.unwrap_or(PowerState::Unknown) {
         PowerState::Running => return None,
-        PowerState::ShuttingDown => Reason::blocker(
-            ReasonKind::NodeGoing,
-            subject,
-            Text::new(
-                format!("{name} is shutting down"),
-                "this would be the second node down",
-            ),
-        )
-        .remedy(format!("Wait until {name} is back and healthy.")),
-        PowerState::ShutdownScheduled => Reason::blocker(
-            ReasonKind::NodeGoing,
-            subject,
-            Text::new(
-                format!("a shutdown of {name} is scheduled"),
-                "this would be the second node down",
-            ),
-        )
-        .remedy(format!("`shutdown -c` on {name} cancels it.")),
-        PowerState::Booting => Reason::blocker(
-            ReasonKind::NodeComing,
-            subject,
-            format!("{name} has not finished booting"),
-        )
-        .remedy(format!(
-            "`systemctl list-jobs` on {name} shows what it waits for."
-        )),
-        PowerState::Unknown => Reason::warning(
-            ReasonKind::PowerUnknown,
-            subject,
-            format!("{name} does not report if it is shutting down"),
-        ),
+        PowerState::ShuttingDown => going(format!("{name} is shutting down"))
+            .remedy(format!("Wait until {name} is back and healthy.")),
+        PowerState::ShutdownScheduled => going(format!("a shutdown of {name} is scheduled"))
+            .remedy(format!("`shutdown -c` on {name} cancels it.")),
+        PowerState::Booting => {
+            let text = format!("{name} has not finished booting");
+            let remedy = format!("`systemctl list-jobs` on {name} shows what it waits for.");
+            Reason::blocker(ReasonKind::NodeComing, subject, text).remedy(remedy)
+        }
+        PowerState::Unknown => {
+            let text = format!("{name} does not report if it is shutting down");
+            Reason::warning(ReasonKind::PowerUnknown, subject, text)
+        }
     };
-    Some(reason.seen(seen))
+    Some(reason.seen(state.and_then(|state| case.evidence(node, Family::Power, state.to_string()))))
 }

@@ -2,11 +2,10 @@
 //!
 //! This is presentation only. Every reason stays in the verdict, with its own subject and text.
 
-use facts::name::NodeName;
-
+use super::Answer;
 use super::promises::Visibility;
 use super::verdict::Reason;
-use crate::merge;
+use crate::merge::{self, OtherNodes};
 
 impl Reason {
     /// Returns the reason as a verdict shows it: with the other nodes that share it.
@@ -15,19 +14,17 @@ impl Reason {
     }
 
     fn is_same_on_other_node(&self, other: &Self) -> bool {
-        let (Some(node), Some(other_node)) = (self.subject.node(), other.subject.node()) else {
+        // The gate's own refusals of one kind can have different causes, and each must be read.
+        if self.rule.is_none() && self.answer == Answer::NoGo {
             return false;
-        };
+        }
 
         (self.kind, self.rule, self.answer) == (other.kind, other.rule, other.answer)
             && self.subject.is_counterpart_of(&other.subject)
-            && node != other_node
+            && self.subject != other.subject
+            && self.values == other.values
             && self.visibility == other.visibility
             && self.text.people == other.text.people
-            && merge::is_same_sentence(
-                (node, &self.text.headline),
-                (other_node, &other.text.headline),
-            )
     }
 }
 
@@ -52,30 +49,23 @@ pub(super) fn merge_across_nodes(reasons: &mut [Reason]) {
     }
 }
 
-/// Combines the same reason on several nodes into one. `None` if a subject belongs to no node.
+/// Combines the same reason on several nodes into one.
 fn merge_reasons(group: &[&mut Reason]) -> Option<Reason> {
     let first: &Reason = group.first()?;
-    let (mut texts, mut remedies, mut undos) = (Vec::new(), Vec::new(), Vec::new());
-    let mut evidence = Vec::new();
-    for reason in group {
-        let node: &NodeName = reason.subject.node()?;
-        texts.push((node, &reason.text));
-        remedies.push((node, reason.remedy.as_slice()));
-        undos.push((node, reason.undo.as_str()));
 
-        // Readings that differ would take a line for each node again.
-        for seen in &reason.evidence {
-            let is_shared = first.evidence.iter().any(|own| own.words == seen.words);
-            if is_shared && !evidence.contains(seen) {
-                evidence.push(seen.clone());
-            }
+    // Readings that differ would take a line for each node again.
+    let mut evidence = Vec::new();
+    for seen in group.iter().flat_map(|reason| &reason.evidence) {
+        let is_shared = first.evidence.iter().any(|own| own.words == seen.words);
+        if is_shared && !evidence.contains(seen) {
+            evidence.push(seen.clone());
         }
     }
 
+    let nodes = OtherNodes::of_subjects(group.iter().map(|reason| &reason.subject));
     Some(Reason {
-        text: merge::texts(&texts),
-        remedy: merge::steps(&remedies),
-        undo: merge::sentences(&undos),
+        text: nodes.text(group.iter().map(|reason| &reason.text)),
+        remedy: nodes.steps(&first.remedy),
         evidence,
         ..first.clone()
     })

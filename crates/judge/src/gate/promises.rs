@@ -113,6 +113,8 @@ fn promise_of_subject(subject: &Element) -> Option<Promise> {
         Element::Cluster
         | Element::Node(_)
         | Element::Clock(_)
+        | Element::NextStart(_)
+        | Element::Replication(_)
         | Element::Agent(_)
         | Element::Collector(_) => None,
         Element::Network(_)

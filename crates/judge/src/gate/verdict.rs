@@ -7,6 +7,7 @@ use super::claims::Claims;
 use super::promises::{self, PromiseLine, Visibility};
 use super::{Request, ceph, ha, inputs, leases, members, next_boot, tasks, votes};
 use crate::answer::Answer;
+use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::rule::RuleId;
 use crate::text::Text;
@@ -35,6 +36,8 @@ pub struct Reason {
     pub subject: Element,
     /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
     pub rule: Option<RuleId>,
+    /// Numbers that tell two reasons of one kind and subject apart.
+    pub values: Vec<u32>,
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
     /// The steps that fix the problem. Empty if nothing needs to be done.
@@ -59,6 +62,7 @@ impl Reason {
             answer,
             subject,
             rule: None,
+            values: Vec::new(),
             text: text.into(),
             evidence: Vec::new(),
             remedy: Vec::new(),
@@ -131,8 +135,9 @@ impl Reason {
         self
     }
 
-    pub(super) fn found_by(mut self, rule: RuleId) -> Self {
-        self.rule = Some(rule);
+    pub(super) fn found_by(mut self, finding: &Finding) -> Self {
+        self.rule = Some(finding.rule);
+        self.values.clone_from(&finding.values);
         self
     }
 

@@ -17,10 +17,10 @@ use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::votes::{self, VoteCount};
 use health::topology::{Graph, PathState};
 use health::whatif::{Certainty, Hypothesis, NetworkLoss, Outcome, Partition, WhatIf};
 use health::world::membership::{is_quorate, lacks_quorum};
+use health::world::votes::{self, VoteCount};
 
 /// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use super::verdict::Reason;
 use crate::answer::Answer;
 use facts::name::NodeName;
 use health::cluster::witness::Dispute;
+use health::words::dispute_remedy;
 
 /// Returns the reasons of all witnesses, each once. A refusal that only one of several witnesses
 /// supports names that node.
@@ -53,6 +54,6 @@ pub(super) fn with_dispute(mut reason: Reason, dispute: &Dispute<'_>) -> Reason 
         }
     };
     reason.text = reason.text.and(&clause);
-    reason.remedy.push(dispute.remedy());
+    reason.remedy.push(dispute_remedy(dispute.dissenter()));
     reason
 }

@@ -61,7 +61,7 @@ impl From<&Finding> for AcceptedFinding {
             subject: finding.subject.clone(),
             severity: finding.severity,
             nodes: finding.nodes.clone(),
-            symptoms: finding.symptoms.clone(),
+            symptoms: finding.shows_at.clone(),
             values: finding.values.clone(),
         }
     }
@@ -74,7 +74,7 @@ impl AcceptedFinding {
             && finding.key() == (self.rule, &self.subject)
             && finding.severity <= self.severity
             && finding.nodes.is_subset(&self.nodes)
-            && finding.symptoms.is_subset(&self.symptoms)
+            && finding.shows_at.is_subset(&self.symptoms)
             && finding.values == self.values
     }
 }

@@ -31,6 +31,7 @@ use rollout::{Rollout, RolloutStep};
 
 pub use crate::answer::OverriddenVerdict;
 pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch};
+pub use health::words::clock;
 
 /// A lease's sequence number within its cluster.
 pub type Number = u64;
@@ -448,15 +449,6 @@ fn format_period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     let day = |at: Timestamp| at.as_second().div_euclid(86_400);
     let end = if day(from) == day(to) { "%R" } else { "%F %R" };
     format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
-}
-
-/// Formats a Unix time in milliseconds as `2026-11-21 14:02 UTC`.
-pub fn clock(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).ok();
-    at.map_or_else(
-        || "an unknown time".to_owned(),
-        |at| at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
-    )
 }
 
 /// All maintenance leases, accepted problems and rollouts of a cluster, built by applying

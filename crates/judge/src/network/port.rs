@@ -4,9 +4,9 @@ use facts::link::{Link, Statistics};
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
-use health::state::port::Signal;
 use health::state::{Health, State};
 use health::topology::{FarEnd, Reporter, SwitchId, SwitchOf, Topology};
+use health::world::port::Signal;
 
 /// A network card, and the other end of its cable.
 #[derive(Debug, Clone, PartialEq, Eq)]

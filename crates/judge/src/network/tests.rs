@@ -1,7 +1,5 @@
 use super::*;
-use crate::finding::{Finding, Severity};
 use crate::network_testing::*;
-use crate::rule;
 use crate::testing::{add_guest, name};
 use facts::ceph::{Ceph, CephNetworks};
 use facts::link::Statistics;
@@ -35,15 +33,11 @@ iface nic2 inet static
 ";
 
 fn overview(fixture: &ClusterFixture) -> Overview {
-    Overview::new(&rule::diagnosed(
-        &fixture.scene(),
-        &rule::findings(&fixture.scene()),
-    ))
+    Overview::new(&fixture.scene())
 }
 
 fn trace(fixture: &ClusterFixture, from: &str, to: Option<&str>) -> Trace {
-    let found = rule::findings(&fixture.scene());
-    Trace::new(&rule::diagnosed(&fixture.scene(), &found), from, to).unwrap()
+    Trace::new(&fixture.scene(), from, to).unwrap()
 }
 
 fn nas() -> Purpose {
@@ -259,34 +253,26 @@ fn unread_vlan_table_is_unknown() {
 }
 
 #[test]
-fn finding_about_one_vlan_leaves_the_others_alone() {
+fn fault_of_one_vlan_leaves_the_others_alone() {
     let mut fixture = trunk(LACP);
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(31)));
-    let node = name("pve-02");
-    let mut found = Finding::new(
-        Severity::Warning,
-        Element::Iface(node.clone(), iface("bond0")),
-        "VLAN 31 is lost",
-    );
-    found = found.affects([&node]);
-    found.rule = rule::network::vlan_missing::RULE;
-    let lost = Element::Vlan(node, iface("bond0"), 31);
-    let suspected = found.clone().with_symptoms([lost.clone()]);
-    let certain = found.impact([lost]);
-    for found in [suspected, certain] {
-        let overview = Overview::new(&rule::diagnosed(&fixture.scene(), &[found]));
-        for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
-            let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
-            assert_eq!(
-                Vec::from_iter(
-                    cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)))
-                ),
-                expected
-            );
+    fixture.edit_all(|node, report| {
+        for neighbour in value(&mut report.lldp) {
+            neighbour.vlans = Vec::from([20, 30, 31, 40].map(vlan));
+            neighbour
+                .vlans
+                .retain(|id| *id != vlan(31) || node.as_str() != "pve-02");
         }
-        let mut storage = network(&overview, &nas()).attachments.values();
-        assert!(storage.all(|attachment| attachment.state <= Some(State::Assumed)));
+    });
+
+    let overview = overview(&fixture);
+    for (tag, expected) in [(31, [0, 1, 0]), (30, [0; 3])] {
+        let cells = guest_vlan(&overview, "vmbr0", Some(tag)).nodes.values();
+        let degraded = cells.map(|(cell, _)| usize::from(cell.state == Some(State::Degraded)));
+        assert_eq!(Vec::from_iter(degraded), expected);
     }
+    let mut storage = network(&overview, &nas()).attachments.values();
+    assert!(storage.all(|attachment| attachment.state <= Some(State::Assumed)));
 }
 
 #[test]
@@ -320,10 +306,7 @@ fn jumbo_frames_lost_at_standby_ports_degrade_only_the_storage() {
     assert_eq!(it.state, Some(Degraded));
     assert_eq!(
         it.problems,
-        [
-            "test packets of 9000 bytes in VLAN 40 are lost at nic1",
-            "switch sw-b drops jumbo frames"
-        ]
+        ["test packets of 9000 bytes in VLAN 40 are lost at nic1"]
     );
     assert_eq!(
         grid_row(&overview(&fixture), "vmbr0", Some(30)),

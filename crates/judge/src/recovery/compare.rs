@@ -10,7 +10,6 @@ use crate::kind::ReasonKind;
 use crate::lease::canary::{Damage, Regression};
 use crate::lease::{CardState, Difference, Inventory, Lease, Leases};
 use crate::request::Action;
-use crate::rule::boot::boot_problems::is_configured;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
 use facts::packages::Packages;
@@ -19,7 +18,9 @@ use facts::text::counted;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::state::{State, knet};
+use health::state::State;
+use health::world::configured::is_used_at_boot;
+use health::world::knet;
 
 /// The maximum number of differences per node. Losses come first.
 const MAX_DIFFERENCES: usize = 30;
@@ -339,7 +340,7 @@ impl<'a> Comparison<'a> {
     fn uses_altname(&self, old: &CardState, new: &CardState) -> bool {
         let resolves = self.node.packages().and_then(Packages::resolves_altnames);
         altname_of(&self.node, &old.name) == Some(&new.name)
-            && (resolves == Some(true) || !is_configured(&self.node, new.name.as_str()))
+            && (resolves == Some(true) || !is_used_at_boot(&self.node, new.name.as_str()))
     }
 
     /// Describes what has changed on the node during its maintenance, losses first.

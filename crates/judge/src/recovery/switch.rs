@@ -2,7 +2,7 @@
 
 use crate::lease::LeasedSwitch;
 use crate::scene::Scene;
-use health::state::port::Signal;
+use health::world::port::Signal;
 
 impl LeasedSwitch {
     /// Finds a switch by name or id. Only switches that a node is plugged into are known.

@@ -3,6 +3,7 @@
 use expect_test::expect;
 
 use super::*;
+use crate::boot_testing::{healthy_kernels, install, kernels, next};
 use crate::gate::tests::ordinary;
 use crate::gate::{
     self, AcceptRequest, Action, Answer, Reason, ReasonKind, Request, RequestOutcome,
@@ -13,7 +14,6 @@ use crate::lease::{LeaseStep, LeaseTransition, Leases};
 use crate::maintenance::LeaseWatch;
 use crate::recovery::{Reboot, missing};
 use crate::rule;
-use crate::rule::boot::boot_problems::testing::{healthy_kernels, install, kernels, next};
 use crate::testing::{ClusterFixture, iface, known, name, value};
 use facts::bond::MiiStatus;
 use facts::boot::RequiredMount;

@@ -3,6 +3,7 @@
 
 mod ceph;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::kind::ReasonKind;
@@ -12,7 +13,6 @@ use facts::power::PowerState;
 use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
 use health::element::Element;
-use health::fault::Fault;
 use health::state::Health;
 use health::topology::Site;
 use health::whatif::{NotKnown, WhatIf};
@@ -50,8 +50,17 @@ impl<'a> Scene<'a> {
         }
     }
 
-    pub fn with_leases(self, leases: Option<&'a Leases>) -> Self {
-        Self { leases, ..self }
+    pub fn with_leases(mut self, leases: Option<&'a Leases>) -> Self {
+        self.leases = leases;
+
+        let mut in_maintenance = BTreeSet::from_iter(self.cluster.nodes.keys().cloned());
+        in_maintenance.retain(|node| self.expects_downtime_of(node));
+        if in_maintenance != self.world().in_maintenance {
+            let mut world = self.world().clone();
+            world.in_maintenance = in_maintenance;
+            self.health = Arc::new(Health::of_world(world));
+        }
+        self
     }
 
     pub fn with_ceph_answers(self, ceph_answers: &'a [CephAnswer]) -> Self {
@@ -59,14 +68,6 @@ impl<'a> Scene<'a> {
             ceph_answers,
             ..self
         }
-    }
-
-    pub(crate) fn with_faults(&self, faults: Vec<Fault>) -> Self {
-        let mut scene = self.clone();
-        if !faults.is_empty() {
-            scene.health = Arc::new(self.health.with_faults(faults));
-        }
-        scene
     }
 
     pub fn health(&self) -> &Arc<Health<'a>> {
@@ -110,10 +111,6 @@ impl<'a> Scene<'a> {
         let (key, now_ms) = ((kind, subject), self.now.unix_ms);
         self.leases
             .is_some_and(|leases| leases.accepted().covering(&key, now_ms).is_some())
-    }
-
-    pub fn thresholds_for(&self, node: &'a NodeName) -> NodeThresholds<'a> {
-        self.thresholds.for_node(node)
     }
 }
 

@@ -33,10 +33,7 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
         entries: diagnosis.entries.iter().map(entry_message).collect(),
         network: Some(v1::GetNetworkResponse::from_model(&diagnosis.network)),
         not_checked: diagnosis.not_checked.clone(),
-        overview: Some(super::overview(&judge::rule::diagnosed(
-            scene,
-            &diagnosis.found,
-        ))),
+        overview: Some(super::overview(scene)),
         pending_reset: super::pending_reset(predictions),
         passed: diagnosis.passed.iter().map(ToString::to_string).collect(),
     }

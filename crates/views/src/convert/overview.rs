@@ -24,7 +24,7 @@ use crate::link_measures;
 /// Describes all nodes and switches.
 pub fn overview(scene: &Scene<'_>) -> v1::Overview {
     let builder = Builder::new(scene);
-    let names = builder.survey.health.node_names();
+    let names = builder.survey.health.world.node_names();
 
     v1::Overview {
         nodes: names

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{HasText, ReasonExt};
+use super::ReasonExt;
 use facts::name::NodeName;
 use facts::name_list::listed;
 use judge::kind::ReasonKind;
-use judge::merge;
+use judge::merge::{self, OtherNodes};
 
-use proto::v1::{Reason, Rollout, RolloutNode, RolloutNodeState};
+use proto::v1::{Reason, Rollout, RolloutNode, RolloutNodeState, subject};
 
 pub trait RolloutNodeExt {
     /// What the node needs or waits for, and what else decides its place in the order.
@@ -67,8 +67,11 @@ impl RolloutExt for Rollout {
         }
 
         let groups = merge::group(obstacles, |(node, first), (other_node, other)| {
-            first.kind == other.kind
-                && merge::is_same_sentence((node, &first.headline), (other_node, &other.headline))
+            let is_each_own = is_about_node(first, node) && is_about_node(other, other_node);
+            node != other_node
+                && (&first.kind, &first.rule, first.answer)
+                    == (&other.kind, &other.rule, other.answer)
+                && (first.subject == other.subject || is_each_own)
         });
         groups
             .iter()
@@ -77,25 +80,26 @@ impl RolloutExt for Rollout {
     }
 }
 
+fn is_about_node(reason: &Reason, node: &NodeName) -> bool {
+    let subject = reason
+        .subject
+        .as_ref()
+        .and_then(|subject| subject.kind.as_ref());
+    matches!(subject, Some(subject::Kind::Node(name)) if name == node.as_str())
+}
+
 /// Returns the nodes that share an obstacle, and one reason for all of them.
 fn shared_obstacle(group: &[(NodeName, &Reason)]) -> Option<(String, Reason)> {
     let (_, first) = group.first()?;
+    let nodes = BTreeSet::from_iter(group.iter().map(|(node, _)| node));
 
-    let mut nodes = BTreeSet::new();
-    let mut texts = Vec::new();
-    let mut remedies = Vec::new();
-    for (node, reason) in group {
-        nodes.insert(node);
-        texts.push((node, reason.text()));
-        remedies.push((node, reason.remedy.as_slice()));
-    }
-
-    let borrowed_texts = Vec::from_iter(texts.iter().map(|(node, text)| (*node, text)));
-    let text = merge::texts(&borrowed_texts);
+    let elsewhere = group
+        .iter()
+        .filter(|(_, reason)| reason.subject != first.subject);
+    let others = OtherNodes::new(elsewhere.map(|(node, _)| node));
     let reason = Reason {
-        headline: text.headline,
-        detail: text.detail,
-        remedy: merge::steps(&remedies),
+        headline: others.after(&first.headline),
+        remedy: others.steps(&first.remedy),
         ..(*first).clone()
     };
     Some((listed(nodes), reason))

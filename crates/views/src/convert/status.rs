@@ -4,9 +4,9 @@ use super::FromModel as _;
 use super::IntoMessage as _;
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use health::element::Element;
-use health::state::votes::PartitionVotes;
 use health::state::{Health, State};
 use health::world::Bond;
+use health::world::votes::PartitionVotes;
 use proto::v1;
 
 use super::saturating_u32;
@@ -73,7 +73,7 @@ fn subsystem_messages(health: &Health<'_>) -> Vec<v1::Subsystem> {
 }
 
 fn link_matrix(health: &Health<'_>) -> v1::LinkMatrix {
-    let nodes = Vec::from_iter(health.node_names());
+    let nodes = Vec::from_iter(health.world.node_names());
 
     let mut links = Vec::new();
     for link in health.knet_networks() {

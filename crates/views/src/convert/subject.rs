@@ -36,7 +36,10 @@ impl FromModel<&Element> for Subject {
             | Element::SwitchLink(..)
             | Element::UnknownSwitches
             | Element::SiteVlan(_) => Kind::Cluster(Absent {}),
-            Element::Node(node) | Element::Clock(node) => Kind::Node(node.to_string()),
+            Element::Node(node)
+            | Element::Clock(node)
+            | Element::NextStart(node)
+            | Element::Replication(node) => Kind::Node(node.to_string()),
             Element::Iface(node, name) => Kind::Interface(NodeInterface {
                 node: node.to_string(),
                 name: name.to_string(),

@@ -258,8 +258,8 @@ fn html(page: &dyn Page) -> String {
 }
 
 /// Collects what status, `network`, `path` and the pages show.
-fn show(fixture: &ClusterFixture, found: &[Finding]) -> Shown {
-    let scene = rule::diagnosed(&fixture.scene(), found);
+fn show(fixture: &ClusterFixture) -> Shown {
+    let scene = fixture.scene();
     let names = Vec::from_iter(fixture.cluster.nodes.keys().map(NodeName::to_string));
     let mut shown = Shown::default();
 
@@ -370,9 +370,9 @@ fn lost_elements(reason: &v1::Reason, found: &[Finding]) -> Vec<Element> {
             && reason.subject == Some((&finding.subject).into_message());
         if is_its_finding {
             // An interface is also named as a symptom if only a part of its traffic is lost.
-            let mut lost = Vec::from_iter(finding.symptoms.iter().cloned());
+            let mut lost = Vec::from_iter(finding.shows_at.iter().cloned());
             lost.retain(|element| !matches!(element, Element::Iface(..)));
-            lost.extend(finding.impact.get(&finding.subject).cloned());
+            lost.extend(finding.effects.get(&finding.subject).cloned());
             return lost;
         }
     }
@@ -410,7 +410,7 @@ fn all_views_agree_on_each_element() {
         let random = &mut fastrand::Rng::with_seed(seed);
         let (fixture, story) = draw(&sites, random);
         let found = rule::findings(&fixture.scene());
-        let mut shown = show(&fixture, &found);
+        let mut shown = show(&fixture);
 
         let target = random.choice(fixture.cluster.nodes.keys()).unwrap();
         let mut problems = verdict_contradictions(&fixture, &found, target, &shown);

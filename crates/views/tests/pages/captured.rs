@@ -43,7 +43,7 @@ fn captured(state: &'static str) -> Sample {
     sample.status.votes = status.votes;
     sample.status.link_matrix = status.link_matrix;
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
-    sample.status.overview = Some(views::convert::overview(&rule::diagnosed(&scene, &found)));
+    sample.status.overview = Some(views::convert::overview(&scene));
     sample.measures = LinkMeasures::of(cluster, now);
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();

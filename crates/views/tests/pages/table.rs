@@ -4,7 +4,6 @@ use expect_test::expect;
 use health::risks::{self, Depth};
 use health::whatif::Hypothesis;
 use judge::forecast::Forecaster;
-use judge::rule;
 use judge::testing::ClusterFixture;
 use views::cluster::Mode;
 use views::convert::{IntoMessage as _, overview};
@@ -33,7 +32,7 @@ fn marks(site: &str, down: &[&str]) -> String {
         .into_message();
 
     let mut sample = sample::healthy("simulated", &sample::numbered(3));
-    sample.status.overview = Some(overview(&rule::diagnosed(&scene, &rule::findings(&scene))));
+    sample.status.overview = Some(overview(&scene));
     let context = PageContext {
         links: &Links::default(),
         now: sample::now(),

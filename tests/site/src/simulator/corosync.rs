@@ -198,7 +198,7 @@ impl Ring {
 }
 
 impl Simulator {
-    pub(super) fn is_quorate(&self, node: Node) -> bool {
+    pub fn is_quorate(&self, node: Node) -> bool {
         let machine = self.machines.get(&node);
         machine.is_some_and(|machine| machine.runs_corosync())
             && self.ring.voter(node).is_some_and(Voter::is_quorate)

@@ -10,6 +10,7 @@ use facts::ovs::{OvsBridge, OvsPort};
 use super::Simulator;
 use super::machine::{Card, Machine};
 use super::network::Network;
+use super::switches::SwitchPort;
 use crate::description::{Guest, Node, Port};
 
 /// A frame's VLAN tag. In a bridge or a switch it is the frame's VLAN, and `None` the default one.
@@ -34,15 +35,81 @@ pub(super) enum Hop<'a> {
     Switch(&'a str, Tag),
 }
 
-/// The stations that receive a frame, each with the largest packet that gets there.
-pub(super) type Receivers = BTreeMap<Station, u32>;
+/// What gets through on a way.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Passage {
+    /// The largest packet.
+    pub(super) bytes: u32,
+    /// The share of the packets, up to 1.
+    pub(super) share: f64,
+}
+
+/// The frames that a cable, a port or a switch drops.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Filter {
+    pub(super) loss_percent: u32,
+    pub(super) max_bytes: u32,
+}
+
+impl Filter {
+    pub(super) const OPEN: Self = Self {
+        loss_percent: 0,
+        max_bytes: u32::MAX,
+    };
+
+    pub(super) fn is_mute(self) -> bool {
+        self.loss_percent >= 100
+    }
+}
+
+impl Passage {
+    pub(super) const FREE: Self = Self {
+        bytes: u32::MAX,
+        share: 1.0,
+    };
+
+    pub(super) fn at_most(self, bytes: u32) -> Self {
+        let bytes = self.bytes.min(bytes);
+        Self { bytes, ..self }
+    }
+
+    /// Returns what is left after another way.
+    pub(super) fn then(self, next: Self) -> Self {
+        Self {
+            bytes: self.bytes.min(next.bytes),
+            share: self.share * next.share,
+        }
+    }
+
+    /// Returns what is left if a small answer has to come back.
+    pub(super) fn answered(self, back: Self) -> Self {
+        let share = self.share * back.share;
+        Self { share, ..self }
+    }
+
+    /// Returns what is left after a filter, unless that is nothing.
+    pub(super) fn through(self, filter: Filter) -> Option<Self> {
+        let passes = Self {
+            bytes: filter.max_bytes,
+            share: 1.0 - f64::from(filter.loss_percent) / 100.0,
+        };
+        (!filter.is_mute()).then(|| self.then(passes))
+    }
+
+    pub(super) fn is_worse_than(self, other: Self) -> bool {
+        self.bytes < other.bytes || self.share < other.share
+    }
+}
+
+/// The stations that receive a frame, each with what gets there.
+pub(super) type Receivers = BTreeMap<Station, Passage>;
 
 struct Flood<'a> {
     simulator: &'a Simulator,
     /// Selects the port of a bond that spreads its traffic.
     flow: usize,
     visited: BTreeSet<Hop<'a>>,
-    queue: VecDeque<(Hop<'a>, u32)>,
+    queue: VecDeque<(Hop<'a>, Passage)>,
     receivers: Receivers,
 }
 
@@ -55,13 +122,13 @@ impl Simulator {
             queue: VecDeque::new(),
             receivers: Receivers::new(),
         };
-        flood.pass(start, u32::MAX);
+        flood.pass(start, Passage::FREE);
 
-        while let Some((hop, bytes)) = flood.queue.pop_front() {
+        while let Some((hop, passage)) = flood.queue.pop_front() {
             match hop {
-                Hop::Down(node, name, tag) => flood.down(node, name, tag, bytes),
-                Hop::Up(node, name, tag) => flood.up(node, name, tag, bytes),
-                Hop::Switch(name, vlan) => flood.switch(name, vlan, bytes),
+                Hop::Down(node, name, tag) => flood.down(node, name, tag, passage),
+                Hop::Up(node, name, tag) => flood.up(node, name, tag, passage),
+                Hop::Switch(name, vlan) => flood.switch(name, vlan, passage),
             };
         }
         flood.receivers
@@ -78,9 +145,9 @@ impl Simulator {
 
 // The steps return `None` where the frame is dropped.
 impl<'a> Flood<'a> {
-    fn pass(&mut self, hop: Hop<'a>, bytes: u32) {
+    fn pass(&mut self, hop: Hop<'a>, passage: Passage) {
         if self.visited.insert(hop) {
-            self.queue.push_back((hop, bytes));
+            self.queue.push_back((hop, passage));
         }
     }
 
@@ -100,41 +167,41 @@ impl<'a> Flood<'a> {
         Some(vec![*ports.get(index)?])
     }
 
-    fn down(&mut self, node: Node, name: &'a str, tag: Tag, bytes: u32) -> Option<()> {
+    fn down(&mut self, node: Node, name: &'a str, tag: Tag, passage: Passage) -> Option<()> {
         let machine = self.machine(node)?;
         let link = machine.network.link(name)?;
-        let bytes = bytes.min(link.mtu_bytes?);
+        let passage = passage.at_most(link.mtu_bytes?);
 
         if let Some(card) = machine.card_named(name) {
-            self.transmit(card, tag, bytes)?;
+            self.transmit(card, tag, passage)?;
         } else if let Some(bond) = machine.network.bond(name) {
             for port in self.ports_of_flow(machine, bond)? {
-                self.pass(Hop::Down(node, port, tag), bytes);
+                self.pass(Hop::Down(node, port, tag), passage);
             }
         } else if let Some(bridge) = machine.network.bridge(name) {
             let vlan = admit(bridge, bridge.vlans.as_deref(), tag)?;
-            self.bridge(node, bridge, name, vlan, bytes);
+            self.bridge(node, bridge, name, vlan, passage);
         } else if let (Some(parent), Some(vlan)) = (&link.link, link.vlan) {
-            self.pass(Hop::Down(node, parent.as_str(), Some(vlan.get())), bytes);
+            self.pass(Hop::Down(node, parent.as_str(), Some(vlan.get())), passage);
         } else {
-            self.open_vswitch(node, machine, name, tag, bytes)?;
+            self.open_vswitch(node, machine, name, tag, passage)?;
         }
         Some(())
     }
 
-    fn up(&mut self, node: Node, name: &'a str, tag: Tag, bytes: u32) -> Option<()> {
+    fn up(&mut self, node: Node, name: &'a str, tag: Tag, passage: Passage) -> Option<()> {
         let machine = self.machine(node)?;
         let link = machine.network.link(name)?;
         let is_card = machine.card_named(name).is_some();
         // Only the hardware refuses a frame for its size.
-        let bytes = match is_card {
-            true => bytes.min(link.mtu_bytes?),
-            false => bytes,
+        let passage = match is_card {
+            true => passage.at_most(link.mtu_bytes?),
+            false => passage,
         };
 
         // A VLAN interface takes its frames before a bridge sees them.
         if let Some(upper) = vlan_interface(&machine.network, name, tag) {
-            self.pass(Hop::Up(node, upper, None), bytes);
+            self.pass(Hop::Up(node, upper, None), passage);
             return Some(());
         }
 
@@ -142,87 +209,100 @@ impl<'a> Flood<'a> {
             // A spare card has no address, so no neighbour sends the node's packets to it.
             let card = self.simulator.site.cards.get(name);
             if tag.is_none() && !card.is_some_and(|card| card.spare) {
-                self.receivers.entry(Station::Node(node)).or_insert(bytes);
+                self.receivers.entry(Station::Node(node)).or_insert(passage);
             }
             return Some(());
         };
         if let Some(bond) = machine.network.bond(master) {
             if self.ports_of_flow(machine, bond)?.contains(&name) {
-                self.pass(Hop::Up(node, master, tag), bytes);
+                self.pass(Hop::Up(node, master, tag), passage);
             }
         } else if let Some(bridge) = machine.network.bridge(master) {
             let port = bridge.ports.iter().find(|port| port.name == link.name)?;
             let vlan = admit(bridge, port.vlans.as_deref(), tag)?;
-            self.bridge(node, bridge, name, vlan, bytes);
+            self.bridge(node, bridge, name, vlan, passage);
         } else {
-            self.open_vswitch(node, machine, name, tag, bytes)?;
+            self.open_vswitch(node, machine, name, tag, passage)?;
         }
         Some(())
     }
 
-    fn transmit(&mut self, card: &'a Card, tag: Tag, bytes: u32) -> Option<()> {
+    fn transmit(&mut self, card: &'a Card, tag: Tag, passage: Passage) -> Option<()> {
         if !card.has_carrier || card.is_hung {
             return None;
         }
+        let passage = passage.through(card.cable)?;
         let Some((port, _)) = self.simulator.fabric.far_end(card) else {
             let peer = self.simulator.site.peer_of(&card.plugged_into)?;
-            return self.receive(&peer, tag, bytes);
+            return self.receive(&peer, tag, passage);
         };
 
         let is_allowed = tag.is_none_or(|tag| port.vlans.contains(&tag));
         if port.receives && is_allowed {
             let hop = Hop::Switch(&port.switch, tag.or(port.access));
-            self.pass(hop, bytes.min(port.max_bytes));
+            self.pass(hop, passage.at_most(port.max_bytes));
         }
         Some(())
     }
 
-    fn receive(&mut self, port: &Port, tag: Tag, bytes: u32) -> Option<()> {
+    fn receive(&mut self, port: &Port, tag: Tag, passage: Passage) -> Option<()> {
         let card = self.machine(port.node)?.cards.get(&port.card)?;
         if card.has_carrier {
-            self.pass(Hop::Up(port.node, &card.name, tag), bytes);
+            self.pass(Hop::Up(port.node, &card.name, tag), passage);
         }
         Some(())
     }
 
-    fn switch(&mut self, name: &'a str, vlan: Tag, bytes: u32) -> Option<()> {
+    /// Sends a frame out of a switch port.
+    fn deliver(&mut self, port: &SwitchPort, tag: Tag, passage: Passage) -> Option<()> {
+        let card = self.machine(port.card.node)?.cards.get(&port.card.card)?;
+        let passage = passage.through(port.egress)?.through(card.cable)?;
+        self.receive(&port.card, tag, passage)
+    }
+
+    fn switch(&mut self, name: &'a str, vlan: Tag, passage: Passage) -> Option<()> {
         let simulator = self.simulator;
         if !simulator.fabric.works(name) {
             return None;
         }
 
+        let passage = passage.through(simulator.fabric.switches.get(name)?.filter)?;
         for port in simulator.fabric.ports.values() {
             if port.switch != name || !port.sends {
                 continue;
             }
-            let bytes = bytes.min(port.max_bytes);
+            let passage = passage.at_most(port.max_bytes);
             if vlan == port.access {
-                self.receive(&port.card, None, bytes);
+                self.deliver(port, None, passage);
             } else if vlan.is_some_and(|vlan| port.vlans.contains(&vlan)) {
-                self.receive(&port.card, vlan, bytes);
+                self.deliver(port, vlan, passage);
             }
         }
-        for (one, other) in &simulator.fabric.links {
+        for ((one, other), cable) in &simulator.fabric.links {
+            let Some(passage) = passage.through(*cable) else {
+                continue;
+            };
             if one == name {
-                self.pass(Hop::Switch(other, vlan), bytes);
+                self.pass(Hop::Switch(other, vlan), passage);
             } else if other == name {
-                self.pass(Hop::Switch(one, vlan), bytes);
+                self.pass(Hop::Switch(one, vlan), passage);
             }
         }
         for (host, description) in &simulator.site.hosts {
             let mut addresses = description.addresses.iter();
             if addresses.any(|(own, _)| *own == vlan.unwrap_or_default())
                 && simulator.switch_of_host(host) == Some(name)
+                && let Some(passage) = passage.through(simulator.fabric.cable_of_host(host))
             {
                 let station = Station::Host(host.clone(), vlan);
-                self.receivers.entry(station).or_insert(bytes);
+                self.receivers.entry(station).or_insert(passage);
             }
         }
         Some(())
     }
 
     /// Forwards a frame that has entered a Linux bridge through the interface `from`.
-    fn bridge(&mut self, node: Node, bridge: &'a Bridge, from: &str, vlan: Tag, bytes: u32) {
+    fn bridge(&mut self, node: Node, bridge: &'a Bridge, from: &str, vlan: Tag, passage: Passage) {
         let Some(name) = &bridge.name else {
             return;
         };
@@ -232,13 +312,13 @@ impl<'a> Flood<'a> {
             .filter(|port| port.name.as_str() != from)
         {
             if let Some(tag) = release(bridge, port.vlans.as_deref(), vlan) {
-                self.pass(Hop::Down(node, port.name.as_str(), tag), bytes);
+                self.pass(Hop::Down(node, port.name.as_str(), tag), passage);
             }
         }
         if let Some(tag) = release(bridge, bridge.vlans.as_deref(), vlan) {
-            self.pass(Hop::Up(node, name.as_str(), tag), bytes);
+            self.pass(Hop::Up(node, name.as_str(), tag), passage);
         }
-        self.deliver_to_guests(node, name.as_str(), vlan, bytes);
+        self.deliver_to_guests(node, name.as_str(), vlan, passage);
     }
 
     /// Forwards a frame that the interface `from` has given to Open vSwitch.
@@ -248,7 +328,7 @@ impl<'a> Flood<'a> {
         machine: &'a Machine,
         from: &str,
         tag: Tag,
-        bytes: u32,
+        passage: Passage,
     ) -> Option<()> {
         let (bridge, entry) = ovs_port(machine, from)?;
         let vlan = tag.or(entry.tag);
@@ -265,19 +345,19 @@ impl<'a> Flood<'a> {
                 continue;
             };
             match machine.card_named(name) {
-                Some(_) => self.pass(Hop::Down(node, name, tag), bytes),
-                None => self.pass(Hop::Up(node, name, tag), bytes),
+                Some(_) => self.pass(Hop::Down(node, name, tag), passage),
+                None => self.pass(Hop::Up(node, name, tag), passage),
             }
         }
-        self.deliver_to_guests(node, bridge.name.as_deref()?, vlan, bytes);
+        self.deliver_to_guests(node, bridge.name.as_deref()?, vlan, passage);
         Some(())
     }
 
-    fn deliver_to_guests(&mut self, node: Node, bridge: &str, vlan: Tag, bytes: u32) {
+    fn deliver_to_guests(&mut self, node: Node, bridge: &str, vlan: Tag, passage: Passage) {
         for guest in self.simulator.ha.guests_on(node) {
             if guest.is_running && is_plugged_into(guest, bridge, vlan) {
                 let station = Station::Guest(guest.id);
-                self.receivers.entry(station).or_insert(bytes);
+                self.receivers.entry(station).or_insert(passage);
             }
         }
     }

@@ -7,6 +7,7 @@ use facts::journal::JournalEvent;
 use facts::proof::ProofMemory;
 
 use super::clock::{Clock, Delayed};
+use super::frames::Filter;
 use super::learning::Learnt;
 use super::network::Network;
 use crate::description::{Node, Port, Site};
@@ -79,6 +80,7 @@ pub(super) struct Card {
     /// The key of the switch port at the other end.
     pub(super) plugged_into: Port,
     pub(super) has_cable: bool,
+    pub(super) cable: Filter,
     /// When the cable is pulled or plugged in again, the latest first.
     pub(super) flaps_at_ms: Vec<u64>,
     /// Whether the card has a link but sends nothing.
@@ -90,6 +92,8 @@ pub(super) struct Card {
     pub(super) has_partner: Delayed<bool>,
     pub(super) is_churned: Delayed<bool>,
     pub(super) hears_lldp: Delayed<bool>,
+    /// Whether a routing daemon has noticed that the cable to the next node is mute.
+    pub(super) misses_hellos: Delayed<bool>,
 }
 
 impl Machine {
@@ -106,6 +110,7 @@ impl Machine {
                 mac: format!("3c:ec:ef:00:{:02x}:{number:02x}", node.0),
                 mbps: card.mbps.unwrap_or(10_000),
                 has_cable: true,
+                cable: Filter::OPEN,
                 flaps_at_ms: Vec::new(),
                 is_hung: false,
                 is_left_out: false,
@@ -114,6 +119,7 @@ impl Machine {
                 has_partner: Delayed::new(site.has_lacp(&port)),
                 is_churned: Delayed::new(!site.has_lacp(&port)),
                 hears_lldp: Delayed::new(true),
+                misses_hellos: Delayed::new(false),
                 plugged_into: port,
             };
             cards.insert(name.clone(), card);

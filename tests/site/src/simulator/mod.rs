@@ -1,12 +1,13 @@
 //! Simulates a site in virtual time, and gives the reports of its agents.
 //!
 //! The simulator knows nothing of rules or predictions. It floods frames through cables, switches,
-//! bonds and bridges, and everything else follows from which packets arrive. It shares three things
-//! with the product: the parsers, the effect of an interfaces file (`facts::planned`), and the
-//! counting of votes (the `quorum` crate).
+//! bonds and bridges, and everything else follows from which packets arrive. It shares four things
+//! with the product: the parsers, the effect of an interfaces file (`facts::planned`), the choice of
+//! the bridges that an agent tests, and the counting of votes (the `quorum` crate).
 
 mod clock;
 mod corosync;
+mod defects;
 mod frames;
 mod ha;
 mod inject;
@@ -14,6 +15,7 @@ mod learning;
 mod machine;
 mod network;
 mod paths;
+mod probes;
 mod report;
 mod script;
 mod switches;
@@ -29,10 +31,12 @@ use self::corosync::Ring;
 use self::ha::Ha;
 use self::machine::Machine;
 use self::paths::Paths;
+use self::probes::Probes;
 use self::report::ClusterFiles;
 use self::switches::Fabric;
 use crate::description::{Node, Site};
 
+pub use self::defects::{Defect, Need, Part};
 pub use self::inject::NotSimulated;
 pub use self::script::parse_duration;
 pub use self::switches::MLAG_SYSTEM;
@@ -46,6 +50,8 @@ pub struct Simulator {
     machines: BTreeMap<Node, Machine>,
     stopped_hosts: BTreeSet<String>,
     paths: Paths,
+    /// `None` unless the agents count single packets.
+    probes: Option<Probes>,
     ring: Ring,
     /// Whether corosync is stuck in forming a membership. Nobody can write to `/etc/pve` then.
     is_stalled: bool,
@@ -81,6 +87,7 @@ impl Simulator {
             machines,
             stopped_hosts: BTreeSet::new(),
             paths: Paths::default(),
+            probes: None,
             ring: Ring::new(&site, &files.corosync_conf)?,
             is_stalled: false,
             ha: Ha::new(&site),
@@ -116,13 +123,17 @@ impl Simulator {
 
     /// Returns the next moment at which something happens by itself, or `u64::MAX`.
     pub fn next_change_ms(&self) -> u64 {
-        self.clock.next_ms
+        let probes_ms = self.probes.as_ref().map_or(u64::MAX, Probes::next_ms);
+        self.clock.next_ms.min(probes_ms)
     }
 
     pub fn advance_to(&mut self, end_ms: u64) -> Result<()> {
-        while self.clock.next_ms <= end_ms {
-            self.clock.now_ms = self.clock.next_ms;
-            self.settle()?;
+        while self.next_change_ms() <= end_ms {
+            self.clock.now_ms = self.next_change_ms();
+            if self.clock.now_ms == self.clock.next_ms {
+                self.settle()?;
+            }
+            self.run_probes();
         }
         self.clock.now_ms = self.clock.now_ms.max(end_ms);
         Ok(())

@@ -128,6 +128,26 @@ impl Network {
         best.next_hops.first()
     }
 
+    /// Returns the MTU of the interface through which the node sends to an address.
+    pub(super) fn mtu_towards(&self, address: IpAddr) -> u32 {
+        let hop = self.next_hop(address);
+        let link = hop.and_then(|hop| self.link(hop.interface.as_str()));
+        link.and_then(|link| link.mtu_bytes).unwrap_or(1_500)
+    }
+
+    /// Returns the far ends of all tunnels.
+    pub(super) fn tunnel_ends(&self) -> impl Iterator<Item = IpAddr> {
+        let stanzas = self.applied.interfaces.iter();
+        let ends = stanzas.flat_map(|stanza| &stanza.tunnel_peers);
+        ends.chain(&self.evpn_peers).copied()
+    }
+
+    /// Whether a bond sends the packets of one connection over all its ports.
+    pub(super) fn alternates_ports(&self) -> bool {
+        let mut bonds = self.state.bonds.iter();
+        bonds.any(|bond| bond.mode == Some(BondMode::BalanceRr))
+    }
+
     pub(super) fn is_router(&self) -> bool {
         self.fabric_address.is_some()
     }
@@ -237,7 +257,8 @@ impl Simulator {
                     node,
                     card: name.clone(),
                 };
-                let Some(peer) = self.site.peer_of(&port).filter(|_| card.has_carrier) else {
+                let is_adjacent = card.has_carrier && !card.misses_hellos.value;
+                let Some(peer) = self.site.peer_of(&port).filter(|_| is_adjacent) else {
                     continue;
                 };
                 let router = self.machine(peer.node)?;

@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use facts::link::Link;
+
 use super::Simulator;
 use super::clock::{Clock, Delayed};
-use super::frames::{self, Hop, Receivers, Station, Tag};
+use super::frames::{self, Hop, Passage, Receivers, Station, Tag};
 use super::learning::Senders;
 use super::machine::Machine;
 use crate::description::{Node, without_prefix};
@@ -17,6 +19,11 @@ const NOTICES_RETURN_MS: u64 = 5_000;
 const FLOWS: usize = 2;
 /// The packets' time to live.
 const MAX_ROUTERS: usize = 8;
+/// The bytes that a tunnel adds to a packet.
+const VXLAN_BYTES: u32 = 50;
+
+/// What gets an answer on each of the ways that the packets between two addresses take in turn.
+pub(super) type Flows = [Option<Passage>; FLOWS];
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Paths {
@@ -27,10 +34,12 @@ pub(super) struct Paths {
     paths: BTreeMap<(Node, IpAddr), Path>,
 }
 
-/// The largest packet to which a node gets an answer, or 0.
 #[derive(Debug, Clone)]
 struct Path {
+    /// The largest packet to which a node gets an answer, or 0.
     bytes: u32,
+    /// The share of the packets that get one.
+    share: f64,
     noticed_bytes: Delayed<u32>,
 }
 
@@ -38,6 +47,11 @@ impl Paths {
     pub(super) fn bytes(&self, node: Node, address: IpAddr) -> u32 {
         let path = self.paths.get(&(node, address));
         path.map_or(0, |path| path.bytes)
+    }
+
+    pub(super) fn share(&self, node: Node, address: IpAddr) -> f64 {
+        let path = self.paths.get(&(node, address));
+        path.map_or(0.0, |path| path.share)
     }
 
     pub(super) fn passes(&self, node: Node, address: IpAddr) -> bool {
@@ -61,7 +75,7 @@ impl Paths {
 }
 
 /// Sends packets through the site as it is now. It floods each frame only once.
-struct Router<'a> {
+pub(super) struct Router<'a> {
     simulator: &'a Simulator,
     floods: BTreeMap<(Hop<'a>, usize), Receivers>,
 }
@@ -69,17 +83,16 @@ struct Router<'a> {
 impl Simulator {
     pub(super) fn find_paths(&mut self) {
         self.paths.owners = self.owners();
-        let mut router = Router {
-            simulator: self,
-            floods: BTreeMap::new(),
-        };
+        if let Some(probes) = &mut self.probes {
+            probes.flows.clear();
+        }
+        let mut router = Router::new(self);
 
         let mut found = Vec::new();
         let mut senders = BTreeMap::new();
         for node in self.site.nodes() {
             for address in self.paths.owners.keys() {
-                let bytes = router.round_trip(node, *address).unwrap_or_default();
-                found.push(((node, *address), bytes));
+                found.push(((node, *address), router.round_trip(node, *address, 0)));
             }
             senders.insert(node, router.senders(node));
         }
@@ -94,14 +107,17 @@ impl Simulator {
             machine.learnt.hear(heard, has_link, &self.clock);
         }
         for path in self.paths.paths.values_mut() {
-            path.bytes = 0;
+            (path.bytes, path.share) = (0, 0.0);
         }
-        for (key, bytes) in found {
+        for (key, passage) in found {
+            let (bytes, share) = passage.map_or((0, 0.0), |passage| (passage.bytes, passage.share));
             let worked_before = Path {
                 bytes,
+                share,
                 noticed_bytes: Delayed::new(if bytes > 0 { bytes } else { u32::MAX }),
             };
-            self.paths.paths.entry(key).or_insert(worked_before).bytes = bytes;
+            let path = self.paths.paths.entry(key).or_insert(worked_before);
+            (path.bytes, path.share) = (bytes, share);
         }
     }
 
@@ -130,45 +146,110 @@ impl Simulator {
 }
 
 impl<'a> Router<'a> {
+    pub(super) fn new(simulator: &'a Simulator) -> Self {
+        Self {
+            simulator,
+            floods: BTreeMap::new(),
+        }
+    }
+
     fn flood(&mut self, start: Hop<'a>, flow: usize) -> &Receivers {
         let (simulator, flow) = (self.simulator, flow % FLOWS);
         let receivers = self.floods.entry((start, flow));
         receivers.or_insert_with(|| simulator.flood(start, flow))
     }
 
-    /// Returns the largest packet from `node` to `address` that gets a small answer.
-    fn round_trip(&mut self, node: Node, address: IpAddr) -> Option<u32> {
+    /// Bonds hash the hardware addresses, so all packets take the same way. Only balance-rr uses
+    /// its ports in turn.
+    pub(super) fn flows(&mut self, node: Node, address: IpAddr) -> Flows {
+        let machine = self.simulator.machines.get(&node);
+        let alternates = machine.is_some_and(|machine| machine.network.alternates_ports());
+        std::array::from_fn(|turn| {
+            self.round_trip(node, address, if alternates { turn } else { 0 })
+        })
+    }
+
+    /// Returns what gets a small answer, of the packets from `node` to `address`. Each `turn` takes
+    /// the next port of a bond.
+    fn round_trip(&mut self, node: Node, address: IpAddr, turn: usize) -> Option<Passage> {
         let simulator = self.simulator;
         let own = Station::Node(node);
         let owner = simulator.paths.owners.get(&address)?;
         if *owner == own {
-            return simulator.has_power(node).then_some(u32::MAX);
+            return simulator.has_power(node).then_some(Passage::FREE);
         }
         let flow = match owner {
-            Station::Node(peer) => node.0 + peer.0,
-            Station::Host(..) | Station::Guest(_) => node.0,
+            Station::Node(peer) => turn + node.0 + peer.0,
+            Station::Host(..) | Station::Guest(_) => turn + node.0,
         };
 
-        let (bytes, last) = self.send(node, address, flow)?;
-        match last {
+        let (there, last) = self.send(node, address, flow)?;
+        let back = match last {
             Station::Node(peer) => {
-                self.send(*peer, simulator.source_address(node, address)?, flow)?;
+                self.send(*peer, simulator.source_address(node, address)?, flow)?
+                    .0
             }
-            Station::Host(name, vlan) => {
-                let switch = simulator.switch_of_host(name)?;
-                self.flood(Hop::Switch(switch, *vlan), flow).get(&own)?;
-            }
+            Station::Host(name, vlan) => self.send_from_host(name, *vlan, &own, flow)?,
             // A guest answers the way that the packet came.
-            Station::Guest(_) => {}
-        }
-        Some(bytes)
+            Station::Guest(_) => there,
+        };
+        Some(there.answered(back))
     }
 
-    /// Returns the largest packet that arrives, and the last station on the way that is simulated.
-    fn send(&mut self, mut node: Node, to: IpAddr, flow: usize) -> Option<(u32, &'a Station)> {
+    fn send_from_host(
+        &mut self,
+        name: &str,
+        vlan: Tag,
+        to: &Station,
+        flow: usize,
+    ) -> Option<Passage> {
+        let simulator = self.simulator;
+        let switch = simulator.switch_of_host(name)?;
+        let passage = self.flood(Hop::Switch(switch, vlan), flow).get(to)?;
+        passage.through(simulator.fabric.cable_of_host(name))
+    }
+
+    /// Returns what arrives at a station from the host that has this address.
+    pub(super) fn arrival(&mut self, from: IpAddr, to: &Station, flow: usize) -> Option<Passage> {
+        let Station::Host(name, vlan) = self.simulator.paths.owners.get(&from)? else {
+            return None;
+        };
+        self.send_from_host(name, *vlan, to, flow)
+    }
+
+    /// Returns what gets a small answer between the bridges of this name on two nodes.
+    pub(super) fn across_bridge(&mut self, node: Node, peer: Node, name: &str) -> Option<Passage> {
+        let simulator = self.simulator;
+        let network = &simulator.machines.get(&node)?.network;
+        let bridge = network.bridge(name)?;
+
+        let mut ports = bridge
+            .ports
+            .iter()
+            .filter_map(|port| network.link(port.name.as_str()));
+        if ports.any(Link::is_tunnel) {
+            let owners = &simulator.paths.owners;
+            let mut ends = network.tunnel_ends();
+            let end = ends.find(|end| owners.get(end) == Some(&Station::Node(peer)))?;
+            let underlay = self.round_trip(node, end, 0)?;
+            return Some(underlay.at_most(underlay.bytes.saturating_sub(VXLAN_BYTES)));
+        }
+
+        let (name, flow) = (bridge.name.as_ref()?.as_str(), node.0 + peer.0);
+        let there = *self
+            .flood(Hop::Down(node, name, None), flow)
+            .get(&Station::Node(peer))?;
+        let back = *self
+            .flood(Hop::Down(peer, name, None), flow)
+            .get(&Station::Node(node))?;
+        Some(there.answered(back))
+    }
+
+    /// Returns what arrives, and the last station on the way that is simulated.
+    fn send(&mut self, mut node: Node, to: IpAddr, flow: usize) -> Option<(Passage, &'a Station)> {
         let simulator = self.simulator;
         let owner = simulator.paths.owners.get(&to)?;
-        let mut bytes = u32::MAX;
+        let mut passage = Passage::FREE;
         for _ in 0..MAX_ROUTERS {
             let hop = simulator.machines.get(&node)?.network.next_hop(to)?;
             let neighbour = hop.gateway.unwrap_or(to);
@@ -178,9 +259,9 @@ impl<'a> Router<'a> {
 
             let next = simulator.paths.owners.get(&neighbour)?;
             let receivers = self.flood(Hop::Down(node, hop.interface.as_str(), None), flow);
-            bytes = bytes.min(*receivers.get(next)?);
+            passage = passage.then(*receivers.get(next)?);
             match (next, owner) {
-                _ if next == owner => return Some((bytes, next)),
+                _ if next == owner => return Some((passage, next)),
                 (Station::Node(router), _)
                     if simulator.machines.get(router)?.network.is_router() =>
                 {
@@ -188,7 +269,7 @@ impl<'a> Router<'a> {
                 }
                 // A gateway reaches every machine outside the cluster that runs.
                 (Station::Host(..) | Station::Guest(_), Station::Host(name, _)) => {
-                    return simulator.switch_of_host(name).map(|_| (bytes, next));
+                    return simulator.switch_of_host(name).map(|_| (passage, next));
                 }
                 _ => return None,
             }
@@ -246,7 +327,7 @@ impl<'a> Router<'a> {
         let reached = ends
             .iter()
             .chain(&network.evpn_peers)
-            .filter(|end| self.round_trip(node, **end).is_some());
+            .filter(|end| self.round_trip(node, **end, 0).is_some());
         u32::try_from(reached.count())
             .ok()
             .filter(|count| *count > 0)

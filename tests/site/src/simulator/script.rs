@@ -2,6 +2,8 @@
 //!
 //! `nodes` is `pve-03`, `pve-03,pve-05`, `pve-05..pve-08` or `all`. `ports` is such a list followed by
 //! an interface, as in `all/eno1`. A duration is `90s`, `5m` or `2h`.
+//!
+//! `defects.rs` adds the events of the form `cable pve-03/eno1 loses 5 %`.
 
 use std::net::IpAddr;
 
@@ -48,6 +50,10 @@ impl Simulator {
     }
 
     fn play_words(&mut self, words: &[&str]) -> Result<()> {
+        if self.play_defect(words)? {
+            return Ok(());
+        }
+
         match *words {
             ["switch", name, ref event @ ..] => self.play_on_switch(name, event)?,
             ["frames", "over", bytes, "dropped", "by", switch] => {
@@ -290,7 +296,7 @@ impl Simulator {
         node.with_context(|| format!("the site has no node {name:?}"))
     }
 
-    fn parse_ports(&self, word: &str) -> Result<Vec<Port>> {
+    pub(super) fn parse_ports(&self, word: &str) -> Result<Vec<Port>> {
         let parts = word.split_once('/');
         let (nodes, card) = parts.with_context(|| format!("{word:?} is no port: NODE/CARD"))?;
         let nodes = self.parse_nodes(nodes)?.into_iter();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Simulator;
 use super::clock::{Clock, Delayed};
+use super::frames::Filter;
 use super::machine::Card;
 use crate::description::{Port, Site};
 
@@ -18,6 +19,8 @@ const LACP_AGREES_MS: u64 = 2_000;
 const CHURNED_MS: u64 = 60_000;
 /// An LLDP neighbour expires two minutes after its last frame.
 const LLDP_EXPIRES_MS: u64 = 120_000;
+/// The time in which OpenFabric gives up a silent neighbour, and finds it again.
+const HELLOS_MS: u64 = 5_000;
 
 #[derive(Debug, Clone)]
 pub(super) struct Fabric {
@@ -25,7 +28,9 @@ pub(super) struct Fabric {
     /// Each switch port is named after the card that the description plugs into it.
     pub(super) ports: BTreeMap<Port, SwitchPort>,
     /// The cables between two switches.
-    pub(super) links: BTreeSet<(String, String)>,
+    pub(super) links: BTreeMap<(String, String), Filter>,
+    /// The cables of the hosts that have had a defect.
+    pub(super) host_cables: BTreeMap<String, Filter>,
 }
 
 #[derive(Debug, Clone)]
@@ -33,6 +38,7 @@ pub(super) struct Switch {
     pub(super) has_power: bool,
     /// Whether it keeps its links up and passes nothing.
     pub(super) hangs: bool,
+    pub(super) filter: Filter,
     pub(super) starts_at_ms: Option<u64>,
     pub(super) chassis: String,
 }
@@ -51,6 +57,10 @@ pub(super) struct SwitchPort {
     pub(super) receives: bool,
     pub(super) sends: bool,
     pub(super) max_bytes: u32,
+    /// Whether it gives no link.
+    pub(super) is_dead: bool,
+    /// What it drops of the frames to its card.
+    pub(super) egress: Filter,
 }
 
 impl Switch {
@@ -71,6 +81,7 @@ impl Fabric {
             let switch = Switch {
                 has_power: true,
                 hangs: false,
+                filter: Filter::OPEN,
                 starts_at_ms: None,
                 chassis: format!("00:1c:73:aa:01:{number:02x}"),
             };
@@ -92,6 +103,8 @@ impl Fabric {
                     receives: true,
                     sends: true,
                     max_bytes: u32::MAX,
+                    is_dead: false,
+                    egress: Filter::OPEN,
                 };
                 ports.insert(port, far_end);
             }
@@ -107,8 +120,13 @@ impl Fabric {
         Self {
             switches,
             ports,
-            links,
+            links: links.into_iter().map(|link| (link, Filter::OPEN)).collect(),
+            host_cables: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn cable_of_host(&self, name: &str) -> Filter {
+        self.host_cables.get(name).copied().unwrap_or(Filter::OPEN)
     }
 
     pub(super) fn works(&self, switch: &str) -> bool {
@@ -135,6 +153,11 @@ impl Fabric {
 }
 
 impl Simulator {
+    /// Returns the id that a switch announces with LLDP.
+    pub fn chassis_of(&self, switch: &str) -> Option<&str> {
+        Some(&self.fabric.switches.get(switch)?.chassis)
+    }
+
     /// Updates each card's carrier, and what it hears of LACP and LLDP.
     pub(super) fn update_cards(&mut self) {
         let ports = Vec::from_iter(self.site.ports().map(|(port, _)| port));
@@ -158,8 +181,8 @@ impl Simulator {
         let Some(card) = self.powered_card(port).filter(|card| card.has_cable) else {
             return false;
         };
-        if let Some((_, switch)) = self.fabric.far_end(card) {
-            return switch.has_power;
+        if let Some((far_end, switch)) = self.fabric.far_end(card) {
+            return switch.has_power && !far_end.is_dead;
         }
         let peer = self.site.peer_of(port);
         let peer = peer.and_then(|peer| self.powered_card(&peer));
@@ -191,12 +214,13 @@ impl Card {
         true
     }
 
-    /// Returns whether the card has won or lost its LACP partner.
+    /// Returns whether the card has won or lost its LACP partner, or its neighbour in a mesh.
     fn listen(&mut self, fabric: &Fabric, lacp_timeout_ms: u64, clock: &mut Clock) -> bool {
         let Some((port, switch)) = fabric.far_end(self) else {
-            return false;
+            return self.listen_to_peer(clock);
         };
-        let hears_switch = self.has_carrier && switch.works() && port.sends && !self.is_hung;
+        let is_mute = !port.sends || port.egress.is_mute() || self.cable.is_mute();
+        let hears_switch = self.has_carrier && switch.works() && !is_mute && !self.is_hung;
 
         let lldp_ms = if hears_switch { 0 } else { LLDP_EXPIRES_MS };
         self.hears_lldp.follow(hears_switch, lldp_ms, clock);
@@ -212,5 +236,12 @@ impl Card {
         let churn_ms = if is_alone { CHURNED_MS } else { 0 };
         self.is_churned.follow(is_alone, churn_ms, clock);
         has_changed
+    }
+
+    fn listen_to_peer(&mut self, clock: &mut Clock) -> bool {
+        let is_mute = self.has_carrier && self.cable.is_mute();
+        let lldp_ms = if is_mute { LLDP_EXPIRES_MS } else { 0 };
+        self.hears_lldp.follow(!is_mute, lldp_ms, clock);
+        self.misses_hellos.follow(is_mute, HELLOS_MS, clock)
     }
 }

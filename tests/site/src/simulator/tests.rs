@@ -1,7 +1,9 @@
-use facts::network_tests::Delivery;
+use facts::cmap::RECENT_LOSS;
+use facts::network_tests::{Delivery, Echo};
 use facts::report::Family;
 
 use super::*;
+use crate::description::Port;
 use crate::event::Event;
 
 fn simulate(description: &str) -> Simulator {
@@ -127,6 +129,143 @@ fn dropped_jumbo_frames_fail_echo_tests() {
             _ => Delivery::Passed,
         };
         assert_eq!(echo.delivery, Some(expected), "{echo:?}");
+    }
+}
+
+fn echoes(simulator: &Simulator, node: usize) -> Vec<Echo> {
+    let report = simulator.report(Node(node)).unwrap();
+    report.tests.known().unwrap().echoes.clone()
+}
+
+/// Returns the destinations of a node's echo tests that have this result.
+fn destinations(simulator: &Simulator, node: usize, delivery: Delivery) -> Vec<String> {
+    let mut echoes = echoes(simulator, node);
+    echoes.retain(|echo| echo.delivery == Some(delivery));
+    Vec::from_iter(echoes.iter().map(|echo| echo.destination.to_string()))
+}
+
+#[test]
+fn counted_packets_pass_on_every_site() {
+    for site in Site::load_all().unwrap() {
+        let name = site.name.clone();
+        let mut simulator = Simulator::new(site, "lab", 0).unwrap();
+        simulator.count_packets(1).unwrap();
+        advance(&mut simulator, 30);
+
+        for echo in echoes(&simulator, 2) {
+            assert_eq!(echo.delivery, Some(Delivery::Passed), "{name}: {echo:?}");
+            assert!(!echo.has_lossy_round(), "{name}: {echo:?}");
+        }
+    }
+}
+
+#[test]
+fn loss_shows_in_echoes_and_pings_until_the_repair() {
+    let mut simulator = simulate("extends = 'separate'");
+    let knet_loss = |simulator: &Simulator, peer: usize| {
+        let report = simulator.report(Node(1)).unwrap();
+        let key = format!("stats.knet.node{peer}.link0.{RECENT_LOSS}");
+        report.cmap.known().unwrap().count(&key)
+    };
+
+    simulator.play("cable pve-02/nic1 loses 10 %").unwrap();
+    advance(&mut simulator, 180);
+    assert_eq!(destinations(&simulator, 1, Delivery::Lossy), ["10.20.0.12"]);
+    assert!((120..260).contains(&knet_loss(&simulator, 2).unwrap()));
+    assert_eq!(knet_loss(&simulator, 3), None);
+
+    let mut all = echoes(&simulator, 1).into_iter();
+    let lossy = all.find(Echo::has_lossy_round).unwrap();
+    assert!((140..240).contains(&lossy.loss_permille.unwrap()));
+    assert_eq!(lossy.rounds[0].sent, 96);
+
+    simulator.play("cable pve-02/nic1 is repaired").unwrap();
+    advance(&mut simulator, 200);
+    assert_eq!(destinations(&simulator, 1, Delivery::Lossy), [""; 0]);
+    assert_eq!(knet_loss(&simulator, 2), None);
+}
+
+#[test]
+fn defects_show_in_counted_echoes() {
+    for (site, part, defect, delivery, expected) in [
+        (
+            "separate",
+            "cable pve-02/nic3",
+            "is mute",
+            Delivery::Lost,
+            "fe80::2",
+        ),
+        (
+            "separate",
+            "port pve-02/nic2",
+            "is dead",
+            Delivery::Lost,
+            "10.40.0.12",
+        ),
+        (
+            "separate",
+            "port pve-03/nic2",
+            "drops frames over 1500",
+            Delivery::SmallOnly,
+            "10.40.0.13",
+        ),
+        (
+            "separate",
+            "host nas",
+            "loses 20 %",
+            Delivery::Lossy,
+            "10.40.0.3",
+        ),
+        (
+            "halves",
+            "link sw-a/sw-c",
+            "loses 5 %",
+            Delivery::Lossy,
+            "10.20.0.13",
+        ),
+    ] {
+        let mut simulator = simulate(&format!("extends = '{site}'"));
+        simulator.count_packets(1).unwrap();
+
+        simulator.play(&format!("{part} {defect}")).unwrap();
+        advance(&mut simulator, 90);
+        assert_eq!(destinations(&simulator, 1, delivery), [expected], "{part}");
+
+        simulator.play(&format!("{part} is repaired")).unwrap();
+        advance(&mut simulator, 180);
+        assert_eq!(destinations(&simulator, 1, delivery), [""; 0], "{part}");
+    }
+}
+
+#[test]
+fn routing_daemon_avoids_a_mute_cable() {
+    let mut simulator = simulate("extends = 'mesh-fabric'");
+    let peer = "10.15.0.12".parse().unwrap();
+    simulator.play("cable pve-01/nic1 is mute").unwrap();
+    assert!(!simulator.paths.passes(Node(1), peer));
+
+    advance(&mut simulator, 6);
+    assert!(simulator.paths.passes(Node(1), peer));
+}
+
+#[test]
+fn defects_touch_only_what_is_in_use() {
+    for (site, card, defect, touches) in [
+        ("stock", "nic0", Defect::Lossy(5), true),
+        ("stock", "nic0", Defect::TooSmall(1_500), false),
+        ("stock", "nic1", Defect::Dead, false),
+        ("active-backup", "nic1", Defect::Dead, true),
+        ("active-backup", "nic1", Defect::Mute, false),
+        ("separate", "nic3", Defect::TooSmall(1_400), true),
+        ("round-robin", "nic1", Defect::Mute, true),
+        ("round-robin", "nic2", Defect::Mute, true),
+        ("vxlan", "nic1", Defect::TooSmall(1_500), true),
+    ] {
+        let simulator = simulate(&format!("extends = '{site}'"));
+        let (node, card) = (Node(1), card.to_owned());
+        let cable = Part::Cable(Port { node, card });
+        let needs = simulator.needs_touched_by(&cable, defect).unwrap();
+        assert_eq!(!needs.is_empty(), touches, "{site}: {cable} {defect}");
     }
 }
 

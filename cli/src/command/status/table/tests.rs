@@ -4,7 +4,6 @@ use expect_test::{expect, expect_file};
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::network_testing::{disconnect, pull};
-use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, name};
 use site::Site;
 use views::convert::{cluster_health, node_health, overview};
@@ -26,7 +25,7 @@ fn status(fixture: &ClusterFixture) -> v1::ClusterStatus {
         name: "pve".to_owned(),
         is_authority: true,
         nodes: nodes.map(|node| node_health(health, node)).collect(),
-        overview: Some(overview(&rule::diagnosed(&scene, &rule::findings(&scene)))),
+        overview: Some(overview(&scene)),
         ..cluster_health(health)
     }
 }

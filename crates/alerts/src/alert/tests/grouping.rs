@@ -5,7 +5,7 @@ use fastrand::Rng;
 
 use super::*;
 use crate::incident::IncidentWatch;
-use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
+use judge::rule::{self, InMaintenance, RuleId, Urgency};
 use judge::testing::{self, finding_of};
 
 const EFFECT: &str = "the effect";
@@ -72,14 +72,14 @@ fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [F
         link: 0,
     };
     [
-        finding_of(cause.0, cause.1, going.clone(), CAUSE).impact([going, link.clone()]),
-        finding_of(effect.0, effect.1, staying, EFFECT).with_symptoms([link]),
+        finding_of(cause.0, cause.1, going.clone(), CAUSE).causing([going, link.clone()]),
+        finding_of(effect.0, effect.1, staying, EFFECT).showing_at([link]),
     ]
 }
 
 fn rules_with_findings() -> impl Iterator<Item = RuleId> {
     let rules = rule::all();
-    rules.filter(|rule| rule.input != RuleInput::LateEvents)
+    rules.filter(|rule| *rule != rule::faults::LATE_HISTORY)
 }
 
 const SEVERITIES: [Severity; 3] = [Severity::Info, Severity::Warning, Severity::Critical];
@@ -165,10 +165,7 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
     let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
     let both = cause_and_effect(
         cause,
-        (
-            rule::corosync::corosync_quorum_lost::RULE,
-            Severity::Critical,
-        ),
+        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
     );
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
@@ -190,11 +187,8 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
 
 #[test]
 fn muting_a_cause_also_mutes_its_minor_effects() {
-    let cause = rule::network::switch_down::RULE;
-    let effect = (
-        rule::corosync::corosync_network_down::RULE,
-        Severity::Critical,
-    );
+    let cause = judge::rule::faults::SWITCH_DOWN;
+    let effect = (judge::rule::faults::KNET_NETWORK_DOWN, Severity::Critical);
     let both = cause_and_effect((cause, Severity::Critical), effect);
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
@@ -205,10 +199,7 @@ fn muting_a_cause_also_mutes_its_minor_effects() {
 
 #[test]
 fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
-    let lost = (
-        rule::corosync::corosync_quorum_lost::RULE,
-        Severity::Critical,
-    );
+    let lost = (judge::rule::faults::QUORUM_LOST, Severity::Critical);
     let mut both = cause_and_effect(lost, lost);
     both[0].subject = Element::Cluster;
     let mut pipeline =
@@ -223,13 +214,10 @@ fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
 
 #[test]
 fn muted_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
-    let cause = (rule::network::switch_down::RULE, Severity::Critical);
+    let cause = (judge::rule::faults::SWITCH_DOWN, Severity::Critical);
     let both = cause_and_effect(
         cause,
-        (
-            rule::corosync::corosync_quorum_lost::RULE,
-            Severity::Critical,
-        ),
+        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
     );
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
@@ -245,10 +233,7 @@ fn muting_a_cause_stops_reminders_of_its_worst_effect() {
     let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
     let both = cause_and_effect(
         cause,
-        (
-            rule::corosync::corosync_quorum_lost::RULE,
-            Severity::Critical,
-        ),
+        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
     );
     let route = Route {
         repeat_ms: Some(MIN),
@@ -268,9 +253,9 @@ fn muting_a_cause_stops_reminders_of_its_worst_effect() {
 
 #[test]
 fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
-    let quorum_lost = rule::corosync::corosync_quorum_lost::RULE;
+    let quorum_lost = judge::rule::faults::QUORUM_LOST;
     let [cause, of_node] = cause_and_effect(
-        (rule::link::port_down::RULE, Severity::Critical),
+        (judge::rule::faults::PORT_DOWN, Severity::Critical),
         (quorum_lost, Severity::Critical),
     );
     let of_cluster = finding_of(
@@ -279,7 +264,7 @@ fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
         Element::Cluster,
         "no quorum",
     )
-    .with_symptoms(of_node.symptoms.clone());
+    .showing_at(of_node.shows_at.clone());
 
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));

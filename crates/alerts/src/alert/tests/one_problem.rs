@@ -4,7 +4,7 @@ use super::grouping::AlertPipeline;
 use super::mute::hurt;
 use super::*;
 use health::state::Harm;
-use judge::rule::{self, InMaintenance, RuleId, RuleInput, Urgency};
+use judge::rule::{self, InMaintenance, RuleId, Urgency};
 use judge::testing::{ClusterFixture, finding_of, iface};
 
 fn pipeline() -> AlertPipeline {
@@ -16,7 +16,7 @@ fn on(name: &str, rule: RuleId, severity: Severity) -> Finding {
     let found = finding_of(rule, severity, Element::Node(node(name)), &headline);
     found
         .ends_with(Element::Cluster)
-        .recovers_as(format!("all is well on {name}"))
+        .recovers_as(&format!("all is well on {name}"))
 }
 
 fn of_cluster(rule: RuleId) -> Finding {
@@ -29,7 +29,7 @@ fn acute_rules() -> impl Iterator<Item = RuleId> {
     rule::all().filter(|rule| {
         rule.urgency > Urgency::WeakPoint
             && rule.maintenance != InMaintenance::Plan
-            && rule.input != RuleInput::LateEvents
+            && *rule != rule::faults::LATE_HISTORY
             // No incident ends while this one is found.
             && *rule != rule::faults::COLLECTOR_BUG
     })
@@ -57,20 +57,25 @@ fn any_finding_on_eight_nodes_notifies_once() {
 
             let expected = [(MessageKind::Opened, 1), (MessageKind::Over, 1)];
             assert_eq!(kinds(&sent), expected, "{severity} {rule}");
-            assert!(sent[1].summary().contains("pve-01..08"), "{:?}", sent[1]);
+            let end = sent[1].summary();
+            let names_all = [
+                "pve-01; the same on pve-02..08",
+                "pve-05; the same on pve-01..04, pve-06..08",
+            ];
+            assert!(names_all.iter().any(|nodes| end.contains(nodes)), "{end}");
         }
     }
 }
 
 #[test]
 fn fault_that_is_located_later_notifies_once() {
-    let rule = rule::network::path_test_failed::RULE;
+    let rule = judge::rule::faults::PATH_TEST_FAILED;
     let [first, second] =
         ["pve-01", "pve-02"].map(|name| Element::Iface(node(name), iface("eno3")));
     let mut between = of_cluster(rule);
     between.suspects = [first, second.clone()].into();
     let mut located = finding_of(rule, Severity::Critical, second.clone(), "the port");
-    located.impact.insert(second);
+    located.effects.insert(second);
 
     let mut pipeline = pipeline();
     let mut sent = pipeline.run(&[between], &[0, 4, 20]);
@@ -84,7 +89,7 @@ fn fault_that_is_located_later_notifies_once() {
 
 #[test]
 fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
-    let rule = rule::network::path_test_failed::RULE;
+    let rule = judge::rule::faults::PATH_TEST_FAILED;
     let ports = ["eno1", "eno2", "eno3"].map(|port| {
         let subject = Element::Iface(node("pve-02"), iface(port));
         finding_of(rule, Severity::Critical, subject, port)
@@ -97,19 +102,30 @@ fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
     assert_eq!(kinds(&later), [(MessageKind::Opened, 2)]);
 }
 
+#[test]
+fn warning_that_guests_feel_is_sent_sooner() {
+    for (troubles_guests, wait_s) in [(true, 10), (false, 60)] {
+        let mut found = [on("pve-02", rule::faults::MTU_MISMATCH, Severity::Warning)];
+        found[0].troubles_guests = troubles_guests;
+        let mut pipeline = pipeline();
+        assert_eq!(pipeline.run(&found, &[0, 3, wait_s - 1]), []);
+        assert_eq!(pipeline.run(&found, &[1]).len(), 1);
+    }
+}
+
 fn loop_that_explains(port: &Element, nodes: &[&str]) -> Finding {
     let switch = Element::Switch("sw-a".to_owned());
-    let rule = rule::network::bridge_loop::RULE;
+    let rule = judge::rule::faults::BRIDGE_LOOP;
     let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
     looped.nodes = nodes.iter().map(|name| node(name)).collect();
-    looped.impact.insert(port.clone());
+    looped.effects.insert(port.clone());
     looped
 }
 
 #[test]
 fn much_later_cause_notifies_if_it_affects_further_nodes() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
-    let rule = rule::network::path_test_failed::RULE;
+    let rule = judge::rule::faults::PATH_TEST_FAILED;
     let lossy = finding_of(rule, Severity::Critical, port.clone(), "the port loses");
     let lossy = lossy.affects(port.nodes());
 
@@ -132,7 +148,7 @@ fn much_later_cause_notifies_if_it_affects_further_nodes() {
 #[test]
 fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
-    let rule = rule::network::path_test_failed::RULE;
+    let rule = judge::rule::faults::PATH_TEST_FAILED;
     let lossy = |severity| finding_of(rule, severity, port.clone(), "loss").affects(port.nodes());
     let looped = loop_that_explains(&port, &["pve-01", "pve-02"]);
 
@@ -147,8 +163,25 @@ fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
 }
 
 #[test]
+fn fault_that_gets_worse_on_one_node_is_not_claimed_for_the_other() {
+    let rule = rule::faults::NODE_OVERLOADED;
+    let mut both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
+    let mut pipeline = pipeline();
+    let sent = pipeline.run(&both, &[0, 4, 61]);
+    assert_eq!(
+        sent[0].text.headline,
+        "trouble on pve-01; the same on pve-02"
+    );
+
+    both[1].severity = Severity::Critical;
+    let sent = pipeline.run(&both, &[1, 4]);
+    assert_eq!(sent[0].text.headline, "trouble on pve-02");
+    assert_eq!(sent[0].others, ["trouble on pve-01"]);
+}
+
+#[test]
 fn same_finding_much_later_is_another_incident() {
-    let rule = rule::node::node_overloaded::RULE;
+    let rule = judge::rule::faults::NODE_OVERLOADED;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
     let mut pipeline = pipeline();
 
@@ -159,7 +192,7 @@ fn same_finding_much_later_is_another_incident() {
 
 #[test]
 fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
-    let stuck = rule::corosync::corosync_membership_stuck::RULE;
+    let stuck = judge::rule::faults::MEMBERSHIP_STUCK;
     for rule in acute_rules().filter(|rule| *rule != stuck) {
         let both = [of_cluster(stuck), on("pve-02", rule, Severity::Warning)];
         let mut pipeline = pipeline();
@@ -188,12 +221,12 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
         of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
         on(
             "pve-02",
-            rule::node::node_overloaded::RULE,
+            judge::rule::faults::NODE_OVERLOADED,
             Severity::Warning,
         ),
         on(
             "pve-01",
-            rule::corosync::pmxcfs_silent::RULE,
+            judge::rule::faults::PMXCFS_SILENT,
             Severity::Critical,
         ),
         of_cluster(judge::rule::faults::HA_NO_MASTER),
@@ -213,9 +246,49 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
     }
 }
 
+fn storage_down(id: &str) -> Finding {
+    let subject = Element::Storage(id.to_owned());
+    finding_of(
+        rule::faults::STORAGE_INACTIVE,
+        Severity::Critical,
+        subject,
+        id,
+    )
+}
+
+#[test]
+fn unrelated_critical_fault_notifies_during_a_cluster_wide_one() {
+    let all = [
+        of_cluster(rule::faults::QUORUM_LOST),
+        on("pve-02", rule::faults::NODE_LEFT, Severity::Critical),
+        storage_down("nas"),
+    ];
+    let mut pipeline = pipeline();
+    pipeline.run(&all[..1], &[0, 4]);
+    assert_eq!(pipeline.run(&all[..2], &[0, 4, 16, 120]), []);
+
+    let sent = pipeline.run(&all, &[0, 4, 16, 120, 120]);
+    assert_eq!(kinds(&sent), [(MessageKind::More, 1)]);
+    assert_eq!(sent[0].text.headline, "nas");
+}
+
+#[test]
+fn unrelated_faults_that_begin_together_share_a_message() {
+    let mut all = vec![of_cluster(rule::faults::QUORUM_LOST)];
+    let mut pipeline = pipeline();
+    pipeline.run(&all, &[0, 4]);
+
+    for id in ["nas", "nfs", "pbs"] {
+        all.push(storage_down(id));
+        assert_eq!(pipeline.run(&all, &[0, 4, 8]), []);
+    }
+    let sent = pipeline.run(&all, &[30, 120, 120]);
+    assert_eq!(kinds(&sent), [(MessageKind::More, 1)]);
+}
+
 #[test]
 fn cluster_wide_fault_that_returns_after_resolved_notifies() {
-    let left = rule::corosync::corosync_node_left::RULE;
+    let left = judge::rule::faults::NODE_LEFT;
     let both = [
         on("pve-02", left, Severity::Critical),
         of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
@@ -257,12 +330,8 @@ fn cluster_wide_fault_on_no_route_hides_nothing() {
 #[test]
 fn muted_incident_still_sends_worse_news() {
     let both = [
-        on(
-            "pve-02",
-            rule::corosync::corosync_node_left::RULE,
-            Severity::Critical,
-        ),
-        of_cluster(rule::corosync::corosync_quorum_lost::RULE),
+        on("pve-02", judge::rule::faults::NODE_LEFT, Severity::Critical),
+        of_cluster(judge::rule::faults::QUORUM_LOST),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4]);
@@ -277,11 +346,11 @@ fn muted_incident_still_sends_worse_news() {
 /// Builds a dead switch, and a storage that is down because of it. Both hurt these guests.
 fn switch_and_storage(guests: &[u32]) -> [Finding; 2] {
     let (switch, nas) = (Element::Switch("a".into()), Element::Storage("nas".into()));
-    let cause = rule::network::switch_down::RULE;
+    let cause = judge::rule::faults::SWITCH_DOWN;
     let effect = judge::rule::faults::STORAGE_INACTIVE;
 
     let mut both = [
-        finding_of(cause, Severity::Critical, switch, "switch a is down").impact([nas.clone()]),
+        finding_of(cause, Severity::Critical, switch, "switch a is down").causing([nas.clone()]),
         finding_of(effect, Severity::Critical, nas, "storage nas is down"),
     ];
     for found in &mut both {
@@ -312,4 +381,59 @@ fn later_effect_on_the_same_guests_is_no_news() {
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4]);
     assert!(pipeline.run(&both, &[1, 4, 15, 31]).is_empty());
+}
+
+#[test]
+fn resolved_counts_the_time_of_a_critical_effect() {
+    let both = switch_and_storage(&[101])
+        .map(|found| found.ends_with(Element::Cluster).recovers_as("it is back"));
+    let mut pipeline = pipeline();
+    pipeline.run(&both, &[0, 4, 41]);
+    pipeline.run(&both[1..], &[0, 20]);
+
+    let sent = pipeline.run(&[], &[0, 31, 1]);
+    expect!["RESOLVED pve: it is back after 1 min"].assert_eq(&sent[0].summary());
+}
+
+/// Builds a cause, and the count of the flaps that it has caused until now.
+fn cause_and_flaps(cause: RuleId, pipeline: &AlertPipeline) -> [Finding; 2] {
+    let port = Element::Iface(node("pve-02"), iface("eno1"));
+    let cause = finding_of(
+        cause,
+        Severity::Warning,
+        Element::Switch("a".into()),
+        "loss",
+    );
+    let mut flaps = finding_of(
+        rule::faults::LINK_FLAPPING,
+        Severity::Warning,
+        port.clone(),
+        "flaps",
+    );
+    flaps.last_event_ms = Some(pipeline.cluster.now.mono_ms);
+    [cause.causing([port]).ends_with(Element::Cluster), flaps]
+}
+
+#[test]
+fn count_from_before_a_repair_opens_nothing() {
+    let mut pipeline = pipeline();
+    let mut both = cause_and_flaps(rule::faults::PATH_TEST_FAILED, &pipeline);
+    pipeline.run(&both, &[0, 4, 61]);
+
+    let sent = pipeline.run(&both[1..], &[1, 31, 1, 61, 61]);
+    assert_eq!(kinds(&sent), [(MessageKind::Over, 1)]);
+
+    both[1].last_event_ms = Some(pipeline.cluster.now.mono_ms);
+    let sent = pipeline.run(&both[1..], &[1, 4, 61]);
+    assert_eq!(kinds(&sent), [(MessageKind::Opened, 2)]);
+}
+
+#[test]
+fn count_is_sent_if_its_cause_was_too_short_for_an_alert() {
+    let mut pipeline = pipeline();
+    let both = cause_and_flaps(rule::faults::PATH_TEST_FAILED, &pipeline);
+    assert_eq!(pipeline.run(&both, &[0, 4, 10]), []);
+
+    let sent = pipeline.run(&both[1..], &[1, 31, 1, 61]);
+    assert_eq!(kinds(&sent), [(MessageKind::Opened, 2)]);
 }

@@ -10,7 +10,7 @@ use facts::read_error::ReadError;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::state::State;
-use judge::rule::{RuleInput, Urgency};
+use judge::rule::Urgency;
 use judge::testing::{ClusterFixture, START_UNIX_MS};
 
 const SITES: [&str; 8] = [
@@ -174,7 +174,7 @@ impl Run {
         self.resolved += 1;
         let fault = self.pipeline.chat.incidents.get(message.fault).unwrap();
         assert!(!fault.is_open(), "seed {}: {message:#?}", self.seed);
-        if fault.rule.input == RuleInput::Leases {
+        if fault.said.rests_on.is_empty() {
             return;
         }
 

@@ -1,8 +1,9 @@
 //! What each kind of fault does to its own element.
 
 use facts::ceph::DaemonKind;
-use facts::journal::Certainty;
 
+use super::host;
+use super::network;
 use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
@@ -39,10 +40,14 @@ impl Effect {
                 SettingFault::TestsStopped(_) => Self::Harmless,
                 SettingFault::LacksPorts(ports) if ports.has_uplink => Self::Impairs,
                 SettingFault::LacksPorts(_) => Self::Cuts(PortFailure::NoCarrier),
-                SettingFault::Missing { .. } | SettingFault::Defect(_) => Self::Breaks,
+                SettingFault::Missing(_) | SettingFault::Defect(_) => Self::Breaks,
                 SettingFault::Diverted { .. } | SettingFault::Contradicted(_) => Self::Impairs,
                 SettingFault::ShutByTest => Self::Interrupts,
             },
+            Kind::Network(fault) => network::effect(fault),
+            Kind::Path(fault) => Self::of_path(fault),
+            Kind::Knet(_) => Self::Impairs,
+            Kind::Loop(fault) => Self::of_loop(fault),
             Kind::Storage(_) => Self::Breaks,
 
             Kind::Ceph(fault) if fault.stops_io() => Self::Breaks,
@@ -55,19 +60,16 @@ impl Effect {
                 state: Stuck::Frozen,
                 ..
             }) => Self::Minor,
+            Kind::Ha(HaFault::LongMaintenance { .. } | HaFault::Migration(_)) => Self::Latent,
             Kind::Ha(HaFault::Disarmed) => Self::Impairs,
             Kind::Ha(_) => Self::Breaks,
             Kind::Qdevice(fault) if fault.votes_for_others => Self::Impairs,
             Kind::Qdevice(_) => Self::Breaks,
+            Kind::Presence(fault) => Self::of_presence(fault),
+            Kind::Quorum(_) | Kind::Watchdog(_) => Self::Breaks,
 
-            Kind::Host(fault) => match fault {
-                HostFault::Fails { first, .. } if first.certainty == Certainty::Isolated => {
-                    Self::Harmless
-                }
-                HostFault::Fails { .. } | HostFault::Drifted(_) => Self::Impairs,
-                HostFault::Unsynchronised { .. } => Self::Breaks,
-                HostFault::Expires(_) => Self::Latent,
-            },
+            Kind::Host(fault) => Self::of_host(fault),
+            Kind::Boot(_) | Kind::Rejoin(_) | Kind::Replication(_) => Self::Latent,
             Kind::Own(fault) => match fault {
                 OwnFault::Agent(_)
                 | OwnFault::Departed
@@ -78,7 +80,6 @@ impl Effect {
             },
 
             Kind::Unexplained => Self::Breaks,
-            Kind::OfRule(_) => Self::Impairs,
         }
     }
 
@@ -149,15 +150,27 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
                 }
             }
         }
+        (Kind::Network(kind), at) => marks.extend(network::marks(world, at, kind, state)),
+        (Kind::Host(fault), Element::Cluster) => return host::marks(fault, state),
+        (kind @ (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)), at) => {
+            // The state of the cluster is that of its votes, and a connection has two directions.
+            marks.retain(|_| !matches!(at, Element::Cluster | Element::Knet { .. }));
+            marks.extend(
+                super::path::sufferers(world, kind)
+                    .into_iter()
+                    .map(|element| (element, state)),
+            );
+        }
         // Other nodes can still reach the storage.
         (Kind::Storage(storage), Element::Storage(id)) => {
             marks.clear();
             for outage in &storage.outages {
-                marks.push((
-                    Element::Need(outage.node.clone(), Purpose::Storage(id.clone())),
-                    state,
-                ));
+                let storage = Purpose::Storage(id.clone());
+                marks.push((Element::Need(outage.node.clone(), storage), state));
             }
+        }
+        (Kind::Presence(_) | Kind::Quorum(_) | Kind::Watchdog(_), _) => {
+            marks = super::presence::marks(world, fault);
         }
         (Kind::Ceph(CephFault::DaemonsDown(down)), _) => {
             marks.push((Element::CephCluster, state));
@@ -165,28 +178,20 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
                 marks.push((daemon_element(&DaemonKind::Mon, id), State::Broken));
             }
             for id in &down.osds {
-                marks.push((
-                    daemon_element(&DaemonKind::Osd, &id.to_string()),
-                    State::Broken,
-                ));
+                let osd = daemon_element(&DaemonKind::Osd, &id.to_string());
+                marks.push((osd, State::Broken));
             }
+        }
+        (Kind::Ceph(CephFault::SlowHeartbeats { .. }), _) => {
+            marks = vec![(Element::CephCluster, state)]
         }
         (Kind::Ceph(fault), _) if fault.stops_io() => {
             for node in &world.nodes {
                 for id in ceph::storages(node) {
-                    marks.push((
-                        Element::Need(node.name().clone(), Purpose::Storage(id.clone())),
-                        state,
-                    ));
+                    let storage = Purpose::Storage(id.clone());
+                    marks.push((Element::Need(node.name().clone(), storage), state));
                 }
             }
-        }
-        (Kind::OfRule(found), _) => {
-            marks = found
-                .touches
-                .iter()
-                .map(|element| (element.clone(), state))
-                .collect();
         }
         _ => {}
     }

@@ -1,12 +1,16 @@
 //! Derives everything else from the faults: states, what fails with each, and how severe that is.
 
 mod effect;
+mod host;
+mod network;
+mod path;
+mod presence;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use facts::name::NodeName;
+use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +20,7 @@ use crate::fault::{Fault, Kind, LinkFault, OwnFault};
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
 use crate::world::World;
+use crate::world::reset::Reset;
 use effect::Effect;
 
 /// The severity of a problem.
@@ -51,7 +56,17 @@ pub struct Problem<'a> {
     pub explains: BTreeSet<Element>,
     /// The needs that it leaves without a path or a server.
     pub lost_needs: Vec<(&'a NodeName, &'a Need)>,
+    /// The needs that still work, but worse.
+    pub impaired_needs: Vec<(&'a NodeName, &'a Need)>,
     pub hurt: Vec<HurtGuest>,
+    /// The places at one of which it is, if they cannot be told apart yet.
+    pub suspects: BTreeSet<Element>,
+    /// The element that must work before it is over, if the fault's own is too coarse for that.
+    pub ends_with: Option<Element>,
+    /// The node's other ports without which it would do less harm. It stands for their faults too.
+    pub together_with: BTreeSet<&'a IfaceName>,
+    /// The resets that it is about to cause.
+    pub resets: Vec<Reset>,
     /// Whether its cause has just ended, so that it should pass by itself.
     pub is_recovering: bool,
     /// The nodes that suffer, unless the fault's element tells.
@@ -71,23 +86,26 @@ pub(super) struct Found {
 }
 
 impl Found {
-    pub(super) fn add(&mut self, world: &World<'_>, faults: Vec<Fault>) {
+    pub(super) fn new(world: &World<'_>, faults: Vec<Fault>) -> Self {
+        let mut found = Self::default();
         for fault in faults {
             for (element, state) in effect::marks(world, &fault) {
-                self.marks
+                found
+                    .marks
                     .entry(element)
                     .or_default()
-                    .push((self.faults.len(), state));
+                    .push((found.faults.len(), state));
             }
 
             if let Some((node, port)) = fault.at.interface()
                 && Effect::of(&fault.kind) == Effect::Cuts(PortFailure::NoTraffic)
             {
-                self.mute_ports.fail(node, port, PortFailure::NoTraffic);
+                found.mute_ports.fail(node, port, PortFailure::NoTraffic);
             }
-            self.is_incomplete |= matches!(fault.kind, Kind::Own(OwnFault::Panicked { .. }));
-            self.faults.push(fault);
+            found.is_incomplete |= matches!(fault.kind, Kind::Own(OwnFault::Panicked { .. }));
+            found.faults.push(fault);
         }
+        found
     }
 }
 
@@ -103,6 +121,12 @@ impl Health<'_> {
         marks.filter_map(|(place, state)| Some((found.faults.get(*place)?, *state)))
     }
 
+    /// Whether a fault breaks the element itself. Its other evidence then adds nothing.
+    pub(super) fn has_breaking_fault(&self, element: &Element) -> bool {
+        self.faults_on(element)
+            .any(|(_, state)| state == State::Broken)
+    }
+
     /// Works out what one of the [`Self::faults`] does to the cluster.
     pub fn problem<'h>(&'h self, fault: &'h Fault) -> Problem<'h> {
         let mut problem = Problem {
@@ -111,7 +135,12 @@ impl Health<'_> {
             shows_at: BTreeSet::from([fault.at.clone()]),
             explains: BTreeSet::new(),
             lost_needs: Vec::new(),
+            impaired_needs: Vec::new(),
+            suspects: BTreeSet::new(),
+            ends_with: None,
             hurt: Vec::new(),
+            together_with: BTreeSet::new(),
+            resets: Vec::new(),
             is_recovering: false,
             nodes: BTreeSet::new(),
         };
@@ -120,8 +149,9 @@ impl Health<'_> {
             problem.severity = Severity::Warning;
         }
         self.spread(effect, &mut problem);
+        self.join_cut_links(&mut problem);
 
-        if effect.state() == State::Broken {
+        if effect.state() == State::Broken || !problem.lost_needs.is_empty() {
             let mut lost = Vec::from_iter(problem.explains.iter().cloned());
             lost.push(fault.at.clone());
             for (node, need) in &problem.lost_needs {
@@ -165,7 +195,11 @@ impl Health<'_> {
             match fault.kind {
                 Kind::Link(_) => continue,
                 // The evidence of a broken element says it all.
-                Kind::OfRule(_) if status.is_absent || status.state == State::Broken => continue,
+                Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)
+                    if status.is_absent || status.state == State::Broken =>
+                {
+                    continue;
+                }
                 _ => {}
             }
 
@@ -209,11 +243,12 @@ impl Health<'_> {
                 }
 
                 let at = Element::Need(node.name().clone(), need.purpose.clone());
-                let has_cause = self.faults_on(&at).any(|(_, state)| state == State::Broken);
+                let has_cause = self.has_breaking_fault(&at);
                 if !has_cause && !is_explained(&at) && self.state(&at) == State::Broken {
-                    faults.push(
-                        Fault::new(at, Kind::Unexplained).seen_by([node.name()], Family::Links),
-                    );
+                    let fault = Fault::new(at, Kind::Unexplained)
+                        .seen_by([node.name()], Family::Links)
+                        .seen_by([node.name()], Family::Guests);
+                    faults.push(fault);
                 }
             }
         }

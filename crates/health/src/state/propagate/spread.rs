@@ -4,7 +4,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use super::effect::Effect;
-use super::{Problem, Severity};
+use super::{Problem, Severity, host};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::*;
@@ -16,10 +16,22 @@ use crate::world::{Bond, ceph};
 impl Health<'_> {
     pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Problem<'h>) {
         match &problem.fault.kind {
+            Kind::Link(LinkFault::NoLink { outage, .. }) => match outage {
+                Some(outage) => self.spread_outage(outage, problem),
+                None => problem.severity = Severity::Info,
+            },
             Kind::Link(fault) => self.spread_link(fault, effect, problem),
             Kind::Setting(fault) => self.spread_setting(fault, effect, problem),
+            Kind::Network(fault) => self.spread_network(fault, problem),
+            Kind::Path(fault) if fault.is_needed => self.spread_path(fault, problem),
+            Kind::Path(_) => {}
+            Kind::Knet(fault) => self.spread_knet(fault, problem),
+            Kind::Loop(fault) => self.spread_loop(fault, problem),
             Kind::Storage(fault) => self.spread_storage(fault, problem),
             Kind::Ceph(fault) => self.spread_ceph(fault, problem),
+            Kind::Presence(fault) => self.spread_presence(fault, problem),
+            Kind::Quorum(fault) => self.spread_quorum(fault, problem),
+            Kind::Watchdog(fault) => self.spread_watchdog(fault, problem),
 
             Kind::Ha(HaFault::Service { node, state }) => {
                 problem.nodes.extend(node);
@@ -30,18 +42,17 @@ impl Health<'_> {
             }
             // The node can neither start a guest nor keep its HA lock.
             Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
+            // The timer restarts with the collector, so a vanished fault does not prove an end.
+            Kind::Ha(HaFault::LongMaintenance { .. }) => {
+                problem.ends_with = problem.fault.at.node().cloned().map(Element::Lrm);
+            }
+            Kind::Ha(HaFault::Migration(_)) => {}
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
-            Kind::Host(HostFault::Unsynchronised { nodes, .. }) => {
-                problem.nodes.extend(nodes);
-                problem.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
-            }
-            Kind::Host(_) | Kind::Unexplained => {}
-            Kind::OfRule(found) => {
-                problem.hurt.clone_from(&found.hurt);
-                if found.is_critical {
-                    problem.severity = Severity::Critical;
-                }
-            }
+            Kind::Host(fault) => host::spread(fault, problem),
+            Kind::Boot(fault) => host::spread_boot(fault, problem),
+            Kind::Rejoin(fault) => host::spread_rejoin(fault, problem),
+            Kind::Replication(fault) => host::spread_replication(fault, problem),
+            Kind::Unexplained => {}
             Kind::Own(fault) => {
                 problem.shows_at.clear();
                 if fault.endangers_alerts() {
@@ -104,13 +115,17 @@ impl Health<'_> {
         let name = node.name();
 
         match (fault, effect, at.interface()) {
-            (SettingFault::Missing { is_bridge: false }, ..) => problem.severity = Severity::Info,
+            (SettingFault::Missing(InterfaceKind::Other), ..) => problem.severity = Severity::Info,
+            // If a path needs the interface, the defect of that path has the losses.
+            (SettingFault::Missing(InterfaceKind::Vlan), ..) => {}
             (SettingFault::Diverted { links, .. }, ..) => {
                 for need in self
                     .needs_of(name)
                     .filter(|need| links.contains(&need.purpose))
                 {
-                    problem.explains.extend(impact::of_need(node, name, need));
+                    problem
+                        .explains
+                        .extend(impact::of_need(self.world.nodelist(), name, need));
                 }
             }
             (_, Effect::Interrupts, Some((_, port))) => {
@@ -120,7 +135,7 @@ impl Health<'_> {
                 self.add_losses(node, bridge, failure, problem)
             }
             (_, Effect::Breaks, _) => {
-                if let SettingFault::Missing { .. } = fault {
+                if let SettingFault::Missing(_) = fault {
                     problem.explains.insert(at.clone());
                 }
                 for need in self.world.graph.needs_of(name) {
@@ -129,9 +144,22 @@ impl Health<'_> {
                         .blamed_setting(name, need)
                         .is_some_and(|(blamed, _)| blamed == *at)
                     {
-                        problem.explains.extend(impact::of_need(node, name, need));
+                        problem
+                            .explains
+                            .extend(impact::of_need(self.world.nodelist(), name, need));
                         problem.lost_needs.push((name, need));
                     }
+                }
+
+                // A card that resets loses its link and its address together.
+                let mut others = self.faults_on(at);
+                if others
+                    .any(|(other, _)| matches!(other.kind, Kind::Link(LinkFault::NoLink { .. })))
+                {
+                    let lost = problem.lost_needs.iter();
+                    problem.shows_at = lost
+                        .map(|(_, need)| Element::Need(name.clone(), need.purpose.clone()))
+                        .collect();
                 }
             }
             _ => {}
@@ -235,6 +263,21 @@ impl Health<'_> {
                 problem.shows_at = causes.iter().copied().map(public).collect();
                 problem.explains = causes.into_iter().chain(nodes).map(public).collect();
             }
+            CephFault::SlowHeartbeats {
+                hosts,
+                blamed,
+                networks,
+            } => {
+                problem.shows_at.clear();
+                for host in hosts
+                    .iter()
+                    .filter(|host| blamed.as_ref().is_none_or(|blamed| blamed == *host))
+                {
+                    problem
+                        .shows_at
+                        .extend(networks.iter().map(|network| self.ceph_card(host, network)));
+                }
+            }
             CephFault::Complains { .. } => {}
         }
 
@@ -264,6 +307,84 @@ impl Health<'_> {
                 }
             }
         }
+    }
+
+    /// Returns a host's card in one of Ceph's networks, so that a slow card can be the cause, or else
+    /// its need.
+    fn ceph_card(&self, host: &Element, network: &Purpose) -> Element {
+        // Without a cluster network, all heartbeats use the public one.
+        let graph = &self.world.graph;
+        if let Some(node) = host.node()
+            && let Some(need) = graph
+                .need(node, network)
+                .filter(|need| need.is_traced())
+                .or_else(|| graph.need(node, &Purpose::CephPublic))
+            && let Some(card) = need.only_stack().and_then(|stack| stack.card())
+        {
+            return Element::Iface(node.clone(), card.clone());
+        }
+        ceph::need_of_host(host, network.clone())
+    }
+
+    /// Makes one problem of the cables that together take all corosync links of a node. The one that
+    /// failed last explains the others, and what follows from all of them. The alarm is the loss of
+    /// the node's vote, which comes within seconds.
+    pub(super) fn join_cut_links<'h>(&'h self, problem: &mut Problem<'h>) {
+        let (Kind::Link(_), Some((name, _))) = (&problem.fault.kind, problem.fault.at.interface())
+        else {
+            return;
+        };
+        let Some(node) = self.world.node(name) else {
+            return;
+        };
+
+        let rings = self.needs_of(name).filter(|need| is_ring(need));
+        let (own, others): (Vec<_>, Vec<_>) =
+            rings.partition(|ring| problem.lost_needs.contains(&(name, ring)));
+        let is_cut = |ring: &&Need| self.world.graph.state(name, ring) == PathState::Down;
+        if own.is_empty() || others.is_empty() || !others.iter().all(is_cut) {
+            return;
+        }
+
+        let last_cut = |rings: &[&'h Need]| {
+            let ports = rings
+                .iter()
+                .flat_map(|ring| ring.stacks())
+                .flat_map(|stack| &stack.ports);
+            ports
+                .map(|port| {
+                    (
+                        node.node
+                            .past
+                            .ports
+                            .get(&port.name)
+                            .and_then(|past| past.lost_carrier_ms),
+                        &port.name,
+                    )
+                })
+                .max()
+        };
+        if last_cut(&others) > last_cut(&own) {
+            return;
+        }
+
+        for ring in others {
+            for stack in ring.stacks() {
+                let ports = stack.ports.iter().map(|port| &port.name);
+                problem.together_with.extend(ports.filter(|port| {
+                    node.link(port)
+                        .is_some_and(|link| node.signal(link).is_down())
+                }));
+            }
+            problem
+                .explains
+                .extend(impact::of_need(self.world.nodelist(), name, ring));
+            problem.lost_needs.push((name, ring));
+        }
+        problem.explains.extend(impact::of_interfaces(
+            node,
+            problem.together_with.iter().copied(),
+        ));
     }
 
     /// Adds what stops together with an interface.
@@ -308,7 +429,7 @@ impl Health<'_> {
             if effect.after == PathState::Down {
                 problem
                     .explains
-                    .extend(impact::of_need(node, name, effect.need));
+                    .extend(impact::of_need(self.world.nodelist(), name, effect.need));
                 problem.lost_needs.push((name, effect.need));
             }
         }

@@ -6,9 +6,10 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::{Delivery, Echo};
 
-use super::locate::{self, Located};
-use super::{Detour, End, Loss, Observation, Scope, ServerFault, Split, Tested, Testers};
+use super::rounds;
+use super::{Detour, End, Loss, Probe, Scope, ServerFault, Split, Tested, Testers};
 use crate::purpose::Purpose;
+use crate::topology::locate::{self, Figures, Located};
 use crate::topology::{Graph, PathState, Stack, StackPort};
 use facts::network::stack::is_loopback;
 use facts::network::view::{NodeView, covers};
@@ -44,32 +45,57 @@ struct Exit {
 
 impl Tested {
     /// Returns the echo tests of one node, without those that readable facts explain.
-    pub(super) fn read_echoes(
+    pub(super) fn read_echoes<'a>(
         &mut self,
         graph: &Graph,
-        testers: &Testers<'_>,
+        testers: &Testers<'a>,
         name: &NodeName,
-    ) -> Vec<Observation<Station>> {
+    ) -> Vec<(Probe<Station>, &'a Echo)> {
         let echoes = testers
             .get(name)
             .into_iter()
             .flat_map(|own| &own.tests.echoes);
-        let mut observations = Vec::new();
+        let mut probes = Vec::new();
         for echo in echoes.take(MAX_ECHOES) {
-            observations.extend(self.read_echo(graph, testers, name, echo));
+            probes.extend(
+                self.read_echo(graph, testers, name, echo)
+                    .map(|probe| (probe, echo)),
+            );
         }
 
         // A server that has stopped answering TCP too shows that no firewall is the reason.
         let mut cut_off = BTreeSet::new();
-        for test in &observations {
+        for (test, _) in &probes {
             if test.delivery == Delivery::Lost && test.to.end().is_none() {
                 cut_off.insert(test.from.clone());
             }
         }
-        for test in &mut observations {
+        for (test, _) in &mut probes {
             test.is_certain |= cut_off.contains(&test.from);
         }
-        observations
+        probes
+    }
+
+    /// Judges the partial losses of all paths together, and records what each server has answered.
+    pub(super) fn weigh_echoes(
+        &mut self,
+        mut tests: Vec<(Probe<Station>, &Echo)>,
+        testers: &Testers<'_>,
+    ) -> Vec<Probe<Station>> {
+        rounds::find_stalls(&mut tests, testers);
+        rounds::forget_repaired_loss(&mut tests);
+
+        for (test, echo) in &tests {
+            if let (Station::Node(end), Station::Server(server)) = (&test.from, &test.to)
+                && (test.delivery != Delivery::Passed || echo.largest_bytes.is_some())
+            {
+                self.server_answers
+                    .insert((end.node.clone(), *server), test.delivery);
+            }
+        }
+
+        rounds::compare_with_neighbours(&mut tests);
+        tests.into_iter().map(|(test, _)| test).collect()
     }
 
     /// Turns one echo test into an observation between two ports, or a port and a server, and
@@ -80,7 +106,7 @@ impl Tested {
         testers: &Testers<'_>,
         name: &NodeName,
         echo: &Echo,
-    ) -> Option<Observation<Station>> {
+    ) -> Option<Probe<Station>> {
         let mut delivery = conclusive_delivery(graph, testers, name, echo)?;
         let here = trace_exit(testers, name, echo, (echo.source, echo.destination))?;
         let mut fits = here.fits;
@@ -106,23 +132,23 @@ impl Tested {
         if delivery == Delivery::SmallOnly && !fits {
             (delivery, bytes) = (Delivery::Passed, 0);
         }
-        if echo.peer.is_none() && (delivery != Delivery::Passed || echo.largest_bytes.is_some()) {
-            self.server_answers
-                .insert((name.clone(), echo.destination), delivery);
-        }
 
+        let figures = Figures {
+            largest_bytes: echo
+                .largest_bytes
+                .filter(|_| delivery == Delivery::SmallOnly),
+            sample: rounds::lossy_sample(echo),
+            stalls: 0,
+        };
         let overlay = echo.overlay(testers.get(name)?.view.links);
-        Some(Observation {
-            from: self.register_exit(here),
+        Some(Probe {
+            bytes,
             // A tunnel hides the tests from the firewalls on its way.
             is_certain: echo.is_unresolved || overlay.is_some(),
+            is_clean: echo.loss_permille == Some(0),
+            figures,
             overlay: overlay.cloned(),
-            to,
-            bytes,
-            delivery,
-            is_recent: true,
-            largest_bytes: echo.largest_bytes,
-            loss_permille: echo.loss_permille,
+            ..Probe::new(self.register_exit(here), to, delivery)
         })
     }
 
@@ -140,8 +166,15 @@ impl Tested {
 
     /// Blames ports and servers for the failed echo tests. Returns the groups of ports that do not
     /// reach each other although no single one is to blame.
-    pub(super) fn locate_echoes(&mut self, echoes: &[Observation<Station>]) -> Vec<Split> {
+    pub(super) fn locate_echoes(&mut self, echoes: &[Probe<Station>]) -> Vec<Split> {
         let located = self.locate_per_overlay(echoes);
+        self.sound.extend(
+            located
+                .sound
+                .iter()
+                .filter_map(Station::end)
+                .map(End::port_id),
+        );
         for (station, loss) in located.drops {
             match station {
                 Station::Node(end) => drop(self.drops.insert(end, loss)),
@@ -157,7 +190,7 @@ impl Tested {
                 self.figures
                     .entry(station.clone())
                     .or_default()
-                    .include(echo);
+                    .merge(echo.figures);
             }
         }
 
@@ -179,7 +212,7 @@ impl Tested {
     }
 
     /// Locates the faults of each overlay separately, because its passes say nothing about another.
-    fn locate_per_overlay(&self, echoes: &[Observation<Station>]) -> Located<Station> {
+    fn locate_per_overlay(&self, echoes: &[Probe<Station>]) -> Located<Station> {
         let mut located = Located::default();
         for overlay in BTreeSet::from_iter(echoes.iter().map(|echo| &echo.overlay)) {
             let own = echoes.iter().filter(|echo| echo.overlay == *overlay);
@@ -188,6 +221,7 @@ impl Tested {
             let found = locate::locate(&own, |station: &Station| self.is_spread(station));
             located.drops.extend(found.drops);
             located.splits.extend(found.splits);
+            located.sound.extend(found.sound);
         }
         located
     }
@@ -202,7 +236,7 @@ impl Tested {
     /// Records a possible fault of each server that is alone on its side of a split.
     fn blame_servers(
         &mut self,
-        echoes: &[Observation<Station>],
+        echoes: &[Probe<Station>],
         split: &Split<Station>,
         between_nodes: &[Split],
     ) {
@@ -224,7 +258,7 @@ impl Tested {
     /// Records that a server loses packets, together with the ends whose tests with it fail.
     fn add_server_fault(
         &mut self,
-        echoes: &[Observation<Station>],
+        echoes: &[Probe<Station>],
         address: IpAddr,
         loss: Loss,
         is_certain: bool,
@@ -310,6 +344,11 @@ fn trace_exit(
         }
         None => {
             view.interfaces_with(own).next()?;
+            // The test takes another route, which is not to blame.
+            if view.lost_address_towards(other).is_some() {
+                return None;
+            }
+
             let route = view.route_to(other, Some(own));
             let hop = route.active.first()?;
             let detour = find_detour(view, other, &hop.interface).filter(|_| !route.is_dynamic);

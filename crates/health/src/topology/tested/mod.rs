@@ -3,14 +3,16 @@
 //! A result counts only while both nodes report and both ports have a link.
 
 mod echo;
-mod locate;
+mod rounds;
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::graph::Reporter;
 use super::{Graph, Need, Path, PathState, PortId, Stack};
+use crate::element::Element;
 use crate::purpose::Purpose;
+use crate::topology::locate::{self, Figures, Loss, Probe, Sample, Split};
 use echo::Station;
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network::view::NodeView;
@@ -21,7 +23,6 @@ use facts::report::Facts as _;
 const MAX_ARRIVALS: usize = 4_096;
 /// Guests fill packets up to this size, whatever their bridge allows.
 const STANDARD_MTU: u32 = 1_500;
-const HEAVY_LOSS_PERMILLE: u32 = 100;
 
 /// One VLAN on a port. The port is a bond if the switch chooses among its members.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,30 +55,13 @@ pub struct Detour {
     pub is_duplicate: bool,
 }
 
-/// The frames that a path drops.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Loss {
-    All,
-    /// A part of the frames of any size.
-    Some,
-    /// Those with a payload of this size. Small ones pass.
-    Large(u32),
-}
-
-/// Two sets of ends that do not reach each other, although no single end is to blame.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Split<P = End> {
-    pub loss: Loss,
-    pub sides: [BTreeSet<P>; 2],
-}
-
 impl Split {
     /// Returns the ends on both sides.
-    fn ends(&self) -> impl Iterator<Item = &End> {
+    pub(crate) fn ends(&self) -> impl Iterator<Item = &End> {
         self.sides.iter().flatten()
     }
 
-    fn is_one_pair(&self) -> bool {
+    pub(crate) fn is_one_pair(&self) -> bool {
         self.sides.iter().all(|side| side.len() <= 1)
     }
 
@@ -95,90 +79,13 @@ pub struct ServerFault {
     pub is_certain: bool,
 }
 
-/// The worst figures among some failed tests.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Figures {
-    /// The largest packet that passes, if larger ones are lost.
-    pub largest_bytes: Option<u32>,
-    pub loss_permille: u32,
-}
-
-impl Figures {
-    /// Whether so many packets are lost that TCP hardly gets anything through.
-    pub fn is_heavy_loss(self) -> bool {
-        self.loss_permille >= HEAVY_LOSS_PERMILLE
-    }
-
-    pub fn loss_percent(self) -> u32 {
-        self.loss_permille.div_ceil(10).min(100)
-    }
-
-    /// Merges in the packet size and the loss of one failed test.
-    fn include<P>(&mut self, test: &Observation<P>) {
-        self.merge(Self {
-            largest_bytes: test
-                .largest_bytes
-                .filter(|_| test.delivery == Delivery::SmallOnly),
-            loss_permille: test.loss_permille.unwrap_or(0),
-        });
-    }
-
-    /// Keeps the worse of both: the smaller packet size and the higher loss.
-    pub fn merge(&mut self, other: Self) {
-        self.largest_bytes = self
-            .largest_bytes
-            .into_iter()
-            .chain(other.largest_bytes)
-            .min();
-        self.loss_permille = self.loss_permille.max(other.loss_permille);
-    }
-}
-
-/// The result of the tests from one party to another.
-#[derive(Debug, Clone)]
-struct Observation<P = End> {
-    from: P,
-    to: P,
-    bytes: u32,
-    delivery: Delivery,
-    is_recent: bool,
-    /// False if a firewall can explain that all packets are lost.
-    is_certain: bool,
-    largest_bytes: Option<u32>,
-    loss_permille: Option<u32>,
-    overlay: Option<IfaceName>,
-}
-
-impl<P> Observation<P> {
-    fn parties(&self) -> [&P; 2] {
-        [&self.from, &self.to]
-    }
-
-    /// Whether this test delivered the frames that `loss` would drop. `None` if it does not show
-    /// that.
-    fn passes(&self, loss: Loss) -> Option<bool> {
-        match (loss, self.delivery) {
-            (Loss::All, delivery) => Some(delivery != Delivery::Lost),
-            (Loss::Some, Delivery::Lossy) => Some(false),
-            (Loss::Some, Delivery::Passed | Delivery::SmallOnly)
-                if self.loss_permille == Some(0) =>
-            {
-                Some(true)
-            }
-            (Loss::Large(bytes), Delivery::Passed | Delivery::Lossy) if self.bytes >= bytes => {
-                Some(true)
-            }
-            (Loss::Large(bytes), Delivery::SmallOnly) if self.bytes <= bytes => Some(false),
-            (Loss::Some | Loss::Large(_), _) => None,
-        }
-    }
-}
-
 #[derive(Debug, Default)]
 pub struct Tested {
     /// The ends whose switch ports drop frames.
     pub drops: BTreeMap<End, Loss>,
     pub splits: Vec<Split>,
+    /// The ports that fail with a blamed end, and work with others.
+    pub sound: BTreeSet<PortId>,
     pub server_faults: BTreeMap<IpAddr, ServerFault>,
     /// The detours that tests take, by the port that they leave by.
     pub detours: BTreeMap<PortId, Detour>,
@@ -187,7 +94,7 @@ pub struct Tested {
     /// The result of each node's own test with a server, once it is certain.
     server_answers: BTreeMap<(NodeName, IpAddr), Delivery>,
     figures: BTreeMap<Station, Figures>,
-    frames: Vec<Observation>,
+    frames: Vec<Probe>,
     /// The ports that passed a test of any kind.
     working: BTreeSet<PortId>,
     /// The ports and bonds that have passed a test at some time.
@@ -208,6 +115,8 @@ pub struct WorstEcho {
 struct Tester<'a> {
     tests: &'a NetworkTests,
     view: &'a NodeView<'a>,
+    /// Whether one of its ports has lately lost or regained its link, which explains short outages.
+    has_changed_link: bool,
 }
 
 type Testers<'a> = BTreeMap<&'a NodeName, Tester<'a>>;
@@ -224,6 +133,20 @@ impl End {
 
     pub fn port_id(&self) -> PortId {
         (self.node.clone(), self.port.clone())
+    }
+
+    pub(crate) fn element(&self) -> Element {
+        Element::Iface(self.node.clone(), self.port.clone())
+    }
+
+    /// Returns the end at which a stack's traffic leaves: its only active port, or else its bond.
+    pub(crate) fn of_stack(node: &NodeName, stack: &Stack) -> Option<Self> {
+        let active = Vec::from_iter(stack.ports.iter().filter(|port| port.is_in_use()));
+        let port = match active.as_slice() {
+            [port] => &port.name,
+            _ => stack.card()?,
+        };
+        Some(Self::new(node, port, stack.vlans.first().copied()))
     }
 
     fn with_scope(&self, scope: Scope) -> Self {
@@ -255,7 +178,17 @@ impl Tested {
         let mut testers = Testers::new();
         for (node, view) in nodes.iter().filter(|(node, _)| node.fresh.is_some()) {
             if let (Some(tests), Some(view)) = (node.tests(), view) {
-                testers.insert(node.name(), Tester { tests, view });
+                let has_changed_link = node
+                    .fresh
+                    .is_some_and(|node| rounds::has_changed_link(&node));
+                testers.insert(
+                    node.name(),
+                    Tester {
+                        tests,
+                        view,
+                        has_changed_link,
+                    },
+                );
             }
         }
 
@@ -265,6 +198,7 @@ impl Tested {
             echoes.extend(tested.read_echoes(graph, &testers, name));
             tested.add_frames(graph, &testers, name, tester);
         }
+        let echoes = tested.weigh_echoes(echoes, &testers);
         tested.add_echo_ports(&echoes);
         tested.discard_mac_filtered_frames();
         tested.working.extend(working_ports(&tested.frames));
@@ -272,6 +206,9 @@ impl Tested {
 
         let by_echoes = tested.locate_echoes(&echoes);
         let by_frames = locate::locate(&tested.frames, |_| false);
+        tested
+            .sound
+            .extend(by_frames.sound.iter().map(End::port_id));
         for (end, loss) in by_frames.drops {
             // A partial loss from the last run must not hide what the echoes find now.
             if loss != Loss::Some || !tested.drops.contains_key(&end) {
@@ -284,7 +221,7 @@ impl Tested {
     }
 
     /// Records the ports of each echo test as working, or as once working if the test is now lost.
-    fn add_echo_ports(&mut self, echoes: &[Observation<Station>]) {
+    fn add_echo_ports(&mut self, echoes: &[Probe<Station>]) {
         for echo in echoes {
             let ports = echo
                 .parties()
@@ -382,18 +319,25 @@ impl Tested {
             self.add_test_port(&flow.from, from);
             self.add_test_port(&flow.to, to);
 
+            let figures = Figures {
+                sample: arrival
+                    .loss_permille
+                    .map(Sample::of_permille)
+                    .unwrap_or_default(),
+                ..Figures::default()
+            };
             let room = limit.saturating_sub(self.frames.len());
             let vlans = flow.vlans.iter().take(room);
-            self.frames.extend(vlans.map(|vlan| Observation {
-                from: End::new(&flow.from.0, &from.name, *vlan),
-                to: End::new(name, to.aggregate.as_ref().unwrap_or(&to.name), *vlan),
+            self.frames.extend(vlans.map(|vlan| Probe {
                 bytes: flow.bytes,
-                delivery: arrival.delivery,
                 is_recent: arrival.is_recent,
-                is_certain: true,
-                largest_bytes: None,
-                loss_permille: arrival.loss_permille,
-                overlay: None,
+                is_clean: arrival.loss_permille == Some(0),
+                figures,
+                ..Probe::new(
+                    End::new(&flow.from.0, &from.name, *vlan),
+                    End::new(name, to.aggregate.as_ref().unwrap_or(&to.name), *vlan),
+                    arrival.delivery,
+                )
             }));
         }
     }
@@ -419,7 +363,7 @@ impl Tested {
             }
             for end in frame.parties() {
                 let figures = self.figures.entry(Station::Node(end.clone()));
-                figures.or_default().include(frame);
+                figures.or_default().merge(frame.figures);
             }
         }
     }
@@ -600,7 +544,7 @@ impl Tested {
                 Some(card) => self.partial_loss_at((node, card), need, stack),
                 None => Figures::default(),
             };
-            if at_card.loss_permille > 0 {
+            if at_card.sample.lost > 0 {
                 losses.push(at_card);
                 continue;
             }
@@ -612,8 +556,10 @@ impl Tested {
             }
         }
 
-        let least = losses.into_iter().min_by_key(|loss| loss.loss_permille)?;
-        (least.loss_permille > 0).then_some(least)
+        let least = losses
+            .into_iter()
+            .min_by_key(|loss| loss.sample.permille())?;
+        (least.sample.lost > 0).then_some(least)
     }
 
     pub fn has_heavy_loss(&self, node: &NodeName, need: &Need) -> bool {
@@ -796,12 +742,9 @@ fn uses_full_size_frames(need: &Need, stack: &Stack) -> bool {
 }
 
 /// Returns the ports that sent or received at least one test frame successfully.
-fn working_ports(frames: &[Observation]) -> BTreeSet<PortId> {
+fn working_ports(frames: &[Probe]) -> BTreeSet<PortId> {
     let passed = frames.iter().filter(|test| test.delivery != Delivery::Lost);
-    passed
-        .flat_map(Observation::parties)
-        .map(End::port_id)
-        .collect()
+    passed.flat_map(Probe::parties).map(End::port_id).collect()
 }
 
 /// Returns a port that takes part in frame tests now.

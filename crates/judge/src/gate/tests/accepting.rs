@@ -183,8 +183,8 @@ fn heavy(fixture: &ClusterFixture, found: &Finding) -> bool {
 #[test]
 fn acceptance_ends_when_the_fault_grows() {
     let mut fixture = ordinary(8);
-    let one = dead_switch(rule::network::switch_down::RULE, 2);
-    let more = dead_switch(rule::network::switch_down::RULE, 3);
+    let one = dead_switch(crate::rule::faults::SWITCH_DOWN, 2);
+    let more = dead_switch(crate::rule::faults::SWITCH_DOWN, 3);
     assert!(heavy(&fixture, &one));
     let asked = wanted(&fixture, "redundancy", "switch sw-a");
     let leases = fixture.leases.clone().unwrap();
@@ -197,8 +197,8 @@ fn acceptance_ends_when_the_fault_grows() {
         )
     };
     for rule in [
-        rule::corosync::corosync_expected_lowered::RULE,
-        rule::ha::ha_watchdog_expiring::RULE,
+        crate::rule::faults::EXPECTED_LOWERED,
+        crate::rule::faults::HA_WATCHDOG_EXPIRING,
     ] {
         assert!(decide(&dead_switch(rule, 2)).is_err(), "{rule}");
     }
@@ -211,7 +211,7 @@ fn acceptance_ends_when_the_fault_grows() {
 #[test]
 fn acceptance_ends_once_the_fault_stays_fixed() {
     let mut fixture = ordinary(8);
-    let one = dead_switch(rule::network::switch_down::RULE, 2);
+    let one = dead_switch(crate::rule::faults::SWITCH_DOWN, 2);
     let asked = wanted(&fixture, "redundancy", "switch sw-a");
     let leases = fixture.leases.clone().unwrap();
     let decided = accept(
@@ -276,7 +276,7 @@ fn incident_of_a_missing_node_accepts_its_outage() {
     fixture.leave(8);
     let found = rule::findings(&fixture.scene());
     let mut own = Vec::from_iter(&found);
-    own.retain(|finding| finding.rule == rule::corosync::corosync_node_left::RULE);
+    own.retain(|finding| finding.rule == crate::rule::faults::NODE_LEFT);
 
     assert!(crate::gate::acceptable(&fixture.scene(), &found, &[]).is_empty());
     for (kind, subject) in crate::gate::acceptable(&fixture.scene(), &found, &own) {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use expect_test::{Expect, expect};
 
 use super::*;
-use crate::rule::storage::ceph_testing::of_nodes;
+use crate::ceph_testing::of_nodes;
 use crate::scene::Thresholds;
 use facts::ceph::{
     CephHealth, CephNetworks, Daemon, DaemonKind, HealthCheck, HealthStatus, HealthSummary,

@@ -59,7 +59,7 @@ fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding
     let severity = random.choice([Severity::Info, Severity::Warning, Severity::Critical]);
     let found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
     match random.choice(others).filter(|_| random.u8(0..4) > 0) {
-        Some(effect) => found.impact(effect.symptoms.clone()),
+        Some(effect) => found.causing(effect.shows_at.clone()),
         None => found,
     }
 }
@@ -97,9 +97,12 @@ fn finding_can_replace_the_policy_for_other_nodes() {
     let always = rule::GatePolicy::Warn(rule::When::Always);
 
     for (node, expected) in [("pve-02", Answer::Warn), (TARGET, Answer::Go)] {
-        let rule = rule::network::mtu_mismatch::RULE;
+        let rule = crate::rule::faults::MTU_MISMATCH;
         let found = finding_of(rule, Severity::Warning, bond(node), "a fault");
-        let stricter = found.clone().counts_elsewhere(always);
+        let stricter = Finding {
+            policy_elsewhere: Some(always),
+            ..found.clone()
+        };
         assert_eq!(answer(&fixture, &[found], &network_change), Answer::Go);
         assert_eq!(answer(&fixture, &[stricter], &network_change), expected);
     }
@@ -150,8 +153,8 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         link: 1,
     };
     let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
-    let down = of(rule::corosync::corosync_link_down::RULE).with_symptoms([link.clone()]);
-    let cause = of(crate::rule::faults::ROUTE_DIVERTED).impact([link]);
+    let down = of(crate::rule::faults::KNET_LINK_DOWN).showing_at([link.clone()]);
+    let cause = of(crate::rule::faults::ROUTE_DIVERTED).causing([link]);
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -206,12 +209,12 @@ fn accepting_a_cause_covers_only_its_present_effects() {
     let mut fixture = ordinary(5);
     let switch = Element::Switch("sw-a".to_owned());
     let cause = finding_of(
-        rule::network::switch_down::RULE,
+        crate::rule::faults::SWITCH_DOWN,
         Severity::Critical,
         switch.clone(),
         "down",
     );
-    let cause = cause.impact([bond("pve-01"), bond("pve-02")]);
+    let cause = cause.causing([bond("pve-01"), bond("pve-02")]);
     let degraded = |of| {
         finding_of(
             rule::faults::BOND_DEGRADED,
@@ -251,11 +254,8 @@ fn setup_weaknesses_never_prevent_a_reboot() {
                 .reasons
                 .iter()
                 .any(|reason| reason.rule == Some(rule));
-            assert_eq!(
-                is_listed,
-                rule.input != rule::RuleInput::Monitoring,
-                "{rule}"
-            );
+            let own = [rule::faults::AGENT_PROBLEM, rule::faults::COLLECTOR_UPKEEP];
+            assert_eq!(is_listed, !own.contains(&rule), "{rule}");
         }
     }
 }
@@ -264,7 +264,7 @@ fn setup_weaknesses_never_prevent_a_reboot() {
 fn high_latency_warns_only_after_it_has_lasted() {
     let fixture = ordinary(5);
     let mut slow = finding_of(
-        rule::corosync::corosync_latency::RULE,
+        crate::rule::faults::KNET_LATENCY,
         Severity::Warning,
         Element::Network(0),
         "slow",
@@ -282,7 +282,7 @@ fn high_latency_warns_only_after_it_has_lasted() {
 fn missing_vlan_counts_only_if_guests_can_move() {
     let mut fixture = ordinary(5);
     let found = [finding_of(
-        rule::network::vlan_missing::RULE,
+        crate::rule::faults::VLAN_MISSING,
         Severity::Warning,
         bond("pve-02"),
         "no VLAN 30",
@@ -326,7 +326,7 @@ fn effect_of_every_rule_on_verdicts_matches_snapshot() {
 
 #[test]
 fn same_fault_on_seven_nodes_is_one_line() {
-    use crate::rule::node::node_overloaded::tests::strain;
+    use crate::rule::faults::tests::nodes::strain;
 
     let mut fixture = ClusterFixture::healthy();
     strain(&mut fixture, 40.0, 32, [85.0, 0.0, 0.0]);
@@ -348,27 +348,31 @@ fn same_fault_on_seven_nodes_is_one_line() {
         .iter()
         .filter(|reason| reason.visibility == Visibility::Merged);
     assert_eq!((warnings.len(), merged.count()), (7, 6));
-    expect_test::expect!["WARN - risky to reboot pve-03: each of pve-01, pve-02, pve-04..08 is overloaded: on pve-01, pve-02, pve-04..07, processes wait for a CPU 85 % of the time, at load 40 on 16 threads (similar on pve-08)"].assert_eq(&verdict.sentence());
-    expect_test::expect!["Wait, or stop or move guests: `top` on pve-01, pve-02, pve-04..08 shows the cause. An overloaded node can miss its HA watchdog when another node leaves."].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
+    expect_test::expect!["WARN - risky to reboot pve-03: pve-01 is overloaded; the same on pve-02, pve-04..08: processes wait for a CPU 85 % of the time, at load 40 on 16 threads"].assert_eq(&verdict.sentence());
+    expect_test::expect![[r#"
+        Wait, or stop or move guests: `top` on pve-01 shows the cause. An overloaded node can miss its HA watchdog when another node leaves.
+        Do the same for pve-02, pve-04..08."#]].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
 }
 
 #[test]
 fn different_faults_of_one_rule_keep_their_lines() {
     let fixture = ClusterFixture::healthy();
-    let rule = crate::rule::node::node_overloaded::RULE;
+    let rule = crate::rule::faults::NODE_OVERLOADED;
     let found = [
         finding_of(
             rule,
             Severity::Warning,
             node("pve-01"),
             "pve-01 lacks VLAN 30",
-        ),
+        )
+        .identified_by([30]),
         finding_of(
             rule,
             Severity::Warning,
             node("pve-02"),
             "pve-02 lacks VLAN 40",
-        ),
+        )
+        .identified_by([40]),
     ];
 
     let verdict = check(

@@ -561,7 +561,7 @@ fn lost_node_finding_says_where_to_free_memory() {
     let found = crate::rule::findings(&fixture.scene());
     let left = found
         .iter()
-        .find(|found| found.rule == crate::rule::corosync::corosync_node_left::RULE)
+        .find(|found| found.rule == crate::rule::faults::NODE_LEFT)
         .unwrap();
     expect![[r#"
         pve-03 runs, but is cut off from the others: 3 of 3 votes left, can lose 1 more; VM 100 might stay down (it needs 64.0 GiB, and pve-01 would have 8.0 GiB free)

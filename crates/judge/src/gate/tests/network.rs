@@ -567,9 +567,7 @@ fn silent_member_might_still_take_the_guests() {
 fn configured_address_or_gateway_that_is_gone_is_an_incident() {
     let mut fixture = with_migration_network();
     fixture.edit("pve-02", |it| link(it, "nic1").addresses = Some(Vec::new()));
-    expect![
-        "warning pve-02: on pve-02, address 10.50.0.2 is missing: no path to the migration network"
-    ]
+    expect!["warning pve-02/nic1: on pve-02, address 10.50.0.2 is missing: no path to the migration network"]
     .assert_eq(&alarms(&fixture));
 
     let mut fixture = separate();

@@ -182,10 +182,10 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
         Quorum Warn: switch sw-a can keep its links up and drop all traffic
-        Network Warn: each of pve-01..03 would fail over to nic1, which is untested
+        Network Warn: pve-01 would fail over to nic1, which is untested; the same on pve-02, pve-03
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
-          Warn Some(Network): each of pve-01..03 would fail over to nic1, which is untested
+          Warn Some(Network): pve-01 would fail over to nic1, which is untested; the same on pve-02, pve-03
           Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks

@@ -2,10 +2,10 @@
 
 use super::guests::{datacenter, ha_guest, migrating, plain_guest, told};
 use super::*;
+use crate::boot_testing::{install, set_unit};
 use crate::network_testing::{
     ACTIVE_BACKUP, STOCK, TRUNK, card, configuration, stock, storage_config, trunk, vlan,
 };
-use crate::rule::boot::boot_problems::testing::{install, set_unit};
 use Answer::{Go, NoGo, Warn};
 use facts::units::UnitStart;
 

@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 use super::names::*;
 use crate::finding::{Finding, Severity};
 use crate::lease::{Lease, LeaseState, LeasedSwitch};
-use crate::rule::network::switch_down::lost_with_ports;
-use crate::rule::outage::corosync_links_of;
 use crate::rule::with_rule_defaults;
 use crate::rule_spec::RuleId;
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
 use health::delay::Delay;
 use health::element::Element;
+use health::state::impact;
 
 /// How long a lease that was ended by force is reported. The list of leases keeps the record
 /// permanently.
@@ -132,7 +131,7 @@ fn finding(scene: &Scene<'_>, lease: &Lease, fault: Fault<'_>) -> Finding {
     .remedy(fix);
     // Work that is late still explains why its nodes are away.
     if rule == LEASE_OVERDUE {
-        found = found.impact(lost_with_nodes(scene, &lease.grant.nodes));
+        found.effects = impact::of_nodes(scene.world(), &lease.grant.nodes);
     }
     of_record(rule, found)
 }
@@ -142,33 +141,38 @@ fn plans(scene: &Scene<'_>, lease: &Lease) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in &lease.grant.nodes {
         let text = lease.describe(format!("{node} is in maintenance"), "");
-        let plan = Finding::new(Severity::Info, Element::Node(node.clone()), text)
-            .impact(lost_with_nodes(scene, &[node.clone()].into()))
-            .remedy(
-                "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
-            );
-        found.push(of_record(NODE_IN_MAINTENANCE, plan));
+        let plan = Finding::new(Severity::Info, Element::Node(node.clone()), text).remedy(
+            "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
+        );
+        let effects = impact::of_nodes(scene.world(), &[node.clone()].into());
+        found.push(of_record(NODE_IN_MAINTENANCE, Finding { effects, ..plan }));
     }
 
     if let Some(switch) = &lease.grant.switch {
         let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
         let plan = Finding::new(Severity::Info, lease.subject(), text)
-            .impact(lost_with_switch(scene, switch))
+
             .remedy("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
-        found.push(of_record(SWITCH_IN_MAINTENANCE, plan));
+        found.push(of_record(
+            SWITCH_IN_MAINTENANCE,
+            Finding {
+                effects: lost_with_switch(scene, switch),
+                ..plan
+            },
+        ));
     }
     found
 }
 
 /// A record is certain at once, and no fault explains it.
 fn of_record(rule: RuleId, found: Finding) -> Finding {
-    with_rule_defaults(rule, found.with_symptoms([]).delay(Delay::AT_ONCE))
-}
-
-fn lost_with_nodes(scene: &Scene<'_>, nodes: &BTreeSet<NodeName>) -> BTreeSet<Element> {
-    let mut lost = corosync_links_of(scene, nodes);
-    lost.extend(nodes.iter().cloned().map(Element::Node));
-    lost
+    with_rule_defaults(
+        rule,
+        Finding {
+            shows_at: BTreeSet::new(),
+            ..found.delay(Delay::AT_ONCE)
+        },
+    )
 }
 
 /// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
@@ -180,7 +184,10 @@ fn lost_with_switch(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Elemen
             continue;
         };
         let ports = switch.ports.iter().filter(|(owner, _)| owner == name);
-        lost.extend(lost_with_ports(&node, ports.map(|(_, iface)| iface)));
+        lost.extend(impact::of_switch_ports(
+            &node,
+            ports.map(|(_, iface)| iface),
+        ));
     }
     lost
 }

@@ -2,35 +2,72 @@
 
 mod maintenance;
 mod names;
+mod network;
+mod presence;
+pub(super) mod probes;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
-use super::corosync::rejoin::rejoin_risks;
-use super::link::port_down::is_direct_cable;
-use super::network::stack::Damage;
-use super::{touched, with_rule_defaults};
-use crate::finding::{Finding, Severity};
-use crate::rule_spec::GatePolicy;
+use super::with_rule_defaults;
+use crate::finding::Finding;
+use crate::prediction::Prediction;
 use crate::scene::Scene;
 use crate::text::Text;
-use health::fault::{Fault, HostFault, Kind, LinkFault};
+use health::element::Element;
+use health::fault::{
+    BootFault, Fault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Trouble,
+};
 use health::panic_guard::PanicGuard;
 use health::state::Problem;
 use health::words;
+use health::world::reset::Reset;
 
 pub use names::*;
 
-/// Returns a finding for each fault that has a name. If several show one thing, the first counts.
+/// Returns a finding for each fault that has a name. Of several that show one thing, the most severe
+/// counts, and then the most certain.
 pub(super) fn evaluate(scene: &Scene<'_>, guard: &mut PanicGuard) -> Vec<Finding> {
     let mut found = guard.run("maintenance", || maintenance::evaluate(scene));
-    let mut known = BTreeSet::new();
+
+    let mut places = BTreeMap::new();
     for fault in guard.run("faults", || scene.health().faults()) {
         let finding = guard.run("the effects of a fault", || {
-            finding_of(scene, fault).filter(|_| !has_better_finding(fault, scene))
+            finding_of(scene, fault).filter(|_| !is_in_unused_vlan(fault))
         });
-        found.extend(finding.filter(|finding| known.insert((finding.rule, &fault.at))));
+        let Some(finding) = finding else {
+            continue;
+        };
+
+        let place = *places
+            .entry((finding.rule, &fault.at))
+            .or_insert(found.len());
+        match found.get_mut(place) {
+            Some(known) if (finding.severity, known.delay) > (known.severity, finding.delay) => {
+                *known = finding
+            }
+            Some(_) => {}
+            None => found.push(finding),
+        }
     }
+
+    guard.run("forecasts", || presence::add_forecasts(scene, &mut found));
     found
+}
+
+/// Returns the failed tests in VLANs that only other nodes use. They are no problem yet.
+pub(crate) fn in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
+    let faults = scene
+        .health()
+        .faults()
+        .iter()
+        .filter(|fault| is_in_unused_vlan(fault));
+    faults
+        .filter_map(|fault| finding_of(scene, fault))
+        .collect()
+}
+
+fn is_in_unused_vlan(fault: &Fault) -> bool {
+    matches!(&fault.kind, Kind::Path(path) if !path.is_needed)
 }
 
 /// Reports what guests have lost, unless something that was `found` is about it.
@@ -40,9 +77,9 @@ pub(super) fn unexplained_harm(scene: &Scene<'_>, found: &[Finding]) -> Vec<Find
             .iter()
             .filter(|finding| finding.is_fault() || finding.is_plan());
         told.any(|finding| {
-            touched(scene, finding)
-                .iter()
-                .any(|element| element.holds(need))
+            finding
+                .elements()
+                .any(|element| *element != Element::Cluster && element.holds(need))
         })
     });
     faults
@@ -54,68 +91,72 @@ pub(super) fn unexplained_harm(scene: &Scene<'_>, found: &[Finding]) -> Vec<Find
 pub(super) fn finding_of(scene: &Scene<'_>, fault: &Fault) -> Option<Finding> {
     let problem = scene.health().problem(fault);
     let rule = rule_of(&problem)?;
-    Some(with_rule_defaults(rule, finding(problem)))
-}
+    let lost = problem.lost_needs.iter().map(|(_, need)| *need).collect();
 
-/// Whether a rule tells more about the same fault.
-fn has_better_finding(fault: &Fault, scene: &Scene<'_>) -> bool {
-    let Some(node) = fault.at.node().and_then(|name| scene.node(name)) else {
-        return false;
-    };
-
-    match &fault.kind {
-        // `port-down` names both ends of a cable that leads straight to another node.
-        Kind::Link(kind @ LinkFault::LacksPorts(_)) => {
-            let ports = kind.ports();
-            !ports.is_empty() && ports.iter().all(|port| is_direct_cable(&node, port))
-        }
-        // A bad file is the reason why corosync did not reload it.
-        Kind::Host(HostFault::Drifted(_)) => {
-            let risks = rejoin_risks(scene);
-            risks
-                .iter()
-                .any(|risk| risk.is_certain && risk.node == node.name())
-        }
-        _ => false,
+    let mut found = finding(problem);
+    network::complete(scene, &fault.kind, lost, &mut found);
+    if let Some(headline) = presence::unplanned_shutdown(scene, fault) {
+        found.text.headline = headline;
     }
+    Some(with_rule_defaults(rule, found))
 }
 
 fn finding(problem: Problem<'_>) -> Finding {
     let fault = problem.fault;
     let words = words::describe(fault);
     let mut text = Text::new(words.headline, words.detail);
-    if fault.at.node().is_some() {
+    if !problem.together_with.is_empty() {
+        text.headline = words::with_further_ports(&text.headline, &problem.together_with);
+    }
+    let names_lost_needs = match &fault.kind {
+        // The words of the others say what the place carries.
+        Kind::Path(path) => !matches!(
+            path.trouble,
+            Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_)
+        ),
+        _ => fault.at.node().is_some(),
+    };
+    if names_lost_needs {
         let lost = problem.lost_needs.iter().map(|(_, need)| *need);
-        text = text.and(&Damage(lost.collect()).describe());
+        text = text.and(&words::lost_needs(&Vec::from_iter(lost)));
     }
     if problem.is_recovering {
         text = text.and("the node or its network has just come back");
     }
     text.hurt = problem.hurt;
+    let prediction = announce_resets(&problem.resets, &fault.kind, &mut text, words.without_reset);
 
     let mut found = Finding::new(problem.severity, fault.at.clone(), text)
-        .with_symptoms(problem.shows_at)
-        .impact(problem.explains)
         .affects(problem.nodes)
         .identified_by(extent(&fault.kind))
         .delay(fault.delay())
         .remedy_in_steps(words.fix)
         .undo(words.undo);
-    // The nodes take turns to ask Ceph.
-    found.is_over_by_any = matches!(fault.kind, Kind::Ceph(_));
-    if problem.severity == Severity::Info {
-        found = found.counts_elsewhere(GatePolicy::Note);
-    }
-    if let (Kind::Link(kind), Some((node, name))) = (&fault.kind, fault.at.interface())
-        && let Some(value) = kind.remembered_value(name)
-    {
-        found = found.recalls(node, value);
+    found.prediction = prediction;
+    found.last_event_ms = fault.last_event_ms;
+    found.is_settling = matches!(
+        fault.kind,
+        Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
+    );
+    found.recalls.extend(fault.recalls.iter().cloned());
+    found.recovery = words.recovery;
+    found.shows_at = problem.shows_at;
+    found.effects = problem.explains;
+    found.suspects = problem.suspects;
+    found.ends_with = problem.ends_with;
+    found.troubles_guests = problem
+        .impaired_needs
+        .iter()
+        .any(|(_, need)| !need.guests.is_empty());
+
+    for (node, family, reading) in &words.readings {
+        found = found.with_evidence(node, *family, reading);
     }
 
     // The words describe the first reading of each node. Others are only compared with a port.
     for (node, family) in &fault.witnesses {
         let is_peer = fault.at.interface().is_some_and(|(owner, _)| owner != node);
-        if is_peer || found.reporters().contains(node) {
+        if is_peer || words.evidence.is_empty() || found.reporters().contains(node) {
             found.other_inputs.push((node.clone(), *family));
             continue;
         }
@@ -124,6 +165,26 @@ fn finding(problem: Problem<'_>) -> Finding {
         }
     }
     found
+}
+
+/// Adds the coming resets to the detail, unless the headline is about one. Returns their prediction.
+fn announce_resets(
+    resets: &[Reset],
+    kind: &Kind,
+    text: &mut Text,
+    without_reset: Option<(String, String)>,
+) -> Option<Box<Prediction>> {
+    if let Some((headline, detail)) = without_reset {
+        return Prediction::of(resets, Text::new(headline, detail));
+    }
+
+    // The votes that a partition lacks come before what follows from that.
+    let clause = words::coming_resets(resets);
+    text.detail = match kind {
+        Kind::Quorum(_) => Text::new("", &text.detail).and(&clause).detail,
+        _ => Text::new("", clause).and(&text.detail).detail,
+    };
+    Prediction::of(resets, text.headline.as_str().into())
 }
 
 /// Returns a number that tells two faults of one element apart. An accepted fault warns again when
@@ -136,9 +197,18 @@ fn extent(kind: &Kind) -> Option<u32> {
         }
         Kind::Link(LinkFault::LacpSplit { partners, .. }) => u32::try_from(partners.len()).ok(),
         Kind::Host(HostFault::Fails { first, .. }) => Some(first.kind as u32),
+        // An acceptance covers the past, and ends with the next mishap.
+        Kind::Host(HostFault::Unreliable(entries)) => {
+            u32::try_from(entries.last()?.at.as_second() / 60).ok()
+        }
+        // It covers exactly these problems. The next kernel series must warn again.
+        Kind::Boot(BootFault::Setup { problems, .. }) => {
+            let bytes = problems.iter().flat_map(|problem| problem.text.bytes());
+            Some(bytes.fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte)))
+        }
         _ => None,
     }
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

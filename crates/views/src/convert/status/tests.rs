@@ -10,7 +10,7 @@ use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::limit_ms;
 use health::cluster::network_testing::{disconnect, open_vswitch, pull};
-use judge::rule::storage::ceph_testing::with_ceph;
+use judge::ceph_testing::with_ceph;
 use judge::testing::{ClusterFixture, name, value};
 
 use super::*;
@@ -82,7 +82,7 @@ fn lines_say_what_is_wrong_and_excuse_noout() {
 #[test]
 fn subsystems_turn_unknown_when_the_reports_stop() {
     let mut fixture = with_subsystems();
-    for node in fixture.scene().health().node_names() {
+    for node in fixture.scene().world().node_names() {
         fixture.connection(node.as_str(), ConnectionState::Silent);
     }
     expect![[r#"

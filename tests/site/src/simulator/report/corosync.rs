@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Result;
-use facts::cmap::{Cmap, CmapValue, RECENT_LATENCY};
+use facts::cmap::{Cmap, CmapValue, RECENT_LATENCY, RECENT_LOSS};
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member, Qdevice};
 use facts::corosync_conf::{CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart};
 use facts::members::{MemberNode, Members, MembersCluster};
@@ -99,7 +99,7 @@ impl Sources<'_> {
     /// Returns the size that knet has found for a link. While a link is down, it keeps the last one.
     fn knet_mtu(&self, knet: &Knet) -> u32 {
         let bytes = match self.simulator.paths.bytes(self.node, knet.address) {
-            0 => self.mtu_towards(knet.address),
+            0 => self.machine.network.mtu_towards(knet.address),
             bytes => bytes,
         };
         bytes.saturating_sub(KNET_HEADER_BYTES)
@@ -170,6 +170,11 @@ impl Sources<'_> {
                 if let Some(knet) = self.knet(node, link) {
                     let prefix = format!("stats.knet.node{}.link{link}", node.0);
                     self.add_knet_statistics(&mut keys, &prefix, knet);
+                    if let Some(probes) = &self.simulator.probes
+                        && let Some(permille) = probes.knet_loss_permille(self.node, node, link)
+                    {
+                        keys.count(&format!("{prefix}.{RECENT_LOSS}"), permille);
+                    }
                 }
             }
         }

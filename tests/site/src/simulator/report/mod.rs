@@ -18,6 +18,7 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 use facts::storage::StorageConfig;
 
+pub(super) use self::network::{ECHO_LATENCY_US, ECHO_PARTNERS};
 use super::Simulator;
 use super::machine::{Daemon, FIRST_CONFIG_VERSION, Machine};
 use crate::description::{Node, Site};
@@ -170,6 +171,6 @@ impl Sources<'_> {
     }
 }
 
-fn node_name(node: Node) -> Result<NodeName> {
+pub(super) fn node_name(node: Node) -> Result<NodeName> {
     Ok(NodeName::new(node.to_string())?)
 }

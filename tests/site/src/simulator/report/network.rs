@@ -24,8 +24,8 @@ const NO_PARTNER: &str = "00:00:00:00:00:00";
 const LACP_PASSING: u32 = 63;
 const LACP_DEFAULTED: u32 = 71;
 /// The number of peers that an agent sends echo tests to, in each network.
-const ECHO_PARTNERS: usize = 2;
-const ECHO_LATENCY_US: u32 = 120;
+pub(in crate::simulator) const ECHO_PARTNERS: usize = 2;
+pub(in crate::simulator) const ECHO_LATENCY_US: u32 = 120;
 
 impl Sources<'_> {
     pub(super) fn links(&self) -> Vec<Link> {
@@ -40,6 +40,9 @@ impl Sources<'_> {
                 tx_errors: Some(0),
                 carrier_changes: Some(card.map_or(0, |card| card.carrier_changes)),
             });
+            if let Some(probes) = &self.simulator.probes {
+                probes.add_test_address(self.node, link);
+            }
         }
         links
     }
@@ -268,7 +271,9 @@ impl Sources<'_> {
         let mut neighbours = Vec::new();
         for card in self.machine.cards.values().filter(|card| card.has_carrier) {
             neighbours.extend(self.switch_neighbour(card)?);
-            if let Some(peer) = self.site.peer_of(&card.plugged_into) {
+            if let Some(peer) = self.site.peer_of(&card.plugged_into)
+                && card.hears_lldp.value
+            {
                 let mut cards = self.simulator.machine(peer.node)?.cards.values();
                 neighbours.push(Neighbour {
                     interface: Some(IfaceName::new(&card.name)?),
@@ -315,6 +320,13 @@ impl Sources<'_> {
 
     /// Returns the results of echo tests: with the next peers in each network, and with storage servers.
     pub(super) fn tests(&self) -> Result<NetworkTests> {
+        if let Some(probes) = &self.simulator.probes {
+            return Ok(NetworkTests {
+                echoes: probes.echoes(self.node, self.simulator.now_ms())?,
+                ..NetworkTests::default()
+            });
+        }
+
         let mut peers = Vec::from_iter(self.peers());
         peers.rotate_left(self.node.0 - 1);
 
@@ -350,7 +362,12 @@ impl Sources<'_> {
     }
 
     fn echo(&self, peer: Option<NodeName>, source: IpAddr, destination: IpAddr) -> Echo {
-        let mut echo = Echo::new(peer, source, destination, self.mtu_towards(destination));
+        let mut echo = Echo::new(
+            peer,
+            source,
+            destination,
+            self.machine.network.mtu_towards(destination),
+        );
         let passing = self.simulator.paths.noticed_bytes(self.node, destination);
         let Some(passing) = passing.filter(|bytes| *bytes > 0) else {
             echo.delivery = Some(Delivery::Lost);
@@ -365,14 +382,6 @@ impl Sources<'_> {
         echo.loss_permille = Some(0);
         echo.latency_us = Some(ECHO_LATENCY_US);
         echo
-    }
-
-    /// Returns the MTU of the interface through which the node sends to an address.
-    pub(super) fn mtu_towards(&self, address: IpAddr) -> u32 {
-        let network = &self.machine.network;
-        let hop = network.next_hop(address);
-        let link = hop.and_then(|hop| network.link(hop.interface.as_str()));
-        link.and_then(|link| link.mtu_bytes).unwrap_or(1_500)
     }
 }
 

@@ -1,7 +1,7 @@
 //! Changes to the network files of pve-02.
 
 use super::*;
-use crate::rule::boot::boot_problems::testing::healthy_kernels;
+use crate::boot_testing::healthy_kernels;
 use facts::kernel::{Loader, Naming};
 use facts::network_tests::Delivery;
 use facts::packages::Packages;

@@ -143,13 +143,13 @@ fn lossy_cable_is_named_and_explains_only_its_corosync_link() {
         _ => Delivery::Passed,
     });
 
-    let rule = crate::rule::network::path_test_failed::RULE;
+    let rule = crate::rule::faults::PATH_TEST_FAILED;
     let findings = crate::rule::findings_of(rule, &fixture.scene());
     let [found] = findings.try_into().unwrap();
     assert_eq!(found.subject, port("pve-01", "nic1"));
 
     let link = |from, to| Element::knet(&node_name(from), &node_name(to), "0".parse().unwrap());
-    assert_eq!(found.impact, [link(1, 2), link(2, 1)].into());
+    assert_eq!(found.effects, [link(1, 2), link(2, 1)].into());
 }
 
 #[test]
@@ -239,7 +239,7 @@ fn cable_that_was_cut_before_the_collector_started_is_found() {
     }
     fixture.restart_collector();
     assert_eq!(
-        fixture.found(rule::link::port_down::RULE),
+        fixture.found(crate::rule::faults::PORT_DOWN),
         ["warning pve-01/nic2"]
     );
 }

@@ -102,7 +102,7 @@ fn lossy_bond_member_is_named_before_it_takes_over() {
             bad_port((2, 1), None, Delivery::Lossy),
         );
 
-        let rule = crate::rule::network::path_test_failed::RULE;
+        let rule = crate::rule::faults::PATH_TEST_FAILED;
         let [found] = crate::rule::findings_of(rule, &fixture.scene())
             .try_into()
             .unwrap();
@@ -134,7 +134,7 @@ fn loss_that_shows_differently_in_each_vlan_is_one_fault() {
         }
     });
 
-    let found = fixture.found(crate::rule::network::path_test_failed::RULE);
+    let found = fixture.found(crate::rule::faults::PATH_TEST_FAILED);
     assert_eq!(found.len(), 1, "{found:?}");
 }
 
@@ -146,7 +146,7 @@ fn earlier_loss_of_frames_hides_no_worse_echo_result() {
         Some(bad_end(2, Delivery::SmallOnly)(from, to))
     });
 
-    let found = fixture.found(crate::rule::network::mtu_mismatch::RULE);
+    let found = fixture.found(crate::rule::faults::MTU_MISMATCH);
     assert_eq!(found.len(), 1, "{found:?}");
 }
 

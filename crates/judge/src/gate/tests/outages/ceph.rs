@@ -1,10 +1,9 @@
 //! Outages of Ceph and its network.
 
+use crate::ceph_testing::{stop, with_ceph};
 use crate::gate::tests::{expect, reboot, request};
 use crate::gate::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_questions};
 use crate::network_testing::{ClusterFixture, alarms, pull, value};
-use crate::rule::boot::boot_at_risk;
-use crate::rule::storage::ceph_testing::{stop, with_ceph};
 use crate::testing::name;
 use facts::ceph::{DaemonKind, LocalCeph, OkToStop};
 use facts::units::{UnitStart, Units};
@@ -119,7 +118,7 @@ fn ceph_does_not_answer_while_a_monitor_is_down() {
 
 #[test]
 fn osds_would_not_start_again() {
-    let risks = |fixture: &ClusterFixture| fixture.found(boot_at_risk::RULE).len();
+    let risks = |fixture: &ClusterFixture| fixture.found(crate::rule::faults::BOOT_AT_RISK).len();
     assert_eq!(risks(&with_local(|_| {})), 0);
     assert_eq!(risks(&with_local(|it| it.lacks_conf = true)), 1);
     let elsewhere = with_local(|it| it.networks.cluster.push("192.0.2.0/24".parse().unwrap()));

@@ -2,7 +2,7 @@
 
 use crate::gate::Answer;
 use crate::gate::tests::{ordinary, reboot, with_service};
-use crate::rule::node::node_unreliable::tests::twice;
+use crate::rule::faults::tests::nodes::twice;
 use crate::testing::disk_errors;
 use expect_test::expect;
 use facts::ha::ServiceState;

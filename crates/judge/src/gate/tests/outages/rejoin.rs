@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::network_testing::{SEPARATE, STOCK, configuration, separate, stock};
-use crate::rule::corosync::{corosync_node_left, corosync_would_not_rejoin, pmxcfs_silent};
 use crate::testing::set_cmap;
 use facts::cmap::CmapValue;
 use facts::corosync_conf::{
@@ -12,6 +11,7 @@ use facts::interfaces::Configuration;
 use facts::journal::{Journal, JournalEvent};
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::NodeReport;
+use health::state::State;
 
 fn start(report: &mut NodeReport) -> &mut NextStart {
     value(&mut report.corosync_conf).start.as_mut().unwrap()
@@ -85,7 +85,10 @@ fn file_kept_addresses_of_another_subnet() {
     check_second(&fixture, Answer::NoGo, "192.168.100.7 on link 0");
     // The others would look for pve-02 at these addresses, too.
     assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
-    assert_eq!(fixture.found(corosync_would_not_rejoin::RULE).len(), 1);
+    assert_eq!(
+        fixture.found(crate::rule::faults::WOULD_NOT_REJOIN).len(),
+        1
+    );
     let network = judged(&fixture, &["pve-01"], Action::Network);
     assert_ne!(network.answer, Answer::NoGo, "{}", network.sentence());
 }
@@ -123,7 +126,11 @@ fn bad_local_copy_counts_only_if_pmxcfs_keeps_it() {
         let local = value(&mut report.corosync_conf).local.as_mut().unwrap();
         local.quorum.provider = Some("corosync_votequorom".to_owned());
     });
-    assert!(fixture.found(corosync_would_not_rejoin::RULE).is_empty());
+    assert!(
+        fixture
+            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .is_empty()
+    );
     fixture.edit("pve-02", |report| start(report).copy = ConfCopy::Local);
     check_second(&fixture, Answer::NoGo, "corosync_votequorom");
 }
@@ -181,7 +188,7 @@ fn nodes_moved_to_a_new_vlan_and_lost_their_ring_addresses() {
     fixture.edit("pve-02", |it| {
         value(&mut it.interfaces).current = Some(parsed.value)
     });
-    let found = fixture.found(corosync_would_not_rejoin::RULE);
+    let found = fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
     assert_eq!(found, ["warning pve-01", "warning pve-03"]);
 }
 
@@ -233,7 +240,7 @@ fn unresolved_ring_name_is_the_fault_of_node_or_file() {
             start(report).rejection = Some(format!("failed to parse node address '{name}'"));
         });
         check_second(&fixture, Answer::NoGo, name);
-        fixture.found(corosync_would_not_rejoin::RULE)
+        fixture.found(crate::rule::faults::WOULD_NOT_REJOIN)
     };
 
     // The cluster runs with the first name. The second one is only in corosync.conf.
@@ -254,7 +261,7 @@ fn ring_names_resolve_to_other_addresses_than_at_the_start() {
     });
     check_second(&fixture, Answer::NoGo, "n3-0 resolves to 192.0.2.3");
     assert_eq!(answers(&fixture), [Answer::Go, Answer::NoGo, Answer::Go]);
-    let found = fixture.found(corosync_would_not_rejoin::RULE);
+    let found = fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
     assert_eq!(found, ["warning pve-02"]);
 }
 
@@ -331,7 +338,11 @@ fn cluster_copy_of_the_file_was_deleted() {
             problems.push(Problem::whole("etc/pve/corosync.conf", "not mounted"));
         }
     });
-    assert!(fixture.found(corosync_would_not_rejoin::RULE).is_empty());
+    assert!(
+        fixture
+            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .is_empty()
+    );
 }
 
 #[test]
@@ -434,10 +445,14 @@ fn node_was_off_while_another_was_added() {
         });
     }
     // A member gets the new file, even if its agent is silent.
-    assert!(fixture.found(corosync_would_not_rejoin::RULE).is_empty());
+    assert!(
+        fixture
+            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .is_empty()
+    );
     fixture.leave(3);
     expect!["warning pve-03: pve-03 would not rejoin the cluster after a reboot: it went down with version 8 of corosync.conf, and the cluster now has 9"]
-        .assert_eq(&fixture.sentences(corosync_would_not_rejoin::RULE));
+        .assert_eq(&fixture.sentences(crate::rule::faults::WOULD_NOT_REJOIN));
 }
 
 #[test]
@@ -483,10 +498,10 @@ fn reason_for_an_exit_is_quoted() {
     });
     assert!(
         fixture
-            .sentences(corosync_node_left::RULE)
+            .sentences(crate::rule::faults::NODE_LEFT)
             .contains("Could not open")
     );
-    let found = rule::findings_of(pmxcfs_silent::RULE, &fixture.scene());
+    let found = rule::findings_of(crate::rule::faults::PMXCFS_SILENT, &fixture.scene());
     assert!(found[0].text.detail.contains("Unable to resolve"));
     assert!(found[0].remedy[0].contains("/etc/hosts"));
 }
@@ -500,7 +515,7 @@ fn certificates_of_the_qdevice_were_lost() {
 #[test]
 fn fault_in_the_cluster_file_keeps_its_subject() {
     let mut fixture = cluster();
-    let subjects = |fixture: &ClusterFixture| fixture.found(corosync_would_not_rejoin::RULE);
+    let subjects = |fixture: &ClusterFixture| fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
     for node in ["pve-01", "pve-02", "pve-03"] {
         fixture.edit(node, |it| {
             start(it).rejection = Some(format!("bad on {node}"))
@@ -517,20 +532,21 @@ fn fault_in_the_cluster_file_keeps_its_subject() {
 
 #[test]
 fn fault_is_not_over_for_lack_of_evidence() {
-    let (certain, risk) = (
-        corosync_would_not_rejoin::RULE,
-        rule::corosync::corosync_rejoin_risk::RULE,
-    );
-    let persists = |fixture: &ClusterFixture, id| {
-        let nodes = BTreeSet::from([name("pve-02")]);
-        rule::may_persist(id, &Element::Cluster, &nodes, &fixture.scene())
-    };
-    let fixture = cluster();
-    assert!(!persists(&fixture, certain) && !persists(&fixture, risk));
+    let next_start = Element::NextStart(name("pve-02"));
+    let state = |fixture: &ClusterFixture| fixture.scene().health().state(&next_start);
+    assert_eq!(state(&cluster()), State::Working);
+
     let untested = with_second(|report| start(report).errors.push("timeout".to_owned()));
-    assert!(persists(&untested, certain));
-    let worse = with_second(|report| set_key(report, KeyState::Missing));
-    assert!(persists(&worse, risk) && !persists(&worse, certain));
+    assert_eq!(state(&untested), State::Unknown);
     let mut smaller = edited(|conf| drop(conf.nodes.pop()));
-    assert!(persists(smaller.leave(3), certain));
+    assert_eq!(state(smaller.leave(3)), State::Unknown);
+
+    let risky = with_second(|report| set_key(report, KeyState::Rewritten));
+    let found = rule::findings_of(rule::faults::REJOIN_RISK, &risky.scene());
+    assert_eq!(found[0].ends_with.as_ref(), Some(&next_start));
+    let worse = with_second(|report| set_key(report, KeyState::Missing));
+    assert_eq!(
+        (state(&risky), state(&worse)),
+        (State::Working, State::Broken)
+    );
 }

@@ -5,7 +5,7 @@ use crate::gate::tests::{expect, judged, reboot, task, without};
 use crate::gate::{Action, Answer, ReasonKind};
 use crate::network_testing::e1000e;
 use crate::network_testing::*;
-use crate::rule::node::node_overloaded::tests::strain;
+use crate::rule::faults::tests::nodes::strain;
 use crate::rule::{self, RuleId};
 use crate::testing::set_cmap;
 use facts::cmap::CmapValue;
@@ -47,7 +47,11 @@ fn keeps_logging(node: &str, program: &str, line: &str) -> ClusterFixture {
 fn survivors_fenced_themselves_after_pmxcfs_had_been_retrying() {
     let line = "[status] notice: cpg_send_message retry 30";
     let fixture = keeps_logging("pve-02", "pmxcfs", line);
-    check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+    check(
+        &fixture,
+        Answer::Warn,
+        crate::rule::faults::SERVICES_UNSTABLE,
+    );
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 }
 
@@ -92,7 +96,11 @@ fn retries_count_only_if_a_membership_change_is_slow() {
         check_healthy(&fixture);
     }
     change(&mut fixture, 8);
-    check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+    check(
+        &fixture,
+        Answer::Warn,
+        crate::rule::faults::SERVICES_UNSTABLE,
+    );
 }
 
 #[test]
@@ -107,7 +115,11 @@ fn one_burst_of_retries_warns_only_briefly() {
             )
             .advance_s(1);
     }
-    check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+    check(
+        &fixture,
+        Answer::Warn,
+        crate::rule::faults::SERVICES_UNSTABLE,
+    );
     check_healthy(fixture.advance_s(120));
 }
 
@@ -115,7 +127,7 @@ fn one_burst_of_retries_warns_only_briefly() {
 fn evacuated_guests_overloaded_a_survivor() {
     let mut fixture = stock(3);
     strain(&mut fixture, 45.0, 20, [90.0, 10.0, 0.0]);
-    check(&fixture, Answer::Warn, rule::node::node_overloaded::RULE);
+    check(&fixture, Answer::Warn, crate::rule::faults::NODE_OVERLOADED);
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
     strain(&mut fixture, 17.0, 4, [30.0, 15.0, 0.5]);
     check_healthy(&fixture);
@@ -156,14 +168,22 @@ fn pmxcfs_left_the_cluster_after_a_database_error_days_ago() {
         "pmxcfs",
         "[dcdb] crit: cpg_send_message failed: 9",
     );
-    check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+    check(
+        &fixture,
+        Answer::Warn,
+        crate::rule::faults::SERVICES_UNSTABLE,
+    );
 }
 
 #[test]
 fn knet_spun_on_its_loopback() {
     let line = "[KNET  ] loopback: send local failed. error=Resource temporarily unavailable";
     let fixture = keeps_logging("pve-02", "corosync", line);
-    check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+    check(
+        &fixture,
+        Answer::Warn,
+        crate::rule::faults::SERVICES_UNSTABLE,
+    );
 }
 
 #[test]
@@ -175,7 +195,7 @@ fn membership_never_completed_after_a_reboot() {
     check(
         fixture.advance_s(30),
         Answer::NoGo,
-        rule::corosync::corosync_membership_stuck::RULE,
+        crate::rule::faults::MEMBERSHIP_STUCK,
     );
 }
 
@@ -190,7 +210,11 @@ fn survivor_has_just_crashed_or_stalled() {
     ] {
         let mut fixture = stock(3);
         fixture.log("pve-02", program, line).advance_s(300);
-        check(&fixture, Answer::Warn, rule::node::services_unstable::RULE);
+        check(
+            &fixture,
+            Answer::Warn,
+            crate::rule::faults::SERVICES_UNSTABLE,
+        );
         check_healthy(fixture.advance_s(300));
     }
 }
@@ -219,11 +243,7 @@ fn stale_arp_entries_cut_corosync_between_two_nodes() {
         value(&mut report.routes).neighbours = vec![stale]
     });
     disconnect(&mut fixture, 0, |one, other| one + other == 5);
-    check(
-        &fixture,
-        Answer::Warn,
-        rule::corosync::corosync_link_down::RULE,
-    );
+    check(&fixture, Answer::Warn, crate::rule::faults::KNET_LINK_DOWN);
 }
 
 #[test]
@@ -240,7 +260,7 @@ fn vlan_interface_on_the_port_took_the_frames_of_the_ring() {
         taker.addresses = Some(Vec::new());
         value(&mut report.links).push(taker);
     });
-    assert_eq!(fixture.found(rule::network::vlan_missing::RULE).len(), 1);
+    assert_eq!(fixture.found(crate::rule::faults::VLAN_MISSING).len(), 1);
     assert_ne!(reboot(&fixture, "pve-01").answer, Answer::Go);
 }
 
@@ -264,7 +284,7 @@ fn swapped_cards_made_links_work_one_way() {
     check(
         &fixture,
         Answer::Warn,
-        rule::corosync::corosync_one_way_link::RULE,
+        crate::rule::faults::KNET_ONE_WAY_LINK,
     );
 }
 
@@ -289,11 +309,7 @@ fn tunnels_between_sites_were_slow_before_they_failed() {
         "knet.node3.link0.recent_latency_us",
         18_000,
     );
-    check(
-        &fixture,
-        Answer::Warn,
-        rule::corosync::corosync_latency::RULE,
-    );
+    check(&fixture, Answer::Warn, crate::rule::faults::KNET_LATENCY);
 }
 
 #[test]
@@ -325,11 +341,7 @@ fn switch_lost_bursts_of_corosync_while_ping_was_clean() {
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 5_000);
     check_healthy(fixture.restart_collector().advance_s(60));
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 9_000);
-    check(
-        &fixture,
-        Answer::Warn,
-        rule::corosync::corosync_retransmits::RULE,
-    );
+    check(&fixture, Answer::Warn, crate::rule::faults::RETRANSMITS);
 }
 
 #[test]
@@ -375,11 +387,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
         Answer::NoGo,
         rule::named("link-offload-risky").unwrap(),
     );
-    assert!(
-        !fixture
-            .found(rule::corosync::corosync_node_left::RULE)
-            .is_empty()
-    );
+    assert!(!fixture.found(crate::rule::faults::NODE_LEFT).is_empty());
 }
 
 #[test]
@@ -395,7 +403,7 @@ fn clock_drifted_for_minutes_without_its_time_server() {
         std::sync::Arc::make_mut(node).seen.skew_ms = Some(skew_ms);
     }
     assert_eq!(
-        fixture.found(rule::node::node_clock_skew::RULE),
+        fixture.found(crate::rule::faults::NODE_CLOCK_SKEW),
         ["warning pve-02"]
     );
     assert_eq!(

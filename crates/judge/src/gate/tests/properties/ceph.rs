@@ -4,10 +4,10 @@ use fastrand::Rng;
 
 use super::situation::{Question, Situation};
 use super::{draw, is_allowed};
+use crate::ceph_testing::of_nodes;
 use crate::gate::{
     Answer, CephAnswer, CephQuestion, OLDEST_ANSWER_MS, ReasonKind, Request, ceph_questions,
 };
-use crate::rule::storage::ceph_testing::of_nodes;
 use crate::scene::Scene;
 use crate::testing::known;
 use facts::ceph::{self, OkToStop};

@@ -1,3 +1,4 @@
+use crate::rule::faults::BOND_DEGRADED;
 use expect_test::expect;
 use facts::bond::{Bond, BondMode, Churn, Duplex, MiiStatus};
 use facts::hardware_address::HardwareAddress;
@@ -11,7 +12,7 @@ use health::state::State;
 
 use super::{edited, faults, sentences};
 use crate::network_testing::{LACP, link, open_vswitch, pull, trunk};
-use crate::rule::faults::BOND_NO_LACP_PARTNER;
+use crate::rule::faults::{BOND_DOWN, BOND_NO_LACP_PARTNER};
 use crate::rule::findings_of;
 use crate::testing::{ClusterFixture, iface, known, mac, node_name, value};
 use health::delay::Delay;
@@ -175,7 +176,16 @@ fn changes_show_their_faults() {
         if !text.is_empty() && !told.contains(&text) {
             told.push(text);
         }
-        assert!(faults(fixture.connection("pve-03", ConnectionState::Silent)).is_empty());
+        fixture.connection("pve-03", ConnectionState::Silent);
+        let scene = fixture.scene();
+        assert!(
+            scene
+                .health()
+                .faults()
+                .iter()
+                .all(|fault| !matches!(fault.kind, health::fault::Kind::Link(_))),
+            "case {index}"
+        );
     }
     expect![[r#"
         warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
@@ -252,7 +262,7 @@ fn missing_ports_follow_the_configuration_or_else_the_past() {
         value(&mut report.links).remove(1);
     });
     expect!["warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is missing"]
-        .assert_eq(&sentences(&missing));
+        .assert_eq(&missing.sentences(BOND_DEGRADED));
     assert_eq!(state_of_bond(&missing), State::Degraded);
 
     let unconfigured = edited(|report| {
@@ -265,13 +275,13 @@ fn missing_ports_follow_the_configuration_or_else_the_past() {
         configure(report, &["eno1"]);
         bond(report).slaves.pop();
     });
-    assert!(faults(&intended).is_empty());
+    assert!(intended.found(BOND_DEGRADED).is_empty());
 
     let by_other_name = edited(|report| {
         configure(report, &["eno1", "enx001122334455"]);
         link(report, "eno2").altnames = vec!["enx001122334455".to_owned()];
     });
-    assert!(faults(&by_other_name).is_empty());
+    assert!(by_other_name.found(BOND_DEGRADED).is_empty());
 }
 
 #[test]
@@ -368,7 +378,7 @@ fn dead_bond_is_critical_with_the_last_ring_or_unknown_guests() {
         let mut fixture = edited(change);
         pull(&mut fixture, "pve-03", "eno1");
         pull(&mut fixture, "pve-03", "eno2");
-        assert_eq!(faults(&fixture), ["bond-down critical pve-03/bond0"]);
+        assert_eq!(fixture.found(BOND_DOWN), ["critical pve-03/bond0"]);
     }
 }
 

@@ -8,10 +8,10 @@ use facts::reading::Reading;
 use facts::storage::StorageKind;
 use health::cluster::ConnectionState;
 
+use crate::ceph_testing::{causes, edit_ceph, stop, with_ceph};
 use crate::lease::testing::take;
 use crate::network_testing::{ClusterFixture, alarms, link, pull, storage_config, value};
 use crate::rule::faults::*;
-use crate::rule::storage::ceph_testing::{causes, edit_ceph, stop, with_ceph};
 
 #[test]
 fn daemons_of_one_node_are_one_alarm() {

@@ -96,6 +96,13 @@ fn only_an_unsynchronised_clock_is_a_fault() {
         .assert_eq(&found("pve-02", Some(false)));
     expect!["warning the cluster: the clock is not synchronised on pve-02, pve-03"]
         .assert_eq(&found("pve-03", Some(false)));
+
+    let scene = fixture.scene();
+    let health = scene.health();
+    assert_eq!(health.state(&Element::Clock(name("pve-02"))), State::Broken);
+    assert_eq!(health.state(&Element::Cluster), State::Working);
+    let summary = health.node_summary(&name("pve-02"), &health.problems());
+    assert_eq!(summary.state, State::Degraded);
 }
 
 fn expires(fixture: &mut ClusterFixture, name: &str, days: i64) {
@@ -152,7 +159,7 @@ const HUNG: &str = "INFO: task zstd:612 blocked for more than 122 seconds.";
 const SUSPENDED: &str =
     "WARNING: Pool 'tank' has encountered an uncorrectable I/O failure and has been suspended.";
 
-/// What a node reports at present, beside its journal.
+/// A change of the node's present readings, beside its journal.
 type Present = fn(&mut facts::report::NodeReport);
 
 fn pool_is_inactive(report: &mut facts::report::NodeReport) {

@@ -84,10 +84,7 @@ fn lease_explains_the_switch_outage() {
     take_switch(&mut fixture, "sw-b");
     expect!["info switch sw-b: switch sw-b is in maintenance: reserved, planned 2027-01-15 08:00 to 08:10 UTC; begun by operator anna (new firmware)"].assert_eq(&fixture.sentences(SWITCH_IN_MAINTENANCE));
     goes_dark(&mut fixture);
-    assert!(is_planned(
-        &fixture,
-        crate::rule::network::switch_down::RULE
-    ));
+    assert!(is_planned(&fixture, crate::rule::faults::SWITCH_DOWN));
 }
 
 #[test]
@@ -96,10 +93,7 @@ fn lease_does_not_explain_a_silent_node() {
     take_switch(&mut fixture, "sw-b");
     goes_dark(&mut fixture);
     fixture.connection("pve-04", ConnectionState::Silent);
-    assert!(!is_planned(
-        &fixture,
-        crate::rule::network::switch_down::RULE
-    ));
+    assert!(!is_planned(&fixture, crate::rule::faults::SWITCH_DOWN));
 }
 
 #[test]

@@ -1,38 +1,65 @@
 //! Tables of facts, and the faults that they show.
 
+mod addresses;
 mod bonds;
+mod boot;
+mod cables;
 mod ceph;
+mod echoes;
 mod ha;
+mod heartbeats;
 mod hosts;
+mod knet;
 mod leases;
+mod loops;
+mod moves;
+mod mtus;
+pub(crate) mod nodes;
 mod own;
+mod paths;
 mod ports;
+mod presence;
+mod quorum;
 mod settings;
 mod storages;
+mod switches;
+mod vlans;
+mod watchdogs;
 
 use facts::report::NodeReport;
 
 use super::ALL;
-use crate::testing::ClusterFixture;
+use crate::finding::Finding;
+use crate::testing::{ClusterFixture, assert_short};
+
+/// Returns the findings without the advice, in the order of their names.
+fn named_faults(fixture: &ClusterFixture) -> Vec<Finding> {
+    let mut found = crate::rule::findings(&fixture.scene());
+    found.retain(|found| ALL.contains(&found.rule));
+    found.sort_by_key(|found| ALL.iter().position(|rule| *rule == found.rule));
+    found.iter().for_each(|found| assert_short(&found.text));
+    found
+}
 
 /// Returns the name, severity and element of each fault.
 fn faults(fixture: &ClusterFixture) -> Vec<String> {
-    let mut faults = Vec::new();
-    for rule in ALL {
-        faults.extend(
-            fixture
-                .found(*rule)
-                .iter()
-                .map(|found| format!("{rule} {found}")),
-        );
-    }
-    faults
+    let found = named_faults(fixture).into_iter();
+    found
+        .map(|found| format!("{} {} {}", found.rule, found.severity, found.subject))
+        .collect()
 }
 
 fn sentences(fixture: &ClusterFixture) -> String {
-    let mut lines = Vec::from_iter(ALL.iter().map(|rule| fixture.sentences(*rule)));
-    lines.retain(|line| !line.is_empty());
-    lines.join("\n")
+    let found = named_faults(fixture).into_iter();
+    let lines = found.map(|found| {
+        format!(
+            "{} {}: {}",
+            found.severity,
+            found.subject,
+            found.text.attributed()
+        )
+    });
+    Vec::from_iter(lines).join("\n")
 }
 
 /// Returns a healthy cluster after this change on pve-03.

@@ -240,7 +240,7 @@ fn reports_hung_card_while_its_link_is_up() {
     let found = crate::rule::findings_of(LINK_HUNG, &fixture.scene());
     assert!(
         found[0]
-            .impact
+            .effects
             .iter()
             .any(|thing| matches!(thing, Element::Knet { .. }))
     );

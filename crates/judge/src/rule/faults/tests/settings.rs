@@ -44,7 +44,7 @@ fn reports_configured_bridge_that_does_not_exist() {
     let found = crate::rule::findings_of(BRIDGE_MISSING, &fixture.scene());
     assert!(
         found[0]
-            .impact
+            .effects
             .contains(&Element::Iface(name("pve-03"), iface("vnet7")))
     );
     fixture.edit("pve-03", |report| make(report, "vnet7"));
@@ -117,7 +117,7 @@ fn reports_renamed_port_and_suggests_the_unused_nic() {
     expect!["Run `ip -br link` and `dmesg | grep renamed` on pve-03. The port can have a new name; unused on pve-03: eno1, eno2 and enp3s0. Correct `bridge-ports` in /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a -s`."].assert_eq(&found[0].remedy.concat());
     assert!(
         found[0]
-            .impact
+            .effects
             .iter()
             .any(|thing| matches!(thing, Element::Knet { .. }))
     );

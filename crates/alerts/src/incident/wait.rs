@@ -1,0 +1,289 @@
+//! Decides the wait between a finding and its first message. It has two parts.
+//!
+//! A finding opens a fault when it has lasted for the [`Delay`] of its kind, rests on more than one
+//! slow reading, and its cause has had time to open first. People can see the incident from then on.
+//! The message follows when the fault has been open for long enough, which depends on its harm.
+
+use std::collections::BTreeMap;
+
+use super::{Fault, Incidents, is_recent};
+use health::delay::Delay;
+use health::element::Element;
+use health::state::Harm;
+use judge::cause::Causes;
+use judge::finding::{Evidence, Finding, Severity};
+use judge::rule::{RuleId, Urgency};
+use judge::scene::Scene;
+
+/// The minimum age of a finding that opens a fault. All effects of one cause arrive within this time.
+pub const WINDOW_MS: u64 = 300;
+
+/// The longest time that an effect is delayed while its cause is too new to open a fault.
+pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
+/// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
+const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
+
+/// A source that is read at least this often repeats its reading within the usual delays.
+const FAST_S: u64 = 30;
+/// A reading counts as another one after this time. Agents report ages in whole seconds.
+const REPEATED_AFTER_MS: u64 = 2_000;
+/// An agent repeats new trouble at once. If it has not by now, it did so before the finding appeared.
+const REPEATED_WITHIN_MS: u64 = 150_000;
+
+/// A finding is forgotten after this long an absence.
+const FORGOTTEN_MS: u64 = 30_000;
+/// Absence counts against a finding at this fraction of the rate at which presence counts for it.
+const DECAY_DIVISOR: u64 = 4;
+/// Fewer returns are ordinary, for example when corosync is restarted on one node after another.
+const MIN_RETURNS: u32 = 3;
+/// The time that an intermittent finding needs in addition to its delay.
+const INTERMITTENT_EXTRA_MS: u64 = 5_000;
+
+/// How long a critical fault must be open before an alert is sent.
+pub(crate) const CRITICAL_LASTS_MS: i64 = 15_000;
+/// Replaces it if guests are hurt, and includes the finding's own delay. A card that `ifreload`
+/// resets, or a switch's failover, is back sooner.
+const HURTS_MS: i64 = 10_000;
+/// How long a fault below critical severity must be open before an alert is sent.
+const WARNING_LASTS_MS: i64 = 60_000;
+/// Replaces it if running guests feel the fault.
+const TROUBLES_MS: i64 = 10_000;
+
+/// The ages of the findings, which decide when they open a fault.
+#[derive(Debug, Clone)]
+pub(super) struct Ages {
+    window_ms: u64,
+    ages: BTreeMap<(RuleId, Element), Age>,
+    updated_ms: u64,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Age {
+    /// The time since which the finding has been found continuously. `None` while it is absent.
+    since_ms: Option<u64>,
+    /// The time for which it was present, less a part of the time for which it was absent.
+    present_ms: u64,
+    last_seen_ms: u64,
+    appearances: u32,
+}
+
+impl Ages {
+    pub(super) fn new(window_ms: u64) -> Self {
+        Self {
+            window_ms,
+            ages: BTreeMap::new(),
+            updated_ms: 0,
+        }
+    }
+
+    /// Records one evaluation.
+    pub(super) fn update(&mut self, findings: &[Finding], now_ms: u64) {
+        let elapsed_ms = now_ms.saturating_sub(self.updated_ms);
+        self.updated_ms = now_ms;
+
+        let mut before = std::mem::take(&mut self.ages);
+        for age in before.values_mut() {
+            if age.since_ms.is_some() {
+                age.last_seen_ms = now_ms;
+                age.present_ms = age.present_ms.saturating_add(elapsed_ms);
+            } else {
+                age.present_ms = age.present_ms.saturating_sub(elapsed_ms / DECAY_DIVISOR);
+            }
+        }
+        before.retain(|_, age| now_ms.saturating_sub(age.last_seen_ms) < FORGOTTEN_MS);
+
+        for finding in findings {
+            let key = (finding.rule, finding.subject.clone());
+            let mut age = before.remove(&key).unwrap_or_default();
+            if age.since_ms.is_none() {
+                age.since_ms = Some(now_ms);
+                age.appearances = age.appearances.saturating_add(1);
+            }
+            self.ages.entry(key).or_insert(age);
+        }
+
+        for (key, mut age) in before {
+            age.since_ms = None;
+            self.ages.insert(key, age);
+        }
+    }
+
+    fn age_of(&self, finding: &Finding) -> Option<&Age> {
+        self.ages.get(&(finding.rule, finding.subject.clone()))
+    }
+
+    /// Returns for how long a finding has been found continuously.
+    pub(super) fn found_for_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
+        let since_ms = self.age_of(finding).and_then(|age| age.since_ms);
+        since_ms.map_or(0, |since_ms| scene.now.mono_ms.saturating_sub(since_ms))
+    }
+
+    /// Returns the time until a finding is old enough to open a fault.
+    pub(super) fn remaining_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
+        let delay_ms = finding.delay.ms().max(self.window_ms);
+        delay_ms.saturating_sub(self.found_for_ms(finding, scene))
+    }
+
+    /// Whether a finding can open a fault now. An effect waits a limited time for its cause to open
+    /// first.
+    pub(super) fn can_open(
+        &self,
+        finding: &Finding,
+        causes: &Causes<'_>,
+        incidents: &Incidents,
+        scene: &Scene<'_>,
+    ) -> bool {
+        if self.is_intermittent(finding) {
+            return true;
+        }
+        if !self.is_old_and_confirmed(finding, scene) {
+            return false;
+        }
+
+        let longest_ms = match finding.rule.urgency {
+            Urgency::AtOnce => URGENT_CAUSE_SETTLES_MS,
+            Urgency::IfItLasts | Urgency::WeakPoint => CAUSE_SETTLES_MS,
+        };
+        self.found_for_ms(finding, scene) >= longest_ms
+            || causes.cause_of(finding).is_none_or(|cause| {
+                incidents.open_fault_for(cause).is_some() || self.is_old_and_confirmed(cause, scene)
+            })
+    }
+
+    fn is_old_and_confirmed(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
+        self.remaining_ms(finding, scene) == 0
+            && is_confirmed(finding, self.found_for_ms(finding, scene), scene)
+    }
+
+    /// Whether the finding keeps coming and going. Each return restarts its delay, so a node could
+    /// otherwise hide a fault by alternating between two reports.
+    fn is_intermittent(&self, finding: &Finding) -> bool {
+        let needed_ms = finding.delay.ms().saturating_add(INTERMITTENT_EXTRA_MS);
+        self.age_of(finding)
+            .is_some_and(|age| age.appearances > MIN_RETURNS && age.present_ms >= needed_ms)
+    }
+}
+
+/// Whether a finding that appeared `found_for_ms` ago needs no further reading. Waiting does not
+/// confirm a single reading of a slow source, because that would only get older.
+fn is_confirmed(finding: &Finding, found_for_ms: u64, scene: &Scene<'_>) -> bool {
+    if finding.delay == Delay::AT_ONCE
+        || finding.evidence.is_empty()
+        || found_for_ms >= REPEATED_WITHIN_MS
+    {
+        return true;
+    }
+
+    let mut evidence = finding.evidence.iter();
+    evidence.any(|seen| !awaits_repetition(seen, found_for_ms, scene))
+}
+
+/// Whether the agent is going to repeat this reading, and has not since the finding appeared.
+fn awaits_repetition(seen: &Evidence, found_for_ms: u64, scene: &Scene<'_>) -> bool {
+    let Some(held) = scene
+        .node(&seen.node)
+        .and_then(|node| node.node.held(seen.family))
+    else {
+        return false;
+    };
+
+    let is_repeated = held.age_ms(scene.now) + REPEATED_AFTER_MS <= found_for_ms;
+    seen.family.read_every_s() > FAST_S && held.fact.faults() > 0 && !is_repeated
+}
+
+/// Whether the fault has been open long enough for an alert to be sent.
+pub(crate) fn has_outlasted_delay(
+    open: &Fault,
+    finding: Option<&Finding>,
+    incidents: &Incidents,
+    now: i64,
+) -> bool {
+    let waits_ms = match (open.rule.urgency, open.said.severity, finding) {
+        (Urgency::WeakPoint, ..) => return false,
+        (Urgency::AtOnce, ..) => 0,
+        (_, Severity::Critical, Some(found)) if hurts_guests(found) => {
+            HURTS_MS.saturating_sub_unsigned(found.delay.ms()).max(0)
+        }
+        (_, Severity::Critical, _) => CRITICAL_LASTS_MS,
+        (_, _, Some(found)) if found.troubles_guests => TROUBLES_MS,
+        _ => WARNING_LASTS_MS,
+    };
+
+    !is_recent(open.since_unix_ms(), waits_ms, now)
+        || incidents.faults().any(|earlier| {
+            is_continuation(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
+        })
+}
+
+/// Whether guests are certainly hurt. If they only may be offline, their node is silent, and the
+/// other nodes need time to show why.
+fn hurts_guests(finding: &Finding) -> bool {
+    let mut guests = finding.text.hurt.iter();
+    guests.any(|guest| guest.harm != Harm::MayBeOffline)
+}
+
+/// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
+/// first shows between two nodes, then at one port, then in the whole network. If each of these
+/// restarted the delay, the alert might never be sent.
+fn is_continuation(open: &Fault, earlier: &Fault) -> bool {
+    // The effects of planned work are no earlier sign of its faults.
+    let is_effect = earlier.place.under == Some(open.id) && !open.is_plan();
+    let overlaps = earlier
+        .closed_unix_ms
+        .is_none_or(|closed| closed > open.since_unix_ms());
+
+    (earlier.rule == open.rule || is_effect)
+        && earlier.rule.urgency > Urgency::WeakPoint
+        && overlaps
+        && has_wider_subject(open, earlier)
+}
+
+/// Whether `fault` is about the whole cluster where `other` is about nodes, or about one node of
+/// the pair that `other` is about.
+fn has_wider_subject(fault: &Fault, other: &Fault) -> bool {
+    match (&fault.subject.nodes()[..], &other.subject.nodes()[..]) {
+        ([], [_, ..]) => true,
+        ([node], pair @ [_, _]) => pair.contains(node),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::incident::{IncidentWatch, Incidents};
+    use judge::rule;
+    use judge::testing::{ClusterFixture, name, value};
+
+    /// Returns whether an unsynchronised clock has an incident after 100 s.
+    fn opens(is_read_again: bool) -> bool {
+        let mut fixture = ClusterFixture::with_nodes(3);
+        fixture.edit("pve-02", |report| {
+            value(&mut report.time).synchronised = Some(false);
+        });
+        let node = name("pve-02");
+        let first_reading = fixture.cluster.nodes[&node].seen.facts.clone();
+
+        let (mut watch, mut incidents) = (IncidentWatch::default(), Incidents::default());
+        for _ in 0..10 {
+            let mut found = rule::findings(&fixture.scene());
+            found.retain(|finding| finding.rule.name == "node-clock-unsynchronised");
+            for step in watch.update(&incidents, &found, &fixture.scene()) {
+                incidents.apply(&step);
+            }
+
+            fixture.advance_s(10);
+            if !is_read_again {
+                let mut seen = fixture.cluster.nodes[&node].seen.clone();
+                seen.facts = first_reading.clone();
+                fixture.base.cluster.apply(&node, seen, fixture.base.now);
+            }
+        }
+        incidents.open().count() > 0
+    }
+
+    #[test]
+    fn only_a_repeated_reading_opens_an_incident() {
+        assert!(opens(true));
+        assert!(!opens(false));
+    }
+}

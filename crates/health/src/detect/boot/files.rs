@@ -1,0 +1,143 @@
+//! Finds files that would break or change a node at its next boot: a pending network change, a
+//! configured port that does not exist, half-installed packages, or a full or read-only disk.
+
+use facts::name::IfaceName;
+use facts::name_list::listed;
+use facts::report::{Facts as _, Family};
+
+use crate::cluster::FreshNode;
+use crate::element::Element;
+use crate::fault::{BootFault, Fault, Kind};
+use crate::topology::{Change, Defect, GraphNode, HarmKind, Need};
+use crate::world::World;
+
+type Reason = (Family, String);
+
+pub(super) fn fault(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fault> {
+    let name = node.name();
+    let traced = world.graph.nodes.get(name);
+    let change = traced.and_then(|traced| traced.change.as_ref());
+    let missing = traced.map(harmful_missing_ports).unwrap_or_default();
+
+    let mut reasons = Vec::from_iter(network_problem(node, change, missing));
+    reasons.extend(package_problem(node));
+    reasons.extend(file_system_problems(node));
+    if reasons.is_empty() {
+        return None;
+    }
+
+    let mut incomplete = Vec::new();
+    if reasons.len() == 1 && !has_pending_network_change(node) {
+        incomplete.extend(
+            missing
+                .iter()
+                .filter_map(|(owner, _)| IfaceName::new(owner).ok()),
+        );
+    }
+
+    let witnesses = reasons.iter().map(|(family, _)| (name.clone(), *family));
+    Some(Fault {
+        witnesses: witnesses.collect(),
+        ..Fault::new(
+            Element::Node(name.clone()),
+            Kind::Boot(BootFault::Files {
+                reasons,
+                incomplete,
+            }),
+        )
+    })
+}
+
+fn has_pending_network_change(node: &FreshNode<'_>) -> bool {
+    node.interfaces()
+        .is_some_and(|files| files.pending.is_some())
+}
+
+/// Returns the configured ports that do not exist, as (bond or bridge, port). Empty unless the
+/// node's network is broken now or would be after a boot.
+fn harmful_missing_ports(node: &GraphNode) -> &[(String, String)] {
+    let Some(change) = &node.change else {
+        return &[];
+    };
+
+    let is_broken = node
+        .needs
+        .iter()
+        .filter(|need| need.is_vital() || need.purpose.is_between_nodes())
+        .flat_map(Need::stacks)
+        .any(|stack| matches!(stack.defect, Some(Defect::NoUplink(_))));
+    let would_break = change
+        .harms
+        .iter()
+        .any(|harm| matches!(harm.kind, HarmKind::Defect(_) | HarmKind::NoLink(_)));
+
+    if is_broken || would_break {
+        &change.missing_ports
+    } else {
+        &[]
+    }
+}
+
+/// Returns what the node's network files would break, or a pending change that cannot be read.
+fn network_problem(
+    node: &FreshNode<'_>,
+    change: Option<&Change>,
+    missing: &[(String, String)],
+) -> Option<Reason> {
+    let is_read = has_pending_network_change(node);
+    // The boot fact is read more slowly, and can still list a file that was just applied.
+    let is_whole = node.is_fully_read(Family::Interfaces);
+    if !is_read && !is_whole && node.boot().and_then(|boot| boot.network_pending) == Some(true) {
+        let description = "a pending network change cannot be read (interfaces.new)";
+        return Some((Family::Boot, description.to_owned()));
+    }
+
+    let change = change?;
+    let file = match is_read {
+        true => "a pending network change",
+        false => "/etc/network/interfaces",
+    };
+    let ports = Vec::from_iter(missing.iter().map(|(_, port)| port));
+    let harms = change.describe(true);
+    let description = match (ports.as_slice(), harms.as_slice()) {
+        ([], []) => return None,
+        ([], _) => format!("{file} breaks its network: {}", harms.join("; ")),
+        _ => format!("{file} names ports that do not exist ({})", listed(ports)),
+    };
+    Some((Family::Interfaces, description))
+}
+
+fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
+    let unsettled = node
+        .packages()?
+        .unsettled
+        .as_ref()
+        .filter(|all| !all.is_empty())?;
+    let names = listed(unsettled.iter().take(3).map(|entry| &entry.package));
+    Some((
+        Family::Packages,
+        format!(
+            "{} packages are not fully installed ({names})",
+            unsettled.len()
+        ),
+    ))
+}
+
+fn file_system_problems(node: &FreshNode<'_>) -> Vec<Reason> {
+    let Some(boot) = node.boot() else {
+        return Vec::new();
+    };
+
+    let mut reasons = Vec::new();
+    for file_system in boot.file_systems.iter().flatten() {
+        let path = &file_system.mount_point;
+        if file_system.read_only && path == "/" {
+            reasons.push((Family::Boot, "/ is read-only".to_owned()));
+        } else if file_system.is_full()
+            && let Some(used) = file_system.used_percent
+        {
+            reasons.push((Family::Boot, format!("{path} is {used} % full")));
+        }
+    }
+    reasons
+}

@@ -1,0 +1,69 @@
+//! Finds the problems of a node's next boot: in its files, kernel, cards, boot loader and units.
+
+mod cards;
+mod ceph;
+mod files;
+mod kernel;
+mod loader;
+mod units;
+
+use facts::report::{Facts as _, Family};
+
+use crate::cluster::FreshNode;
+use crate::fault::{BootFault, BootProblem, Fault, Kind, Outlook};
+use crate::world::World;
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    for node in &world.nodes {
+        faults.extend(files::fault(world, node));
+
+        let all = all_boot_problems(node);
+        for outlook in [Outlook::Fails, Outlook::MightFail, Outlook::WeakPoint] {
+            let mut problems = all.clone();
+            problems.retain(|problem| problem.outlook == outlook);
+            if problems.is_empty() {
+                continue;
+            }
+
+            let kind = Kind::Boot(BootFault::Setup {
+                outlook,
+                problems,
+                is_upgrading: is_upgrading(node),
+            });
+            faults.push(Fault::on_node(node.name(), kind, Family::Boot));
+        }
+    }
+}
+
+fn all_boot_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
+    let Some(boot) = node.boot() else {
+        return Vec::new();
+    };
+
+    let mut problems = Vec::new();
+    if let Some(kernels) = &boot.kernels {
+        problems.extend(loader::loader_problems(node, kernels));
+        problems.extend(kernel::kernel_problems(boot, kernels));
+        problems.extend(cards::card_problems(node, kernels));
+    }
+    if let Some(units) = &boot.units {
+        problems.extend(units::unit_problems(node, units));
+    }
+    problems.extend(ceph::ceph_problems(node));
+
+    for mount in &boot.deviceless_mounts {
+        let (place, device) = (&mount.mount_point, &mount.device);
+        // The kernel's command line names the root device, but `/` can stay read-only.
+        problems.push(Outlook::fails_if(place != "/").problem(
+            format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
+            "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
+        ));
+    }
+    problems
+}
+
+fn is_upgrading(node: &FreshNode<'_>) -> bool {
+    node.packages()
+        .and_then(|packages| packages.unsettled.as_ref())
+        .is_some_and(|unsettled| !unsettled.is_empty())
+}

@@ -1,0 +1,231 @@
+//! Reads what the nodes have measured on their corosync connections. Each function returns nothing for
+//! a healthy cluster, and does little work for it.
+
+use std::collections::BTreeMap;
+
+use facts::cmap::RECENT_LOSS;
+use facts::name::{LinkNumber, NodeName};
+use facts::report::Facts as _;
+
+use crate::cluster::FreshNode;
+use crate::purpose::Purpose;
+use crate::topology::Stack;
+use crate::world::World;
+use crate::world::knet::{self, NodePair};
+use crate::world::membership::{name_of, names};
+
+/// How long the pings that were lost during a change of membership stay in the recent loss.
+const REGROUPING_MS: u64 = 300_000;
+/// An upper bound for the overhead of knet's headers, its encryption and IPv6. With Proxmox VE's
+/// encryption it is 103 of 1500 bytes.
+const KNET_HEADERS_BYTES: u32 = 200;
+/// The MTU that knet assumes for a path it has not measured yet, before subtracting its headers. No
+/// real IP path is this narrow. knet measures one path at a time, which can take minutes.
+const UNMEASURED_BYTES: u32 = 522;
+
+/// For each connection, the value that each of its ends reports. Higher is worse.
+pub(super) type Measures<'a> = BTreeMap<NodePair, BTreeMap<&'a NodeName, u64>>;
+
+/// Collects the values that `read` returns for a node, each with its peer's id and its link.
+fn collect<'a>(
+    world: &World<'a>,
+    read: impl Fn(&FreshNode<'a>) -> Vec<(u32, LinkNumber, u64)>,
+) -> Measures<'a> {
+    let mut measures = Measures::new();
+    let Some(conf) = world.nodelist() else {
+        return measures;
+    };
+
+    for node in &world.nodes {
+        for (id, link, value) in read(node) {
+            if let Some(peer) = name_of(conf, id).filter(|peer| peer != node.name()) {
+                let pair = NodePair::new(link, node.name().clone(), peer);
+                measures.entry(pair).or_default().insert(node.name(), value);
+            }
+        }
+    }
+    measures
+}
+
+/// Returns 1 for each end that is disconnected, and 0 for the others.
+pub(super) fn disconnections<'a>(world: &World<'a>) -> Measures<'a> {
+    if !knet::is_any_down(&world.nodes) {
+        return Measures::new();
+    }
+    collect(world, |node| {
+        let peers = knet::peers(node);
+        peers
+            .filter_map(|(link, peer)| Some((peer.node_id, link, u64::from(!peer.connected?))))
+            .collect()
+    })
+}
+
+/// Returns how often a connection has changed its state, or 0 if that is not too often.
+pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
+    let (Some(conf), true) = (
+        world.nodelist(),
+        world
+            .nodes
+            .iter()
+            .any(|node| !node.node.past.knet.is_empty()),
+    ) else {
+        return Measures::new();
+    };
+
+    collect(world, |node| {
+        let thresholds = world.thresholds.for_node(node.name());
+        let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
+
+        let mut values = Vec::new();
+        for (id, link, _) in knet::statistics(node, "connected") {
+            let changes = match (name_of(conf, id), knet::transitions(node, id, link)) {
+                (Some(peer), Some(past)) => {
+                    knet::unexplained_changes(node, &peer, past, window_ms) as u64
+                }
+                _ => 0,
+            };
+            let is_too_often = changes >= u64::from(thresholds.flaps());
+            values.push((id, link, if is_too_often { changes } else { 0 }));
+        }
+        values
+    })
+}
+
+/// Returns one of knet's statistics for the connections that are up, if some value reaches `limit`.
+pub(super) fn statistic<'a>(world: &World<'a>, field: &str, limit: u64) -> Measures<'a> {
+    if !knet::has_statistic_from(&world.nodes, field, limit) {
+        return Measures::new();
+    }
+    collect(world, |node| {
+        let mut values = Vec::from_iter(knet::statistics(node, field));
+        values.retain(|(id, link, _)| knet::statistic(node, *id, *link, "connected") != Some(0));
+        values
+    })
+}
+
+/// Returns the thousandths of their pings that the connections lose, if some reach `limit`.
+pub(super) fn losses<'a>(world: &World<'a>, limit: u64) -> Measures<'a> {
+    let mut measures = statistic(world, RECENT_LOSS, limit);
+    if measures.is_empty() {
+        return measures;
+    }
+
+    // An agent reports only sustained loss, and none for a link that a heavy loss has taken down.
+    let hints = collect(world, |node| {
+        let peers = knet::peers(node);
+        peers
+            .map(|(link, peer)| {
+                (
+                    peer.node_id,
+                    link,
+                    u64::from(has_changed(node, peer.node_id, link)),
+                )
+            })
+            .collect()
+    });
+    for (pair, ends) in hints {
+        measures.entry(pair).or_insert(ends);
+    }
+
+    for (pair, ends) in &mut measures {
+        ends.retain(|name, lost| {
+            *lost <= 1
+                || world
+                    .node(name)
+                    .is_some_and(|node| !is_regrouping(world, node, pair))
+        });
+    }
+    measures
+}
+
+/// Returns whether `node` has just lost or regained a node outside `pair` on the same link. It then
+/// counts unanswered pings to healthy peers too, which says nothing about the network between them.
+///
+/// Loss itself takes links down briefly. So the pair still counts if its own link went down too, and
+/// the other link has a sustained loss: the agent reports none for a peer that left.
+fn is_regrouping(world: &World<'_>, node: &FreshNode<'_>, pair: &NodePair) -> bool {
+    let Some(conf) = world.nodelist() else {
+        return false;
+    };
+
+    let is_stable =
+        !names(conf).any(|(id, peer)| pair.has(&peer) && has_changed(node, id, pair.link));
+    names(conf).any(|(id, peer)| {
+        !pair.has(&peer)
+            && has_changed(node, id, pair.link)
+            && (is_stable || knet::statistic(node, id, pair.link, RECENT_LOSS).is_none())
+    })
+}
+
+/// Whether the node's link to the peer `id` went down or came up within [`REGROUPING_MS`].
+fn has_changed(node: &FreshNode<'_>, id: u32, link: LinkNumber) -> bool {
+    knet::transitions(node, id, link)
+        .is_some_and(|changes| changes.within(REGROUPING_MS, node.now) > 0)
+}
+
+/// Returns by how many bytes knet's measured MTU is below that of the interfaces at both ends, or 0
+/// if its headers explain that.
+pub(super) fn missing_bytes<'a>(world: &World<'a>) -> Measures<'a> {
+    let is_narrow = |passes: u32, allowed: Option<u32>| {
+        allowed > Some(passes.saturating_add(KNET_HEADERS_BYTES))
+    };
+    let has_narrow_path = |node: &FreshNode<'_>| {
+        let mut smallest: BTreeMap<LinkNumber, u32> = BTreeMap::new();
+        for (_, link, passes) in path_mtus(node) {
+            smallest
+                .entry(link)
+                .and_modify(|bytes| *bytes = passes.min(*bytes))
+                .or_insert(passes);
+        }
+        smallest
+            .into_iter()
+            .any(|(link, passes)| is_narrow(passes, link_mtu(world, node.name(), link)))
+    };
+    let (Some(conf), true) = (world.nodelist(), world.nodes.iter().any(has_narrow_path)) else {
+        return Measures::new();
+    };
+
+    collect(world, |node| {
+        let mut values = Vec::new();
+        for (id, link, passes) in path_mtus(node) {
+            let pair = name_of(conf, id).map(|peer| NodePair::new(link, node.name().clone(), peer));
+            let allowed = pair
+                .and_then(|pair| allowed_mtu(world, &pair))
+                .filter(|allowed| is_narrow(passes, Some(*allowed)));
+            values.push((
+                id,
+                link,
+                allowed.map_or(0, |allowed| u64::from(allowed - passes)),
+            ));
+        }
+        values
+    })
+}
+
+/// Returns the MTUs that knet has measured. With `totem.knet_mtu`, they say nothing about the paths.
+fn path_mtus(node: &FreshNode<'_>) -> impl Iterator<Item = (u32, LinkNumber, u32)> {
+    let keys = ["runtime.config.totem.knet_mtu", "totem.knet_mtu"];
+    let measures = node
+        .cmap()
+        .is_some_and(|cmap| keys.iter().all(|key| cmap.count(key).unwrap_or(0) == 0));
+    knet::connected_peers(node).filter_map(move |(link, peer)| {
+        let passes = peer
+            .mtu_bytes
+            .filter(|bytes| measures && *bytes > UNMEASURED_BYTES)?;
+        Some((peer.node_id, link, passes))
+    })
+}
+
+/// Returns the smallest known MTU of the interfaces at the two ends of a connection.
+pub(super) fn allowed_mtu(world: &World<'_>, pair: &NodePair) -> Option<u32> {
+    [&pair.one, &pair.other]
+        .into_iter()
+        .filter_map(|node| link_mtu(world, node, pair.link))
+        .min()
+}
+
+/// Returns the smallest MTU on the node's paths for a link. The address itself can be on `lo`.
+fn link_mtu(world: &World<'_>, node: &NodeName, link: LinkNumber) -> Option<u32> {
+    let need = world.graph.need(node, &Purpose::Corosync(link))?;
+    need.stacks().filter_map(Stack::mtu_bytes).min()
+}

@@ -1,0 +1,521 @@
+//! The faults of corosync's connections. knet's pings are probes like any other, whether they show a
+//! link that is down, one-way, unstable, slow, lossy or narrow.
+
+mod measure;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::cmap::RECENT_LATENCY;
+use facts::name::{LinkNumber, NodeName};
+use facts::network_tests::Delivery;
+use facts::report::{Facts as _, Family};
+
+use super::path::faulty_ports;
+use crate::delay::Delay;
+use crate::element::Element;
+use crate::fault::{Fault, Kind, KnetFault, KnetTrouble, Rate};
+use crate::purpose::Purpose;
+use crate::topology::PortId;
+use crate::topology::locate::{Located, Loss, Probe, Sample, Split, locate};
+use crate::topology::tested::End;
+use crate::world::World;
+use crate::world::knet::NodePair;
+use crate::world::membership::reforming_ms;
+use crate::world::place::{Blame, Extent, Place};
+use crate::world::transfer::{self, Transfer};
+use measure::Measures;
+
+const LOSSY_PERMILLE: u64 = 10;
+/// Ordinary traffic fills a switch's queue for some milliseconds. Latency from this value has another
+/// cause.
+const QUEUE_US: u64 = 10_000;
+const RETRANSMIT_WINDOW_MS: u64 = 600_000;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Down,
+    OneWay,
+    Flaps,
+    Slow,
+    Lossy,
+    Narrow,
+}
+
+/// One node in one corosync network.
+type Party<'a> = (&'a NodeName, LinkNumber);
+
+/// One kind of measurement, of all connections.
+struct Survey<'s, 'a> {
+    world: &'s World<'a>,
+    mode: Mode,
+    measures: &'s Measures<'a>,
+    /// The value from which a connection is bad.
+    limit: u64,
+}
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let latency_us = u64::from(world.thresholds.latency_warning_us);
+    let disconnections = measure::disconnections(world);
+    let surveys = [
+        (Mode::Down, &disconnections, 1),
+        (Mode::OneWay, &disconnections, 1),
+        (Mode::Flaps, &measure::flaps(world), 1),
+        (
+            Mode::Slow,
+            &measure::statistic(world, RECENT_LATENCY, latency_us),
+            latency_us,
+        ),
+        (
+            Mode::Lossy,
+            &measure::losses(world, LOSSY_PERMILLE),
+            LOSSY_PERMILLE,
+        ),
+        (Mode::Narrow, &measure::missing_bytes(world), 1),
+    ];
+
+    let faulty = faulty_ports(world, faults);
+    for (mode, measures, limit) in surveys {
+        let survey = Survey {
+            world,
+            mode,
+            measures,
+            limit,
+        };
+        for (place, pairs) in survey.places(&faulty) {
+            faults.push(survey.fault(place, pairs));
+        }
+    }
+    faults.extend(retransmits(world));
+}
+
+impl<'s> Survey<'s, '_> {
+    /// Returns the value of a connection, or `None` if its ends do not tell.
+    fn value(&self, pair: &NodePair) -> Option<u64> {
+        let ends = self.measures.get(pair)?;
+        let values = ends.values().copied();
+        match self.mode {
+            Mode::Down => values.min(),
+            Mode::OneWay => (ends.len() == 2).then(|| u64::from(values.sum::<u64>() == 1)),
+            Mode::Flaps | Mode::Slow | Mode::Lossy | Mode::Narrow => values.max(),
+        }
+    }
+
+    fn probes(&self) -> Vec<Probe<Party<'s>>> {
+        let mut probes = Vec::new();
+        for pair in self.measures.keys() {
+            let Some(value) = self.value(pair) else {
+                continue;
+            };
+
+            // A loss below the limit is no fault, but it helps to place one.
+            let has_failed = value >= self.limit || (self.mode == Mode::Lossy && value > 0);
+            let delivery = if has_failed {
+                Delivery::Lost
+            } else {
+                Delivery::Passed
+            };
+            let (one, other) = ((&pair.one, pair.link), (&pair.other, pair.link));
+            for mut probe in [
+                Probe::new(one, other, delivery),
+                Probe::new(other, one, delivery),
+            ] {
+                if self.mode == Mode::Lossy {
+                    probe.figures.sample =
+                        Sample::of_permille(u32::try_from(value).unwrap_or(u32::MAX));
+                }
+                probes.push(probe);
+            }
+        }
+        probes
+    }
+
+    /// Returns the places to blame, each with the bad connections that it explains.
+    fn places(&self, faulty: &BTreeSet<PortId>) -> Vec<(Place, BTreeSet<NodePair>)> {
+        let mut open = BTreeSet::from_iter(
+            self.measures
+                .keys()
+                .filter(|pair| self.value(pair) >= Some(self.limit)),
+        );
+        if open.is_empty() {
+            return Vec::new();
+        }
+
+        let probes = self.probes();
+        let mut located = locate(&probes, |_| true);
+        located.blame_common_parties(&probes);
+
+        let mut found: Vec<(Place, BTreeSet<NodePair>)> = Vec::new();
+        for name in self.blamed_nodes(&located) {
+            let pairs = open.extract_if(.., |pair| {
+                pair.has(name) && located.drops.contains_key(&(name, pair.link))
+            });
+            found.push((
+                Place::new(Extent::Node(name.clone()), BTreeMap::new()),
+                pairs.cloned().collect(),
+            ));
+        }
+
+        // Links that share a card are one place, so all blamed ends are placed together.
+        let mut blame = Blame {
+            faulty: faulty.clone(),
+            ..Blame::default()
+        };
+        blame.sound.extend(
+            located
+                .sound
+                .iter()
+                .filter_map(|party| Some(self.end(*party, None)?.port_id())),
+        );
+        for party in located
+            .drops
+            .keys()
+            .filter(|party| open.iter().any(|pair| pair.has_end(party)))
+        {
+            blame
+                .drops
+                .extend(self.end(*party, None).map(|end| (end, Loss::All)));
+        }
+        for place in self.world.places(blame) {
+            let is_here = |party: &Party<'_>| {
+                self.end(*party, None)
+                    .is_some_and(|end| place.ends.contains_key(&end))
+            };
+            let here = Vec::from_iter(located.drops.keys().filter(|party| is_here(party)));
+            let pairs = open
+                .extract_if(.., |pair| here.iter().any(|party| pair.has_end(party)))
+                .cloned()
+                .collect();
+            found.push((place, pairs));
+        }
+
+        if self.mode == Mode::Lossy {
+            for (_, pairs) in &found {
+                open.retain(|pair| !self.is_side_effect(pair, pairs));
+            }
+        }
+
+        for link in BTreeSet::from_iter(open.iter().map(|pair| pair.link)) {
+            let pairs = BTreeSet::from_iter(
+                open.iter()
+                    .copied()
+                    .filter(|pair| pair.link == link)
+                    .cloned(),
+            );
+            found.push((self.place_between(&pairs, &located, faulty), pairs));
+        }
+        found.retain(|(_, pairs)| !pairs.is_empty());
+        found
+    }
+
+    /// Whether a connection loses far less than the `explained` ones of its link. Pings to healthy peers
+    /// get lost too while a node struggles.
+    fn is_side_effect(&self, pair: &NodePair, explained: &BTreeSet<NodePair>) -> bool {
+        let worst = explained.iter().filter_map(|pair| self.value(pair)).max();
+        explained.iter().any(|other| other.link == pair.link)
+            && self.value(pair) <= worst.map(|lost| lost / 3)
+    }
+
+    /// Returns the blamed nodes on which no single card is to blame: their links are on several, or
+    /// on unknown ones, or they have none left.
+    fn blamed_nodes(&self, located: &Located<Party<'s>>) -> Vec<&'s NodeName> {
+        let mut nodes = Vec::new();
+        for name in BTreeSet::from_iter(located.drops.keys().map(|(name, _)| *name)) {
+            let blamed = located.drops.keys().filter(|(node, _)| *node == name);
+            let ports =
+                BTreeSet::from_iter(blamed.map(|party| self.end(*party, None).map(|end| end.port)));
+
+            let is_cut_off = self.mode == Mode::Down && self.has_only_bad_connections(name);
+            if is_cut_off || ports.len() > 1 || ports.contains(&None) {
+                nodes.push(name);
+            }
+        }
+        nodes
+    }
+
+    /// Returns the place of the connections of one link that no blamed end explains.
+    fn place_between(
+        &self,
+        pairs: &BTreeSet<NodePair>,
+        located: &Located<Party<'s>>,
+        faulty: &BTreeSet<PortId>,
+    ) -> Place {
+        let loss = if matches!(self.mode, Mode::Down | Mode::OneWay) {
+            Loss::All
+        } else {
+            Loss::Some
+        };
+        let mut blame = Blame {
+            faulty: faulty.clone(),
+            ..Blame::default()
+        };
+        for split in &located.splits {
+            let [left, right] = &split.sides;
+            let has_side_of = |pair: &NodePair, side: &BTreeSet<Party<'_>>| {
+                side.iter().any(|party| pair.has_end(party))
+            };
+            if !pairs
+                .iter()
+                .any(|pair| has_side_of(pair, left) && has_side_of(pair, right))
+            {
+                continue;
+            }
+
+            let ends = |own: &BTreeSet<Party<'_>>, far: &BTreeSet<Party<'_>>| {
+                let peer = far.first().map(|(name, _)| *name);
+                own.iter()
+                    .filter_map(|party| self.end(*party, peer))
+                    .collect()
+            };
+            blame.splits.push(Split {
+                loss,
+                sides: [ends(left, right), ends(right, left)],
+            });
+        }
+
+        let mut places = self.world.places(blame);
+        match (places.pop(), places.is_empty()) {
+            (Some(only), true) => only,
+            _ => Place::new(Extent::Between, BTreeMap::new()),
+        }
+    }
+
+    /// Returns where a node's corosync link leaves it: towards `peer`, or else towards all nodes.
+    fn end(&self, (node, link): Party<'_>, peer: Option<&NodeName>) -> Option<End> {
+        let need = self.world.graph.need(node, &Purpose::Corosync(link))?;
+        let mut paths = need.paths.iter().filter(|path| !path.is_backup);
+        let stack = need.only_stack().or_else(|| {
+            Some(
+                &paths
+                    .find(|path| peer.is_some_and(|peer| path.next_nodes.contains(peer)))?
+                    .stack,
+            )
+        })?;
+        End::of_stack(node, stack)
+    }
+
+    fn fault(&self, place: Place, pairs: BTreeSet<NodePair>) -> Fault {
+        let links = BTreeSet::from_iter(pairs.iter().map(|pair| pair.link));
+        let known = Vec::from_iter(
+            self.measures
+                .keys()
+                .filter(|pair| links.contains(&pair.link) && self.value(pair).is_some()),
+        );
+        let is_whole_network = !place.is_at_ends && known.len() >= 3 && known.len() == pairs.len();
+
+        let at = match (&place.extent, pairs.first()) {
+            (_, Some(pair)) if is_whole_network => Element::Network(pair.link),
+            (Extent::Between | Extent::Cable(_), Some(pair)) if pairs.len() == 1 => pair.element(),
+            (Extent::Between, Some(pair)) => Element::Network(pair.link),
+            _ => place.element(),
+        };
+
+        let mut witnesses = BTreeSet::new();
+        let mut suspects = BTreeSet::new();
+        for pair in &pairs {
+            witnesses.extend(
+                self.measures
+                    .get(pair)
+                    .into_iter()
+                    .flat_map(|ends| ends.keys().copied()),
+            );
+            suspects.extend([(&pair.one, pair.link), (&pair.other, pair.link)]);
+        }
+        suspects.retain(|(name, _)| at.node().is_none_or(|blamed| blamed == *name));
+
+        let can_be_load = matches!(self.mode, Mode::Slow | Mode::Lossy);
+        let transfer = competing_transfer(self.world, suspects).filter(|_| can_be_load);
+        let trouble = self.trouble(&pairs);
+        let mut fault = KnetFault {
+            trouble,
+            place,
+            pairs,
+            is_whole_network,
+            transfer,
+            delay: Delay::CONFIRM,
+        };
+        fault.delay = self.delay(&fault);
+
+        let family = if matches!(self.mode, Mode::Flaps | Mode::Slow | Mode::Lossy) {
+            Family::Cmap
+        } else {
+            Family::Corosync
+        };
+        let mut last_event_ms = None;
+        if self.mode == Mode::Flaps {
+            let nodes = witnesses.iter().filter_map(|name| self.world.node(name));
+            last_event_ms = nodes
+                .flat_map(|node| node.node.past.knet.values())
+                .filter_map(|times| times.latest_ms())
+                .max();
+        }
+        Fault {
+            last_event_ms,
+            ..Fault::new(at, Kind::Knet(fault)).seen_by(witnesses, family)
+        }
+    }
+
+    fn trouble(&self, pairs: &BTreeSet<NodePair>) -> KnetTrouble {
+        let values = pairs.iter().filter_map(|pair| self.value(pair));
+        let worst = values.clone().max().unwrap_or_default();
+        match self.mode {
+            Mode::Down => {
+                let working = self
+                    .measures
+                    .keys()
+                    .filter(|pair| self.value(pair) == Some(0));
+                KnetTrouble::Down {
+                    networks_left: BTreeSet::from_iter(working.map(|pair| pair.link)).len(),
+                }
+            }
+            Mode::OneWay => {
+                let mut ways = Vec::new();
+                for pair in pairs {
+                    let first_is_deaf =
+                        self.measures.get(pair).and_then(|ends| ends.get(&pair.one)) == Some(&1);
+                    let (one, other) = (pair.one.clone(), pair.other.clone());
+                    ways.push(if first_is_deaf {
+                        [one, other]
+                    } else {
+                        [other, one]
+                    });
+                }
+                KnetTrouble::OneWay(ways)
+            }
+            Mode::Flaps => KnetTrouble::Flaps(Rate {
+                times: worst,
+                window_ms: u64::from(self.world.thresholds.flap_window_s) * 1_000,
+            }),
+            Mode::Slow => KnetTrouble::Slow { us: worst },
+            Mode::Lossy => KnetTrouble::Lossy {
+                permille: values.map(|lost| lost.min(1_000)).sum::<u64>()
+                    / pairs.len().max(1) as u64,
+            },
+            Mode::Narrow => {
+                let narrowest = pairs.iter().find(|pair| self.value(pair) == Some(worst));
+                let allowed = narrowest
+                    .and_then(|pair| measure::allowed_mtu(self.world, pair))
+                    .unwrap_or_default();
+                let passes = allowed.saturating_sub(u32::try_from(worst).unwrap_or(allowed));
+                KnetTrouble::Narrow { passes, allowed }
+            }
+        }
+    }
+
+    fn delay(&self, fault: &KnetFault) -> Delay {
+        let world = self.world;
+        let mut reports = Vec::new();
+        for ends in fault
+            .pairs
+            .iter()
+            .filter_map(|pair| self.measures.get(pair))
+        {
+            reports.extend(
+                ends.iter()
+                    .filter(|(_, value)| **value >= self.limit)
+                    .map(|(name, _)| *name),
+            );
+        }
+        // Two nodes have no further pair that could report.
+        let has_more_pairs = world.nodelist().is_none_or(|conf| conf.nodes.len() > 2);
+
+        match fault.trouble {
+            // A node without any link is about to leave the membership, which is the news.
+            KnetTrouble::Down { .. } if self.is_cut_off(&fault.place) => {
+                Delay::PINGS_NOTICE.after_timer(reforming_ms(&world.nodes))
+            }
+            KnetTrouble::Down { .. } => Delay::PINGS_NOTICE,
+            // The two ends of a link notice a change at different times.
+            KnetTrouble::OneWay(_) => Delay::SPREAD,
+            // A transfer fills queues until it ends.
+            KnetTrouble::Slow { us }
+                if us < QUEUE_US
+                    || (fault.transfer.is_some()
+                        && us < u64::from(world.thresholds.latency_critical_us)) =>
+            {
+                Delay::TREND
+            }
+            KnetTrouble::Slow { .. } if reports.len() < 2 * fault.pairs.len() => Delay::LASTING,
+            KnetTrouble::Slow { .. } => Delay::SPREAD,
+            // Loss between other pairs would show the node at fault.
+            KnetTrouble::Lossy { .. } if fault.pairs.len() < 2 && has_more_pairs => Delay::LASTING,
+            KnetTrouble::Lossy { .. } if BTreeSet::from_iter(reports).len() < 2 => Delay::SPREAD,
+            KnetTrouble::Narrow { .. } => KnetFault::NARROW_DELAY,
+            KnetTrouble::Lossy { .. } | KnetTrouble::Flaps(_) | KnetTrouble::Retransmits(_) => {
+                Delay::CONFIRM
+            }
+        }
+    }
+
+    /// Whether the place is a node, and all its connections are bad.
+    fn is_cut_off(&self, place: &Place) -> bool {
+        matches!(&place.extent, Extent::Node(name) if self.has_only_bad_connections(name))
+    }
+
+    fn has_only_bad_connections(&self, name: &NodeName) -> bool {
+        let mut own = self.measures.keys().filter(|pair| pair.has(name));
+        own.all(|pair| self.value(pair) >= Some(self.limit))
+    }
+}
+
+/// Returns a backup or migration that shares a port with one of these links.
+fn competing_transfer(world: &World<'_>, parties: BTreeSet<Party<'_>>) -> Option<Transfer> {
+    let mut transfers = Vec::new();
+    for (name, link) in parties {
+        transfers.extend(
+            world
+                .node(name)
+                .and_then(|node| transfer::on_link(&world.nodes, node, link)),
+        );
+    }
+    transfers
+        .into_iter()
+        .min_by_key(|transfer| !transfer.fills_port)
+}
+
+/// Finds totem retransmits. They can be harmless for months, and then break a membership.
+fn retransmits(world: &World<'_>) -> Option<Fault> {
+    let (mut counts, mut last_event_ms) = (BTreeMap::new(), None);
+    for node in &world.nodes {
+        let rose = node
+            .node
+            .past
+            .retransmits
+            .rose_within(RETRANSMIT_WINDOW_MS, world.now);
+        // The history counts only while the node reports the counter.
+        if rose >= u64::from(world.thresholds.for_node(node.name()).retransmits())
+            && node
+                .cmap()
+                .is_some_and(|cmap| cmap.count("stats.srp.mcast_retx").is_some())
+        {
+            counts.insert(node.name().clone(), rose);
+            last_event_ms = last_event_ms.max(Some(node.node.past.retransmits.rose_at_ms()));
+        }
+    }
+    if counts.is_empty() {
+        return None;
+    }
+
+    // The first link normally carries all messages.
+    let links = world
+        .nodelist()
+        .into_iter()
+        .flat_map(|conf| &conf.nodes)
+        .flat_map(|entry| entry.addresses.keys());
+    let first = links.min();
+    let parties = world
+        .nodes
+        .iter()
+        .filter_map(|node| Some((node.name(), *first?)));
+    let fault = KnetFault {
+        trouble: KnetTrouble::Retransmits(counts.clone()),
+        place: Place::new(Extent::Between, BTreeMap::new()),
+        pairs: BTreeSet::new(),
+        is_whole_network: false,
+        transfer: competing_transfer(world, parties.collect()),
+        delay: Delay::CONFIRM,
+    };
+    Some(Fault {
+        last_event_ms,
+        ..Fault::new(Element::Cluster, Kind::Knet(fault)).seen_by(counts.keys(), Family::Cmap)
+    })
+}

@@ -1,0 +1,325 @@
+//! Finds loops: a bridge keeps receiving the frames that its node sent, or a network is flooded.
+//!
+//! Neither sign is certain. A guest can send frames with a node's address, and ordinary traffic can
+//! look like a flood. So this runs after the localiser, and notes whether anything is lost meanwhile.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::journal::ReturnedFrame;
+use facts::name::{IfaceName, NodeName, guest_of_interface, is_guest_interface};
+use facts::network_tests::Delivery;
+use facts::report::{Facts as _, Family};
+
+use crate::cluster::{ConnectionState, FreshNode};
+use crate::element::Element;
+use crate::fault::{Fault, Kind, KnetTrouble, LoopFault, LoopSign, Trouble};
+use crate::purpose::Purpose;
+use crate::topology::Need;
+use crate::world::World;
+use crate::world::port;
+
+/// A loop has ended if its newest line is this old.
+const ENDED_MS: u64 = 2 * LoopFault::JOURNAL_REPORTS_MS;
+
+type Ports = BTreeMap<NodeName, BTreeSet<IfaceName>>;
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let (mut looped, mut lines) = (Ports::new(), BTreeMap::new());
+    for node in &world.nodes {
+        let name = node.name();
+        for (port, line) in returned_frames(node) {
+            let Some(id) = guest_of_interface(port.as_str()) else {
+                if !is_guest_interface(port.as_str()) {
+                    looped.entry(name.clone()).or_default().insert(port);
+                    lines.entry(name.clone()).or_insert(line);
+                }
+                continue;
+            };
+
+            let at = Element::Iface(name.clone(), port.clone());
+            let fault = new_fault(
+                LoopSign::FromGuest { id, line },
+                Ports::from([(name.clone(), [port].into())]),
+            );
+            faults.push(Fault::new(at, Kind::Loop(fault)).seen_by([name], Family::Journal));
+        }
+    }
+
+    let flood = flood(world, faults, !looped.is_empty());
+    if looped.is_empty() || flood.as_ref().is_some_and(LoopFault::does_harm) {
+        faults.extend(flood.map(|fault| place(world, fault, Family::Host)));
+        return;
+    }
+
+    let mut fault = new_fault(LoopSign::OwnFrames(lines), looped);
+    let has_left = |name: &NodeName| {
+        world
+            .node(name)
+            .is_some_and(|node| node.node.past.lost_quorum_ms.is_some())
+    };
+    let loses_member = fault
+        .ports
+        .keys()
+        .any(|name| has_left(name) && !corosync_links(world, &fault, name).is_empty());
+    fault.has_loss = loses_member || !lossy_nodes(world, &fault, faults).is_empty();
+    faults.push(place(world, fault, Family::Journal));
+}
+
+fn new_fault(sign: LoopSign, ports: Ports) -> LoopFault {
+    LoopFault {
+        sign,
+        ports,
+        returned_guests: Vec::new(),
+        has_loss: false,
+        cut_off: BTreeSet::new(),
+    }
+}
+
+/// Returns the ports at which the node's own frames come back now, each with the newest line.
+fn returned_frames(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
+    let (Some(journal), Some(links)) = (node.journal(), node.links()) else {
+        return Vec::new();
+    };
+
+    let mut ports = Vec::new();
+    for (port, lines) in journal.loops() {
+        // A container's bridge logs the same lines.
+        let newest = lines.into_iter().rfind(|line| {
+            ReturnedFrame::parse(&line.message).is_some_and(|frame| frame.belongs_to(links))
+        });
+        if let Some(line) = newest
+            && node
+                .age_of_line_ms(line)
+                .is_some_and(|ms| ms.unsigned_abs() < ENDED_MS)
+        {
+            ports.push((port.clone(), line.message.clone()));
+        }
+    }
+    ports
+}
+
+fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<LoopFault> {
+    let floods = port::floods(world.cluster, world.now);
+    let frames_per_s = *floods.values().min()?;
+    let mut fault = new_fault(LoopSign::Flood { frames_per_s }, Ports::new());
+    for (node, port) in floods.into_keys() {
+        fault.ports.entry(node).or_default().insert(port);
+    }
+
+    for (name, ports) in &fault.ports {
+        let tests = world
+            .cluster
+            .nodes
+            .get(name)
+            .and_then(|node| node.seen.tests());
+        for (guest, port) in tests.into_iter().flat_map(|tests| &tests.returned_guests) {
+            let mut stacks = world
+                .needs_through(name, ports)
+                .into_iter()
+                .flat_map(Need::stacks);
+            if stacks.any(|stack| stack.uses(port)) {
+                fault
+                    .returned_guests
+                    .push((name.clone(), *guest, port.clone()));
+            }
+        }
+    }
+
+    // A single node may have failed for a reason of its own.
+    let cut_off = agents_cut_off(world, &fault);
+    if cut_off.len() > 1 {
+        fault.cut_off = cut_off;
+    }
+
+    // Unless frames come back too, loss at one port is that port's own fault.
+    let enough_nodes = if has_own_frames || !fault.returned_guests.is_empty() {
+        1
+    } else {
+        2
+    };
+    fault.has_loss =
+        fault.ports.len() > 1 && lossy_nodes(world, &fault, faults).len() >= enough_nodes;
+    Some(fault)
+}
+
+/// Returns the nodes at which packets of the looped network are measured to be lost. Latency is no
+/// loss. Neither is a node that stops or has died: a switch floods the frames for it.
+fn lossy_nodes<'f>(
+    world: &World<'_>,
+    looped: &LoopFault,
+    faults: &'f [Fault],
+) -> BTreeSet<&'f NodeName> {
+    let is_flood = matches!(looped.sign, LoopSign::Flood { .. });
+    let is_looped = |name: &NodeName, purpose: &Purpose| {
+        let needs = looped
+            .ports
+            .get(name)
+            .map(|ports| world.needs_through(name, ports));
+        let is_running = world
+            .node(name)
+            .is_some_and(|node| node.node.going_down().is_none());
+        is_running
+            && needs
+                .into_iter()
+                .flatten()
+                .any(|need| need.purpose == *purpose)
+    };
+
+    let mut nodes = BTreeSet::new();
+    for fault in faults {
+        match &fault.kind {
+            Kind::Path(path)
+                if !matches!(path.trouble, Trouble::Narrow(_) | Trouble::Detour(_)) =>
+            {
+                let users = path
+                    .users
+                    .iter()
+                    .filter(|(name, purpose)| is_looped(name, purpose));
+                nodes.extend(users.map(|(name, _)| name));
+            }
+            Kind::Knet(knet)
+                if !matches!(
+                    knet.trouble,
+                    KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. }
+                ) =>
+            {
+                // The links of a node that starts are one-way for a moment.
+                if is_flood && matches!(knet.trouble, KnetTrouble::OneWay(_)) {
+                    continue;
+                }
+
+                for pair in &knet.pairs {
+                    let ends = [&pair.one, &pair.other];
+                    let looped_ends =
+                        ends.map(|name| is_looped(name, &Purpose::Corosync(pair.link)));
+                    if looped_ends == [true, true] || (!is_flood && looped_ends.contains(&true)) {
+                        nodes.extend(
+                            ends.into_iter().filter(|name| {
+                                fault.at.node().is_none_or(|blamed| blamed == *name)
+                            }),
+                        );
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+    nodes
+}
+
+/// Returns the nodes whose agents the flood has silenced. Each must have reported the flood itself, or
+/// still answer some tests. Otherwise it may have died, and the flood is the frames for it.
+fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
+    let has_collector = |name: &NodeName, ports| {
+        world
+            .needs_through(name, ports)
+            .iter()
+            .any(|need| need.purpose == Purpose::Collector)
+    };
+    let floods_the_way = flood
+        .ports
+        .iter()
+        .all(|(name, ports)| has_collector(name, ports));
+
+    let mut cut_off = BTreeSet::new();
+    for (name, node) in &world.cluster.nodes {
+        let is_planned = node.going_down().is_some() || world.in_maintenance.contains(name);
+        if node.seen.connection != ConnectionState::Silent || is_planned {
+            continue;
+        }
+
+        let is_flooded = match flood.ports.get(name) {
+            Some(ports) => has_collector(name, ports),
+            None => {
+                floods_the_way
+                    && flood
+                        .ports
+                        .keys()
+                        .any(|witness| has_partial_loss(world, witness, name))
+            }
+        };
+        if is_flooded {
+            cut_off.insert(name.clone());
+        }
+    }
+    cut_off
+}
+
+/// Whether the echo tests of `witness` with `peer` lose some packets, but not all. A loop can block one
+/// network completely while the others work.
+fn has_partial_loss(world: &World<'_>, witness: &NodeName, peer: &NodeName) -> bool {
+    let tests = world
+        .cluster
+        .nodes
+        .get(witness)
+        .and_then(|node| node.seen.tests());
+
+    let (mut loses, mut answers) = (false, false);
+    for echo in tests.into_iter().flat_map(|tests| &tests.echoes) {
+        if echo.peer.as_ref() == Some(peer) {
+            loses |= matches!(echo.delivery, Some(Delivery::Lost | Delivery::Lossy));
+            answers |= echo.is_answered();
+        }
+    }
+    loses && answers
+}
+
+fn corosync_links(world: &World<'_>, fault: &LoopFault, name: &NodeName) -> BTreeSet<Element> {
+    let mut links = BTreeSet::new();
+    for need in fault
+        .ports
+        .get(name)
+        .into_iter()
+        .flat_map(|ports| world.needs_through(name, ports))
+    {
+        if let Purpose::Corosync(link) = need.purpose {
+            links.insert(Element::Network(link));
+        }
+    }
+    links
+}
+
+/// Puts a loop at the only switch or the first corosync network that all its nodes share.
+fn place(world: &World<'_>, fault: LoopFault, seen_in: Family) -> Fault {
+    let mut switches = Vec::new();
+    for (name, ports) in &fault.ports {
+        // The switches choose the member of a bond at which a flood arrives, so all members count.
+        let stacks = world
+            .needs_through(name, ports)
+            .into_iter()
+            .flat_map(Need::stacks);
+        let cards = stacks
+            .filter(|stack| seen_in == Family::Host && ports.iter().any(|port| stack.uses(port)))
+            .flat_map(|stack| &stack.ports)
+            .map(|port| &port.name)
+            .chain(ports);
+        switches.push(BTreeSet::from_iter(
+            cards.filter_map(|card| world.last_switch_name(name, card)),
+        ));
+    }
+    let switches = switches
+        .into_iter()
+        .reduce(|shared, own| &shared & &own)
+        .unwrap_or_default();
+
+    let links = fault
+        .ports
+        .keys()
+        .map(|name| corosync_links(world, &fault, name));
+    let link = links
+        .reduce(|shared, own| &shared & &own)
+        .and_then(|mut links| links.pop_first());
+
+    let first_port = fault
+        .ports
+        .iter()
+        .find_map(|(name, ports)| Some(Element::Iface(name.clone(), ports.first()?.clone())));
+    let at = match Vec::from_iter(switches).as_slice() {
+        _ if fault.ports.len() == 1 && seen_in == Family::Journal => first_port,
+        [switch] => Some(Element::Switch(switch.clone())),
+        _ => link,
+    };
+
+    let nodes = Vec::from_iter(fault.ports.keys().cloned());
+    Fault::new(at.unwrap_or(Element::Cluster), Kind::Loop(fault)).seen_by(&nodes, seen_in)
+}

@@ -1,0 +1,304 @@
+//! Turns the places at which echo tests and frame tests fail into faults.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::report::Family;
+
+use crate::element::Element;
+use crate::fault::{Fault, Kind, LinkFault, PathFault, Trouble};
+use crate::purpose::Purpose;
+use crate::topology::locate::Loss;
+use crate::topology::tested::{End, Scope, ServerFault};
+use crate::topology::{Graph, Need, PortId, Stack};
+use crate::world::World;
+use crate::world::place::{Blame, Extent, Place};
+use facts::network::stack::Failover;
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let tested = &world.graph.tested;
+    if tested.drops.is_empty() && tested.splits.is_empty() && tested.server_faults.is_empty() {
+        return;
+    }
+
+    let faulty = faulty_ports(world, faults);
+    for is_needed in [true, false] {
+        for is_large in [false, true] {
+            let is_selected = |loss: Loss| matches!(loss, Loss::Large(_)) == is_large;
+            let blame = Blame {
+                faulty: faulty.clone(),
+                ..select(&world.graph, is_selected, is_needed)
+            };
+
+            let mut places = Vec::new();
+            for (address, server) in &tested.server_faults {
+                if is_needed && is_selected(server.loss) {
+                    add_server(&world.graph, *address, server, &blame, &mut places);
+                }
+            }
+            places.extend(world.places(blame));
+            faults.extend(
+                places
+                    .into_iter()
+                    .map(|place| fault_at(&world.graph, place, is_needed)),
+            );
+        }
+    }
+}
+
+/// Returns the ports that lose frames or their link for a reason that their node can read, and
+/// their bonds.
+pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<PortId> {
+    let mut ports = BTreeSet::new();
+    for fault in faults {
+        let (Kind::Link(kind), Some((node, port))) = (&fault.kind, fault.at.interface()) else {
+            continue;
+        };
+        if !kind.loses_frames() {
+            continue;
+        }
+
+        ports.insert((node.clone(), port.clone()));
+        // A bond does not use a port without a link.
+        for stack in world.graph.needs_of(node).iter().flat_map(Need::stacks) {
+            if stack.has_port(port) && !matches!(kind, LinkFault::NoLink { .. }) {
+                ports.extend(
+                    End::of_stack(node, stack)
+                        .map(|end| end.port_id())
+                        .filter(|(_, own)| Some(own) == stack.card()),
+                );
+            }
+        }
+    }
+    ports
+}
+
+/// Returns the failed tests with these losses: those that harm a need if `is_needed`, and else those
+/// in VLANs that only other nodes use.
+fn select(graph: &Graph, is_selected: impl Fn(Loss) -> bool, is_needed: bool) -> Blame {
+    let tested = &graph.tested;
+    let harms_a_need = |end: &End, loss: Loss| !graph.needs_at(end, loss).is_empty();
+
+    let mut blame = Blame {
+        sound: tested.sound.clone(),
+        ..Blame::default()
+    };
+    for (end, &loss) in &tested.drops {
+        // A bond that loses the frames stands for its ports.
+        let bond = tested.receiver(end);
+        let is_bond_blamed = bond != *end && tested.drops.contains_key(&bond);
+        if is_bond_blamed || !is_selected(loss) || harms_a_need(end, loss) != is_needed {
+            continue;
+        }
+
+        // Chance decides in which VLANs a partial loss shows at the bond, or only at its member.
+        let mut end = end.clone();
+        if loss == Loss::Some && tested.is_lossy(&bond.port_id()) {
+            end.port = bond.port;
+        }
+        if !tested.works(&end.port_id()) {
+            blame.mute.insert(end.port_id());
+        }
+        blame.drops.insert(end, loss);
+    }
+
+    for split in &tested.splits {
+        // A split harms a need only if both sides use the VLAN.
+        let is_used = split
+            .sides
+            .iter()
+            .all(|side| side.iter().any(|end| harms_a_need(end, split.loss)));
+        if is_selected(split.loss) && is_used == is_needed {
+            blame.splits.push(split.clone());
+        }
+    }
+    blame
+}
+
+/// Adds the place of the failed tests with one server, unless nothing needs it now or its storages
+/// are down altogether. A suspect bond is one place for all its servers.
+fn add_server(
+    graph: &Graph,
+    address: IpAddr,
+    server: &ServerFault,
+    blame: &Blame,
+    places: &mut Vec<Place>,
+) {
+    let mut bond = suspect_bond(graph, server);
+    if bond.is_some_and(|bond| blame.drops.get(bond) == Some(&server.loss)) {
+        return;
+    }
+    bond.take_if(|bond| {
+        blame
+            .drops
+            .keys()
+            .any(|end| end.port_id() == bond.port_id())
+    });
+
+    let (mut storage, mut is_gateway) = (None, false);
+    for end in &server.ends {
+        for need in graph
+            .needs_at(end, server.loss)
+            .into_iter()
+            .filter(|need| need.leads_to(address))
+        {
+            let has_other_server = need
+                .paths
+                .iter()
+                .any(|path| graph.tested.is_failed_server(&end.node, need, path));
+            match &need.purpose {
+                Purpose::Storage(id)
+                    if need.is_in_use() && (server.loss != Loss::All || has_other_server) =>
+                {
+                    storage.get_or_insert(id.clone());
+                }
+                Purpose::Gateway => is_gateway = true,
+                _ => {}
+            }
+        }
+    }
+    // A router may drop its answers, so only the loss of a single bond counts.
+    if storage.is_none() && !(is_gateway && bond.is_some()) {
+        return;
+    }
+
+    for place in places
+        .iter_mut()
+        .filter(|place| bond.is_some_and(|bond| place.element() == bond.element()))
+    {
+        if let Extent::Servers { addresses, .. } = &mut place.extent {
+            addresses.push(address);
+            place
+                .ends
+                .extend(server.ends.iter().map(|end| (end.clone(), server.loss)));
+            return;
+        }
+    }
+
+    let extent = Extent::Servers {
+        addresses: vec![address],
+        storage: storage.filter(|_| bond.is_none()),
+        is_certain: server.is_certain,
+    };
+    let ends = BTreeMap::from_iter(server.ends.iter().map(|end| (end.clone(), server.loss)));
+    places.push(Place::new(extent, ends));
+}
+
+/// Returns the only end that loses some packets to a server, if it is an LACP bond. A bad member
+/// loses only the partners that are hashed to it.
+fn suspect_bond<'a>(graph: &Graph, fault: &'a ServerFault) -> Option<&'a End> {
+    if fault.loss != Loss::Some || fault.is_certain || fault.ends.len() > 1 {
+        return None;
+    }
+
+    let end = fault.ends.first()?;
+    let needs = graph.needs_at(end, fault.loss);
+    let mut stacks = needs.into_iter().flat_map(Need::stacks);
+    stacks.any(Stack::speaks_lacp).then_some(end)
+}
+
+fn fault_at(graph: &Graph, place: Place, is_needed: bool) -> Fault {
+    let servers = match &place.extent {
+        Extent::Servers { addresses, .. } => addresses.clone(),
+        _ => Vec::new(),
+    };
+
+    let mut fault = PathFault {
+        is_needed,
+        ..PathFault::new(Trouble::Mute, place)
+    };
+    let mut stacks = Vec::new();
+    for (end, loss) in &fault.place.ends {
+        if servers.is_empty() {
+            fault.figures.merge(graph.tested.figures_at(end));
+        }
+        for need in graph.needs_at(end, *loss) {
+            let is_on_way =
+                servers.is_empty() || servers.iter().any(|server| need.leads_to(*server));
+            if is_on_way && !graph.is_standby_port(&end.port_id()) {
+                fault.users.insert((end.node.clone(), need.purpose.clone()));
+                stacks.extend(need.stacks());
+            }
+        }
+    }
+    for server in servers {
+        fault.figures.merge(graph.tested.figures_of(server));
+    }
+    fault.trouble = classify(graph, &fault.place, &stacks);
+
+    let place = &fault.place;
+    let tunnel = stacks.iter().find_map(|stack| stack.tunnel.as_ref());
+    let at = match (&fault.trouble, place.element(), tunnel) {
+        (Trouble::Detour(detour), Element::Iface(node, _), _) => {
+            Element::Iface(node, detour.used.clone())
+        }
+        // The ports and switches below the tunnels work.
+        (Trouble::Tunnels, ..) if !place.is_at_ends => Element::Cluster,
+        (Trouble::Tunnels, Element::Iface(node, _), Some(tunnel)) => {
+            Element::Iface(node, tunnel.clone())
+        }
+        (Trouble::Lossy, Element::Cluster, _) => {
+            only_connection(&fault).unwrap_or(Element::Cluster)
+        }
+        (_, element, _) => element,
+    };
+
+    let nodes = BTreeSet::from_iter(place.ends.keys().map(|end| end.node.clone()));
+    // A need that is unknown would make these look harmless.
+    let has_needs = matches!(fault.trouble, Trouble::LacksVlans | Trouble::Narrow(_));
+    Fault::new(at, Kind::Path(fault))
+        .seen_by(&nodes, Family::Tests)
+        .seen_by(nodes.iter().filter(|_| has_needs), Family::Guests)
+}
+
+/// Says what is wrong at a place. A cause on the node comes before one in a switch.
+fn classify(graph: &Graph, place: &Place, stacks: &[&Stack]) -> Trouble {
+    let tested = &graph.tested;
+    if let Some(Loss::Large(bytes)) = place.ends.values().min() {
+        return Trouble::Narrow(*bytes);
+    }
+
+    if let Extent::Port(plug) = &place.extent {
+        if let Some(detour) = tested.detours.get(&plug.id)
+            && place.ends.keys().all(|end| end.scope == Scope::Own)
+        {
+            return Trouble::Detour(detour.clone());
+        }
+
+        let mut bonds = stacks.iter().filter_map(|stack| stack.bond());
+        if bonds.any(|bond| bond.bond == plug.id.1 && bond.failover == Failover::Blind) {
+            return Trouble::BlindBond;
+        }
+    }
+
+    let passes_others = !place.is_at_ends || place.ports().iter().any(|port| tested.works(port));
+    if place.ends.values().all(|loss| *loss == Loss::Some) {
+        Trouble::Lossy
+    } else if place.is_in_tunnels() {
+        Trouble::Tunnels
+    } else if matches!(place.extent, Extent::Servers { .. }) {
+        Trouble::ServerLost
+    } else if passes_others
+        && place
+            .ends
+            .iter()
+            .all(|(end, loss)| end.vlan.is_some() && *loss == Loss::All)
+    {
+        Trouble::LacksVlans
+    } else if passes_others && place.is_at_ends {
+        Trouble::LacksUntagged
+    } else {
+        Trouble::Mute
+    }
+}
+
+/// Returns the corosync connection whose two ends are the only users of a place.
+fn only_connection(fault: &PathFault) -> Option<Element> {
+    match Vec::from_iter(&fault.users)[..] {
+        [
+            (from, Purpose::Corosync(link)),
+            (to, Purpose::Corosync(other)),
+        ] if link == other => Some(Element::knet(from, to, *link)),
+        _ => None,
+    }
+}

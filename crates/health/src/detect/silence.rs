@@ -1,0 +1,190 @@
+//! Finds paths on which an expected answer stays out: that of the gateway, of a guest's network, or of
+//! a silent node.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::NodeName;
+use facts::network_tests::Delivery;
+use facts::report::{Facts as _, Family};
+
+use crate::element::Element;
+use crate::fault::{Fault, Kind, PathFault, Trouble};
+use crate::purpose::Purpose;
+use crate::topology::locate::Loss;
+use crate::topology::tested::End;
+use crate::topology::{GraphNode, Need};
+use crate::world::World;
+use crate::world::knet;
+use crate::world::membership::id_of;
+use crate::world::place::{Blame, Extent, Place};
+
+pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    dead_gateways(world, faults);
+    deaf_uplinks(world, faults);
+
+    for (name, node) in &world.graph.nodes {
+        if world.node(name).is_none() {
+            faults.extend(unreachable_card(world, name, node));
+        }
+    }
+}
+
+/// Finds gateways in use that fail ARP or neighbour discovery. A stale entry says nothing, so no
+/// probe passes, and the gateway is what two failed ones have in common.
+fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut dead: BTreeMap<IpAddr, BTreeMap<End, Loss>> = BTreeMap::new();
+    for node in &world.nodes {
+        let (Some(need), Some(routes)) = (
+            world.graph.need(node.name(), &Purpose::Gateway),
+            node.routes(),
+        ) else {
+            continue;
+        };
+        let mut in_use = need.paths.iter().filter(|path| !path.is_backup);
+        if let Some(path) =
+            in_use.find(|path| path.neighbour(routes).is_some_and(|entry| entry.has_failed))
+            && let (Some(gateway), Some(interface)) = (path.gateway, path.stack.top())
+        {
+            dead.entry(gateway)
+                .or_default()
+                .insert(End::new(node.name(), interface, None), Loss::All);
+        }
+    }
+
+    for (gateway, ends) in dead {
+        let nodes = Vec::from_iter(ends.keys().map(|end| end.node.clone()));
+        let is_certain = nodes.len() > 1;
+        let place = Place::new(
+            Extent::Servers {
+                addresses: vec![gateway],
+                storage: None,
+                is_certain,
+            },
+            ends,
+        );
+        let at = if is_certain {
+            Element::Gateway(gateway.to_string())
+        } else {
+            place.element()
+        };
+
+        let mut fault = PathFault::new(Trouble::NoGateway(gateway), place);
+        fault
+            .users
+            .extend(nodes.iter().map(|node| (node.clone(), Purpose::Gateway)));
+        faults.push(Fault::new(at, Kind::Path(fault)).seen_by(&nodes, Family::Routes));
+    }
+}
+
+fn deaf_uplinks(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut blame = Blame::default();
+    let mut users = Vec::new();
+    for node in &world.nodes {
+        for need in world
+            .graph
+            .needs_of(node.name())
+            .iter()
+            .filter(|need| !need.guests.is_empty())
+        {
+            for port in world.deaf_uplinks(node, need) {
+                let end = End::new(node.name(), port, None);
+                blame.mute.insert(end.port_id());
+                blame.drops.insert(end.clone(), Loss::All);
+                users.push((end, &need.purpose));
+            }
+        }
+    }
+
+    for place in world.places(blame) {
+        let mut fault = PathFault::new(Trouble::Deaf, place);
+        for (end, purpose) in &users {
+            if fault.place.ends.contains_key(end) {
+                fault.users.insert((end.node.clone(), (*purpose).clone()));
+            }
+        }
+
+        let nodes = BTreeSet::from_iter(fault.users.iter().map(|(node, _)| node.clone()));
+        faults.push(
+            Fault::new(fault.place.element(), Kind::Path(fault)).seen_by(&nodes, Family::Host),
+        );
+    }
+}
+
+/// Blames the card of a silent agent if the peers have lost the node on that card, but still reach
+/// it on another corosync link.
+fn unreachable_card(world: &World<'_>, name: &NodeName, node: &GraphNode) -> Option<Fault> {
+    let id = id_of(world.nodelist()?, name)?;
+    let agent = node.need(&Purpose::Collector)?.only_stack()?;
+    let card = End::new(name, agent.card()?, None);
+
+    let (mut users, mut witnesses, mut is_alive) = (BTreeSet::new(), Vec::new(), false);
+    for need in &node.needs {
+        let contacts = contacts(world, need, id);
+        let is_reached = contacts.iter().any(|(.., is_reached)| *is_reached);
+        let is_on_card = need.stacks().next().is_some()
+            && need
+                .stacks()
+                .all(|own| !own.ports.is_empty() && own.ports == agent.ports);
+        if !is_on_card {
+            is_alive |= is_reached;
+            continue;
+        }
+
+        // The card works, so the agent is silent for another reason.
+        if is_reached {
+            return None;
+        }
+        users.insert((name.clone(), need.purpose.clone()));
+        witnesses.extend(
+            contacts
+                .into_iter()
+                .map(|(peer, family, _)| (peer.clone(), family)),
+        );
+    }
+    if !is_alive || witnesses.is_empty() {
+        return None;
+    }
+
+    let place = Place::new(
+        Extent::Port(world.plug(&card.port_id())),
+        BTreeMap::from([(card, Loss::All)]),
+    );
+    let fault = PathFault {
+        users,
+        ..PathFault::new(Trouble::Unreachable, place)
+    };
+    let fault = Fault {
+        witnesses,
+        ..Fault::new(fault.place.element(), Kind::Path(fault))
+    };
+    // A collector that restarts forgets the last known paths, so the node itself must report again.
+    Some(fault.seen_by([name], Family::Links))
+}
+
+/// Returns, for each peer that can tell, whether it reaches the node with this corosync id in the
+/// network of `need`.
+fn contacts<'a>(world: &World<'a>, need: &Need, id: u32) -> Vec<(&'a NodeName, Family, bool)> {
+    let mut contacts = Vec::new();
+    for peer in &world.nodes {
+        if let Purpose::Corosync(link) = need.purpose {
+            contacts.extend(
+                knet::is_connected(peer, id, link)
+                    .map(|is_up| (peer.name(), Family::Corosync, is_up)),
+            );
+            continue;
+        }
+
+        // An echo test is lost only if TCP gets no answer either, so a dead agent does not explain
+        // that. Any other result proves nothing, because it can be older than the fault.
+        let mut echoes = peer.tests().into_iter().flat_map(|tests| &tests.echoes);
+        match echoes.find(|echo| Some(echo.destination) == need.address) {
+            Some(echo) if echo.delivery == Some(Delivery::Lost) => {
+                contacts.push((peer.name(), Family::Tests, false))
+            }
+            Some(_) => return Vec::new(),
+            None => {}
+        }
+    }
+    contacts
+}

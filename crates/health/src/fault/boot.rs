@@ -1,0 +1,74 @@
+//! The faults that would spoil a node's next boot.
+
+use facts::name::IfaceName;
+use facts::report::Family;
+
+use crate::delay::Delay;
+
+/// Half-installed packages are normal during an upgrade, which can take this long.
+const UPGRADE: Delay = Delay::timer(1_800_000);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BootFault {
+    /// Its network files, packages or file systems would not bring the node back as it is.
+    Files {
+        reasons: Vec<(Family, String)>,
+        /// The bonds and bridges that lack a port now, if that is the only reason.
+        incomplete: Vec<IfaceName>,
+    },
+    /// The problems of its kernel, cards, boot loader and units that have one outlook.
+    Setup {
+        outlook: Outlook,
+        problems: Vec<BootProblem>,
+        is_upgrading: bool,
+    },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outlook {
+    Fails,
+    MightFail,
+    /// The next boot is not affected, as far as the node can tell.
+    WeakPoint,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BootProblem {
+    pub outlook: Outlook,
+    pub text: String,
+    pub remedy: String,
+}
+
+impl Outlook {
+    pub(crate) fn fails_if(is_certain: bool) -> Self {
+        match is_certain {
+            true => Self::Fails,
+            false => Self::MightFail,
+        }
+    }
+
+    pub(crate) fn problem(self, text: impl Into<String>, remedy: impl Into<String>) -> BootProblem {
+        BootProblem {
+            outlook: self,
+            text: text.into(),
+            remedy: remedy.into(),
+        }
+    }
+}
+
+impl BootFault {
+    pub(super) fn delay(&self) -> Delay {
+        match self {
+            Self::Files { reasons, .. }
+                if reasons
+                    .iter()
+                    .all(|(family, _)| *family == Family::Packages) =>
+            {
+                UPGRADE
+            }
+            Self::Files { .. } => Delay::CONFIRM,
+            Self::Setup { is_upgrading, .. } if *is_upgrading => UPGRADE,
+            Self::Setup { .. } => Delay::SPREAD,
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! The faults of switches, VLANs, MTUs, addresses and cards that a node can read.
+
+use core::net::IpAddr;
+use std::collections::BTreeSet;
+
+use facts::agent::WorkingCard;
+use facts::bond::BondMode;
+use facts::hardware_address::HardwareAddress;
+use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
+
+use crate::delay::Delay;
+use crate::element::Element;
+use crate::guest::Guest;
+use crate::purpose::Purpose;
+use crate::topology::PortId;
+use crate::world::PortSignal;
+
+/// The time in which all agents reach a collector that has just started.
+const CONNECT_MS: u64 = 10_000;
+/// The time in which knet's pings notice that a peer is gone.
+const PINGS_MS: u64 = 4_000;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NetworkFault {
+    Switch(SwitchFault),
+    Vlans(MissingVlans),
+    /// The MTUs that do not fit at one place. The first one decides the headline and the delay.
+    Mtu(Vec<MtuMismatch>),
+    /// Neighbour entries for `address` alternate between these hardware addresses.
+    SharedIp {
+        address: IpAddr,
+        macs: BTreeSet<HardwareAddress>,
+        /// `None` if the faulty guest competes with a machine outside the cluster.
+        intruder: Option<Intruder>,
+    },
+    SharedMac(MacConflict),
+    CardsChanged {
+        cards: Vec<ChangedCard>,
+        /// The bonds, bridges and VLAN interfaces that have no card left, from the lowest.
+        stranded: Vec<IfaceName>,
+        /// The first of those that still exists, and had only these cards as its ports.
+        emptied: Option<IfaceName>,
+    },
+    /// The bond was changed to this `mode`, and lost its network with that.
+    LeftLacp {
+        mode: BondMode,
+        /// The corosync link that lost its peers. `None` if the agent fell silent instead.
+        link: Option<LinkNumber>,
+    },
+}
+
+impl NetworkFault {
+    pub(super) fn delay(&self) -> Delay {
+        match self {
+            Self::Switch(switch) if switch.awaits_reports => Delay::timer(CONNECT_MS),
+            Self::Switch(switch) if switch.symptom == SwitchSymptom::AllLinksLost => Delay::AT_ONCE,
+            // Interfaces come and go for a moment while guests start and `ifreload` runs.
+            Self::Vlans(vlans) if vlans.evidence.is_certain() => Delay::SPREAD,
+            Self::Vlans(MissingVlans {
+                evidence: VlanEvidence::Silent { wait_ms, .. },
+                ..
+            }) => Delay::timer(*wait_ms).max(Delay::CONFIRM),
+            Self::Mtu(all) if matches!(all.first(), Some(MtuMismatch::Guest { .. })) => {
+                Delay::SPREAD
+            }
+            Self::LeftLacp { .. } => Delay::CONFIRM.after_timer(PINGS_MS),
+            _ => Delay::CONFIRM,
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SwitchFault {
+    pub symptom: SwitchSymptom,
+    /// The ports that fail with the switch.
+    pub ports: Vec<(PortId, PortSignal)>,
+    /// Whether no node that reports has quorum.
+    pub has_no_quorum: bool,
+    /// Whether a node that may still have a link has not reported to this collector yet.
+    pub awaits_reports: bool,
+}
+
+/// The ways in which a switch fails. `of` is the number of all ports that nodes have there.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SwitchSymptom {
+    AllLinksLost,
+    /// Too few ports still report a link to rule out that it is down.
+    MostLinksLost {
+        with_link: Vec<PortId>,
+    },
+    LacpUnanswered,
+    /// Exactly its nodes went silent together.
+    NodesSilent,
+    Flaps {
+        of: usize,
+    },
+    SomeLinksLost {
+        of: usize,
+    },
+    /// Ports whose switch is unknown lost their links together.
+    Unidentified,
+}
+
+/// The VLANs that one bridge or port lacks, by one kind of evidence.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MissingVlans {
+    /// The interface that the evidence is about: an uplink, the bridge itself, or a port.
+    pub interface: IfaceName,
+    pub evidence: VlanEvidence,
+    /// Each VLAN with the interface that lacks it. `None` stands for untagged frames.
+    pub lacked: Vec<(IfaceName, Option<VlanId>)>,
+}
+
+impl MissingVlans {
+    /// Whether the VLANs can just be quiet. One snapshot does not show for how long they have been.
+    pub(crate) fn may_be_quiet(&self) -> bool {
+        matches!(self.evidence, VlanEvidence::Silent { wait_ms: 1.., .. })
+    }
+
+    /// Returns an element for each missing VLAN, or `None` if untagged frames are lost too.
+    pub(crate) fn elements(&self, node: &NodeName) -> Option<BTreeSet<Element>> {
+        let mut elements = BTreeSet::new();
+        for (interface, vlan) in &self.lacked {
+            elements.insert(Element::Vlan(
+                node.clone(),
+                interface.clone(),
+                (*vlan)?.get(),
+            ));
+        }
+        Some(elements)
+    }
+}
+
+/// How it is known that a VLAN is missing. Only the first two are certain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VlanEvidence {
+    NotOnBridge {
+        bridge: IfaceName,
+        kind: BridgeKind,
+    },
+    /// A VLAN interface on the uplink receives the frames before the bridge does.
+    Taken {
+        bridge: IfaceName,
+        by: IfaceName,
+    },
+    /// The switch does not announce it by LLDP, but does to most nodes. It may carry it anyway.
+    NotAnnounced {
+        announced: usize,
+        nodes: usize,
+        switch: Option<String>,
+        switch_port: Option<String>,
+    },
+    /// The bridge receives nothing in it, but those of `peers` do. It may just be quiet, so the silence
+    /// must last for `wait_ms`.
+    Silent {
+        bridge: IfaceName,
+        peers: Vec<NodeName>,
+        wait_ms: u64,
+    },
+}
+
+impl VlanEvidence {
+    pub fn is_certain(&self) -> bool {
+        matches!(self, Self::NotOnBridge { .. } | Self::Taken { .. })
+    }
+
+    /// Returns a sort key that puts the strongest kind of evidence first.
+    pub(crate) fn weakness(&self) -> (u8, u64) {
+        match self {
+            Self::NotOnBridge { .. } => (0, 0),
+            Self::Taken { .. } => (1, 0),
+            Self::NotAnnounced { .. } => (2, 0),
+            Self::Silent { wait_ms, .. } => (3, *wait_ms),
+        }
+    }
+}
+
+/// The ways in which a bridge can lack a VLAN.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BridgeKind {
+    /// The uplink of a VLAN-aware bridge is no member.
+    VlanAware,
+    /// A VLAN-aware bridge is no member itself, so the node's own interface on it gets nothing.
+    VlanAwareSelf,
+    /// The bridge is not VLAN-aware, and Proxmox VE cannot add a VLAN interface to an uplink.
+    Traditional,
+    OpenVswitch,
+}
+
+/// One reason to think that an MTU is wrong.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MtuMismatch {
+    /// The bond, bridge or VLAN `upper` on top of the interface has a larger MTU.
+    Stacked {
+        mtu: InterfaceMtu,
+        upper: InterfaceMtu,
+    },
+    /// A guest's card has a larger MTU than the way out of the node.
+    Guest {
+        mtu: InterfaceMtu,
+        wanted_bytes: u32,
+        guest: u32,
+        /// Whether the guest runs elsewhere, and HA could move it here.
+        is_arriving: bool,
+        purpose: Purpose,
+    },
+    /// Most nodes of a segment have another MTU than `top`, this node's interface in it.
+    Odd {
+        mtu: InterfaceMtu,
+        top: IfaceName,
+        usual_bytes: u32,
+        segment: Segment,
+    },
+    /// No MTU has a majority, so nobody is blamed.
+    Tie(Segment),
+}
+
+impl MtuMismatch {
+    /// Returns the interfaces of several nodes that were compared, if any were.
+    pub fn segment(&self) -> Option<&Segment> {
+        match self {
+            Self::Odd { segment, .. } | Self::Tie(segment) => Some(segment),
+            Self::Stacked { .. } | Self::Guest { .. } => None,
+        }
+    }
+
+    /// Returns the MTUs that do not fit together.
+    pub fn sizes(&self) -> Vec<u32> {
+        match self {
+            Self::Stacked { mtu, upper } => vec![mtu.bytes, upper.bytes],
+            Self::Guest {
+                mtu,
+                wanted_bytes: other,
+                ..
+            }
+            | Self::Odd {
+                mtu,
+                usual_bytes: other,
+                ..
+            } => vec![mtu.bytes, *other],
+            Self::Tie(segment) => segment.peers.iter().map(|peer| peer.bytes).collect(),
+        }
+    }
+}
+
+/// The MTU of one interface.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InterfaceMtu {
+    pub node: NodeName,
+    pub name: IfaceName,
+    pub bytes: u32,
+    /// Whether it counts as a present reading. A peer that is silent or has no link keeps its last
+    /// known MTU, so that a reboot does not move the blame.
+    pub is_live: bool,
+}
+
+impl InterfaceMtu {
+    pub(crate) fn element(&self) -> Element {
+        Element::Iface(self.node.clone(), self.name.clone())
+    }
+}
+
+/// The interfaces of several nodes that exchange frames without a router.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Segment {
+    pub purpose: Purpose,
+    pub peers: Vec<InterfaceMtu>,
+}
+
+/// The machine that answers for a node's address.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Intruder {
+    /// There is at least one.
+    pub macs: Vec<HardwareAddress>,
+    pub guest: Option<u32>,
+    pub is_node: bool,
+}
+
+/// The interfaces and guests that take each other's traffic, because they share hardware addresses.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct MacConflict {
+    pub macs: Vec<HardwareAddress>,
+    pub interfaces: BTreeSet<PortId>,
+    pub guests: BTreeSet<Guest>,
+}
+
+/// A configured card that once worked, and has another name now or is gone.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangedCard {
+    pub card: WorkingCard,
+    /// `None` if the card is gone.
+    pub new_name: Option<IfaceName>,
+}

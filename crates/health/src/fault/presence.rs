@@ -1,0 +1,101 @@
+//! The faults of a node's presence: it is silent, out of the cluster, or going down.
+
+use facts::journal::Daemon;
+use facts::name::{IfaceName, NodeName};
+use facts::power::ShutdownKind;
+use facts::report::Facts as _;
+use jiff::Timestamp;
+
+use crate::cluster::FreshNode;
+use crate::delay::Delay;
+use crate::world::membership::VoteMargin;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum PresenceFault {
+    /// All of these many agents are silent. The collector or its network is a likelier cause than a
+    /// failure of all nodes at once.
+    OutOfSight(usize),
+    AgentSilent {
+        /// Whether the node has no peer that could tell if it runs.
+        is_alone: bool,
+        /// The card over which the agent last reported, if it carries no corosync link.
+        card: Option<IfaceName>,
+        /// The time of its last report, if that came before the collector started.
+        earlier_report: Option<Timestamp>,
+    },
+    /// The node has no part in the cluster any more, but its peers do not miss it yet.
+    Leaving {
+        has_corosync: bool,
+    },
+    Left(Absence),
+    ShutdownScheduled(Option<Timestamp>),
+    ShuttingDown(Shutdown),
+    ShutdownHangs {
+        since_unix_ms: i64,
+        /// The units that systemd waits for.
+        units: Vec<String>,
+    },
+}
+
+/// A node that is missing from the membership of its peers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Absence {
+    pub missed_by: Vec<NodeName>,
+    /// The state of its corosync. `None` if the node does not report.
+    pub corosync: Option<CorosyncState>,
+    pub exit_reason: Option<ExitReason>,
+    pub votes_left: Option<VoteMargin>,
+    /// Whether a quorate peer still has it as a member.
+    pub is_disputed: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CorosyncState {
+    Answers,
+    Ended,
+    /// Corosync refuses requests while it forms a membership, and a network fault on any node can
+    /// keep it from finishing.
+    Unresponsive,
+}
+
+/// A shutdown that has begun. The node keeps its vote until corosync stops.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Shutdown {
+    pub kind: ShutdownKind,
+    pub since_unix_ms: i64,
+    pub is_reporting: bool,
+    /// The nodes that the quorate partition had lost before.
+    pub already_down: Vec<NodeName>,
+    pub votes_left: Option<VoteMargin>,
+}
+
+/// The journal line that says why a daemon has exited.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ExitReason {
+    pub node: NodeName,
+    pub line: String,
+}
+
+impl ExitReason {
+    pub(crate) fn of(node: &FreshNode<'_>, daemon: Daemon) -> Option<Self> {
+        Some(Self {
+            node: node.name().clone(),
+            line: node.journal()?.exit_reason(daemon)?.to_owned(),
+        })
+    }
+}
+
+impl PresenceFault {
+    pub(super) fn delay(&self) -> Delay {
+        match self {
+            Self::OutOfSight(_) => Delay::SPREAD,
+            // A single peer that has the node may only be the last to miss it, or the first to see it return.
+            Self::Left(absence) if absence.is_disputed => Delay::PINGS_NOTICE,
+            // The shutdown is certain, and the node will soon stop reporting.
+            Self::ShuttingDown(_) => Delay::AT_ONCE,
+            // The end of a long task can be reported before the progress that it made.
+            Self::ShutdownHangs { .. } => Delay::LASTING,
+            _ => Delay::CONFIRM,
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The consequences of the faults of a node as a machine, and of those that wait for its next boot.
+
+use facts::journal::Certainty;
+
+use super::Problem;
+use super::effect::Effect;
+use crate::element::Element;
+use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault};
+use crate::state::State;
+
+impl Effect {
+    pub(super) fn of_host(fault: &HostFault) -> Self {
+        match fault {
+            HostFault::Fails { first, .. } if first.certainty == Certainty::Isolated => {
+                Self::Harmless
+            }
+            HostFault::Unstable { worst, .. } if !worst.persists => Self::Latent,
+            HostFault::Expires(_)
+            | HostFault::Disagreement { .. }
+            | HostFault::CollectorSkewed { .. } => Self::Latent,
+            HostFault::Fails { .. }
+            | HostFault::Drifted(_)
+            | HostFault::Unreliable(_)
+            | HostFault::Overloaded(_)
+            | HostFault::Unstable { .. }
+            | HostFault::Skewed { .. } => Self::Impairs,
+            HostFault::Unsynchronised { .. } => Self::Breaks,
+        }
+    }
+}
+
+/// Returns the elements that one fault of several hosts lowers. The cluster's state is that of its votes.
+pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {
+    match fault {
+        HostFault::Unsynchronised { nodes, .. } => nodes
+            .iter()
+            .map(|node| (Element::Clock(node.clone()), state))
+            .collect(),
+        HostFault::Unstable { all, .. } => all
+            .iter()
+            .map(|complaint| (Element::Node(complaint.node.clone()), state))
+            .collect(),
+        _ => Vec::new(),
+    }
+}
+
+pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Problem<'h>) {
+    match fault {
+        HostFault::Unsynchronised { nodes, .. } => {
+            problem.nodes.extend(nodes);
+            problem.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
+        }
+        // No other fault explains it.
+        HostFault::Disagreement { dissenter, topics } => {
+            match dissenter {
+                Some(node) => problem.nodes.extend([node]),
+                None => problem
+                    .nodes
+                    .extend(topics.iter().flat_map(|(_, sides)| sides).flatten()),
+            }
+            problem.shows_at.clear();
+        }
+        _ => {}
+    }
+}
+
+pub(super) fn spread_boot(fault: &BootFault, problem: &mut Problem<'_>) {
+    // The fault of a bond or bridge that lacks a port explains this one.
+    if let BootFault::Files { incomplete, .. } = fault
+        && !incomplete.is_empty()
+        && let Some(node) = problem.fault.at.node()
+    {
+        let owners = incomplete
+            .iter()
+            .map(|owner| Element::Iface(node.clone(), owner.clone()));
+        problem.shows_at = owners.collect();
+    }
+}
+
+pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, problem: &mut Problem<'h>) {
+    // No outage explains a bad file, and a maintenance is when it matters most.
+    problem.shows_at.clear();
+    problem
+        .nodes
+        .extend(fault.risks.iter().map(|risk| &risk.node));
+
+    // The nodes of one fault share their file, so the first stands for all.
+    let first = fault.risks.first();
+    problem.ends_with = first.map(|risk| Element::NextStart(risk.node.clone()));
+}
+
+pub(super) fn spread_replication(fault: &ReplicationFault, problem: &mut Problem<'_>) {
+    problem.shows_at = fault
+        .targets()
+        .into_iter()
+        .cloned()
+        .map(Element::Node)
+        .collect();
+    problem.ends_with = problem.fault.at.node().cloned().map(Element::Replication);
+}

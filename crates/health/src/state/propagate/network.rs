@@ -1,0 +1,447 @@
+//! What the faults of switches, cables, VLANs, MTUs, addresses and cards do to the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::{IfaceName, LinkNumber, NodeName};
+
+use super::effect::Effect;
+use super::{Problem, Severity};
+use crate::cluster::FreshNode;
+use crate::element::Element;
+use crate::fault::*;
+use crate::purpose::Purpose;
+use crate::state::{Health, State, impact};
+use crate::topology::{Graph, Need};
+use crate::world::{PortSignal, World, configured};
+
+pub(super) fn effect(fault: &NetworkFault) -> Effect {
+    match fault {
+        NetworkFault::Switch(switch) => match switch.symptom {
+            SwitchSymptom::Flaps { .. } | SwitchSymptom::SomeLinksLost { .. } => Effect::Impairs,
+            _ => Effect::Breaks,
+        },
+        NetworkFault::Vlans(vlans) if vlans.may_be_quiet() => Effect::Latent,
+        _ => Effect::Impairs,
+    }
+}
+
+/// Returns the further elements whose state is lowered by a fault that leaves `at` in this `state`.
+pub(super) fn marks(
+    world: &World<'_>,
+    at: &Element,
+    fault: &NetworkFault,
+    state: State,
+) -> BTreeMap<Element, State> {
+    let degraded = degraded(world, at, fault).into_iter();
+    let mut marks = BTreeMap::from_iter(degraded.map(|element| (element, State::Degraded)));
+
+    // A switch is also known by its chassis id.
+    if let NetworkFault::Switch(switch) = fault {
+        for ((node, port), _) in &switch.ports {
+            marks.extend(
+                world
+                    .last_switch(node, port)
+                    .map(|id| (Element::Switch(id.clone()), state)),
+            );
+        }
+    }
+    marks.remove(at);
+    marks
+}
+
+/// Returns the interfaces and needs that a fault degrades, although the graph takes them for working.
+fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<Element> {
+    let mut interfaces = Vec::new();
+    match (fault, at.interface()) {
+        (NetworkFault::Switch(switch), _) => {
+            let with_link = switch
+                .ports
+                .iter()
+                .filter(|(_, signal)| *signal == PortSignal::Up);
+            interfaces.extend(with_link.map(|((node, port), _)| (node, port)));
+        }
+        // The paths in a VLAN that a bridge lacks have a defect. The other VLANs work.
+        (NetworkFault::Vlans(vlans), _) if vlans.evidence.is_certain() => {}
+        (NetworkFault::Vlans(vlans), Some((node, port))) => match vlans.elements(node) {
+            Some(elements) => return elements,
+            None => interfaces.push((node, port)),
+        },
+        (NetworkFault::Mtu(mismatches), None) => {
+            interfaces.extend(tied_peers(mismatches).map(|peer| (&peer.node, &peer.name)));
+        }
+        (NetworkFault::SharedMac(conflict), _) => {
+            interfaces.extend(conflict.interfaces.iter().map(|(node, name)| (node, name)));
+        }
+        (_, interface) => interfaces.extend(interface),
+    }
+
+    let mut elements = BTreeSet::new();
+    for (node, name) in interfaces {
+        elements.insert(Element::Iface(node.clone(), name.clone()));
+        for need in needs_through(&world.graph, node, name) {
+            elements.insert(Element::Need(node.clone(), need.purpose.clone()));
+        }
+    }
+    elements
+}
+
+impl Health<'_> {
+    pub(super) fn spread_network<'h>(&'h self, fault: &'h NetworkFault, problem: &mut Problem<'h>) {
+        let at = &problem.fault.at;
+        match fault {
+            NetworkFault::Switch(switch) => {
+                self.spread_switch(switch, problem);
+                problem.resets = self.world.resets(self.world.cluster.nodes.keys());
+            }
+            NetworkFault::Vlans(vlans) => self.spread_vlans(vlans, problem),
+            NetworkFault::Mtu(mismatches) => self.spread_mtu(mismatches, problem),
+            NetworkFault::SharedIp { .. } => {
+                problem.severity = Severity::Critical;
+                if let Some(node) = at.node() {
+                    // The node may look dead, but that is the effect and not the cause.
+                    problem.shows_at.clear();
+                    problem.explains.insert(Element::Node(node.clone()));
+                } else {
+                    // Stopping the guest ends the problem too.
+                    problem.ends_with = Some(Element::Cluster);
+                }
+            }
+            NetworkFault::SharedMac(conflict) => {
+                problem.severity = Severity::Critical;
+                // The failures of the interfaces are the effect and not the cause.
+                problem.shows_at.clear();
+                for (node, name) in &conflict.interfaces {
+                    problem.nodes.insert(node);
+                    problem
+                        .explains
+                        .extend(disturbed_elements(&self.world.graph, node, name));
+                }
+            }
+            NetworkFault::CardsChanged {
+                cards,
+                stranded,
+                emptied,
+            } => {
+                if let Some(node) = at.node().and_then(|name| self.world.node(name)) {
+                    self.spread_cards(node, cards, stranded, problem);
+                }
+                if emptied.is_some() {
+                    problem.severity = Severity::Critical;
+                }
+            }
+            NetworkFault::LeftLacp { link, .. } => self.spread_left_lacp(*link, problem),
+        }
+
+        // Guests can lose everything behind an element that is only degraded itself.
+        let is_vital = problem.lost_needs.iter().any(|(_, need)| need.is_vital());
+        if effect(fault) != Effect::Breaks && (is_vital || problem.severity == Severity::Critical) {
+            problem.hurt = self.hurt_by(&Vec::from_iter(problem.explains.iter().cloned()));
+        }
+    }
+
+    /// Adds what a port without a link takes down, at both ends if its cable joins two nodes.
+    pub(super) fn spread_outage<'h>(&'h self, outage: &'h PortOutage, problem: &mut Problem<'h>) {
+        let at = &problem.fault.at;
+        if let Some((name, port)) = at.interface() {
+            let lost = self.world.needs_lost_with(name, port);
+            problem
+                .lost_needs
+                .extend(lost.into_iter().map(|need| (name, need)));
+        }
+        if let Some(silent) = &outage.silent_peer {
+            problem.shows_at = [Element::Node(silent.clone())].into();
+        }
+
+        let ends = [Some(at), outage.other_end.as_ref()].into_iter().flatten();
+        for (name, port) in ends.filter_map(Element::interface) {
+            let (Some(node), Some(traced)) =
+                (self.world.node(name), self.world.graph.nodes.get(name))
+            else {
+                continue;
+            };
+            problem.nodes.insert(name);
+            problem.explains.extend(impact::of_interface(node, port));
+
+            // A mesh is unstable until it has found another path, and for good if there is none.
+            for need in traced.needs_on(port) {
+                if outage.other_end.is_some() && need.purpose.is_between_nodes() {
+                    problem
+                        .explains
+                        .extend(impact::of_need(self.world.nodelist(), name, need));
+                }
+            }
+        }
+
+        // Whatever takes the port down, such as flapping, must be able to explain this fault.
+        problem.explains.remove(at);
+    }
+
+    fn spread_switch<'h>(&'h self, switch: &'h SwitchFault, problem: &mut Problem<'h>) {
+        let mut by_node: BTreeMap<&NodeName, Vec<&IfaceName>> = BTreeMap::new();
+        for ((node, port), _) in &switch.ports {
+            by_node.entry(node).or_default().push(port);
+        }
+
+        problem.explains.insert(problem.fault.at.clone());
+        for (name, ports) in by_node {
+            if let Some(node) = self.world.node(name) {
+                problem
+                    .explains
+                    .extend(self.storages_silenced_with(node, &ports));
+                problem
+                    .explains
+                    .extend(impact::of_switch_ports(node, ports));
+                continue;
+            }
+
+            problem.explains.insert(Element::Node(name.clone()));
+            // Losing nodes goes beyond losing a switch, so its maintenance must not hide that.
+            if switch.symptom == SwitchSymptom::AllLinksLost {
+                problem.shows_at.insert(Element::Node(name.clone()));
+            }
+        }
+
+        for (name, node) in &self.world.graph.nodes {
+            for need in &node.needs {
+                if problem
+                    .explains
+                    .contains(&Element::Need(name.clone(), need.purpose.clone()))
+                {
+                    problem.lost_needs.push((name, need));
+                }
+            }
+        }
+
+        if !matches!(switch.symptom, SwitchSymptom::SomeLinksLost { .. }) {
+            problem.severity = Severity::Critical;
+        }
+        // No element stands for these ports. Each has a fault of its own.
+        if switch.symptom == SwitchSymptom::Unidentified {
+            problem.ends_with = Some(Element::Cluster);
+        }
+    }
+
+    /// Returns the broken storages that fell silent for a node when one of these ports lost its link.
+    /// A bond over two switches does not help if the server has one cable.
+    fn storages_silenced_with(&self, node: &FreshNode<'_>, ports: &[&IfaceName]) -> Vec<Element> {
+        let mut storages = Vec::new();
+        for outage in ports
+            .iter()
+            .filter_map(|port| node.node.past.outages.get(*port))
+        {
+            for need in self.needs_of(node.name()) {
+                let mut servers = need.paths.iter().filter_map(|path| path.destination);
+                if need.purpose.is_storage()
+                    && servers.any(|server| outage.can_explain_silence_of(server))
+                    && self.world.is_unanswered(node, need)
+                    && self.need_status(node, need).state == State::Broken
+                {
+                    storages.push(Element::Need(node.name().clone(), need.purpose.clone()));
+                }
+            }
+        }
+        storages
+    }
+
+    fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Problem<'h>) {
+        let Some(node) = problem
+            .fault
+            .at
+            .node()
+            .and_then(|name| self.world.node(name))
+        else {
+            return;
+        };
+        let name = node.name();
+        if let Some(elements) = vlans.elements(name) {
+            problem.shows_at = elements;
+        }
+        // A suspicion explains nothing.
+        if !vlans.evidence.is_certain() {
+            return;
+        }
+
+        problem.explains.clone_from(&problem.shows_at);
+        for need in self.world.graph.needs_of(name) {
+            if let Some(defect) = self.world.harmful_defect(need)
+                && let Some((interface, vlan)) = defect.vlan()
+                && vlans.lacked.contains(&(interface.clone(), Some(vlan)))
+            {
+                problem
+                    .explains
+                    .extend(impact::of_need(self.world.nodelist(), name, need));
+                problem.lost_needs.push((name, need));
+            }
+        }
+    }
+
+    /// Adds the storages of running guests. Their open connections hang when an MTU falls. New ones
+    /// adapt to it, so the storages are not lost.
+    fn spread_mtu<'h>(&'h self, mismatches: &'h [MtuMismatch], problem: &mut Problem<'h>) {
+        let mut senders = Vec::new();
+        for mismatch in mismatches {
+            match mismatch {
+                MtuMismatch::Stacked { upper, .. } => senders.push((&upper.node, &upper.name)),
+                MtuMismatch::Odd { mtu, top, .. } => senders.push((&mtu.node, top)),
+                MtuMismatch::Guest { .. } | MtuMismatch::Tie(_) => {}
+            }
+        }
+        for peer in tied_peers(mismatches) {
+            problem.nodes.insert(&peer.node);
+            problem.suspects.insert(peer.element());
+            senders.push((&peer.node, &peer.name));
+        }
+
+        let graph = &self.world.graph;
+        for (node, name) in senders {
+            // The traffic may not belong on this interface. The tests are about to tell.
+            let mut detours = graph.tested.detours.iter();
+            if detours.any(|((owner, _), detour)| owner == node && detour.used == *name) {
+                continue;
+            }
+
+            for need in needs_through(graph, node, name) {
+                let is_new = !problem.impaired_needs.contains(&(node, need));
+                if is_new && need.purpose.is_storage() && !need.guests.is_empty() {
+                    problem.impaired_needs.push((node, need));
+                }
+            }
+        }
+    }
+
+    /// Adds everything that the configuration puts on the old names of these cards.
+    fn spread_cards(
+        &self,
+        node: &FreshNode<'_>,
+        cards: &[ChangedCard],
+        stranded: &[IfaceName],
+        problem: &mut Problem<'_>,
+    ) {
+        let name = node.name();
+        let element = |interface: &IfaceName| Element::Iface(name.clone(), interface.clone());
+        let mut lost = Vec::from_iter(cards.iter().map(|change| &change.card.name));
+        problem.shows_at = lost.iter().copied().map(element).collect();
+
+        lost.extend(stranded);
+        problem.explains = impact::of_interfaces(node, lost.iter().copied());
+        for need in self.world.graph.needs_of(name) {
+            if let Some((at, _)) = self.world.blamed_setting(name, need)
+                && problem.explains.contains(&at)
+            {
+                problem
+                    .explains
+                    .extend(impact::of_need(self.world.nodelist(), name, need));
+            }
+        }
+
+        let is_lost = |name: &str| lost.iter().any(|lost| lost.as_str() == name);
+        let mut loses_address = false;
+        for interface in configured::interfaces(node) {
+            loses_address |= is_lost(&interface.name) && !interface.addresses.is_empty();
+
+            // A bond or bridge that has other ports still lacks this one.
+            if configured::member_ports(interface).into_iter().any(is_lost)
+                && let Ok(master) = IfaceName::new(&interface.name)
+            {
+                problem.explains.insert(element(&master));
+            }
+        }
+
+        let loses_need = problem
+            .explains
+            .iter()
+            .any(|lost| matches!(lost, Element::Need(..)));
+        if loses_need || loses_address {
+            problem.severity = Severity::Critical;
+        }
+    }
+
+    fn spread_left_lacp(&self, link: Option<LinkNumber>, problem: &mut Problem<'_>) {
+        let Some((name, bond)) = problem.fault.at.interface() else {
+            return;
+        };
+        let (lost, kept): (Vec<&Need>, Vec<&Need>) = self
+            .world
+            .graph
+            .needs_of(name)
+            .iter()
+            .partition(|need| need.only_stack().is_some_and(|stack| stack.uses(bond)));
+        // The loss of the node must not count as the cause of the change.
+        problem.shows_at.clear();
+
+        if let (Some(link), Some(node)) = (link, self.world.node(name)) {
+            problem.explains = impact::of_interface(node, bond);
+            let mut all = problem.explains.iter();
+            let to_peer =
+                all.find(|lost| matches!(lost, Element::Knet { link: own, .. } if *own == link));
+            problem.ends_with = to_peer.cloned();
+            if lost.iter().any(|need| need.is_vital()) {
+                problem.severity = Severity::Critical;
+            }
+            return;
+        }
+
+        for need in lost {
+            problem
+                .explains
+                .extend(impact::of_need(self.world.nodelist(), name, need));
+        }
+        if !kept
+            .iter()
+            .any(|need| matches!(need.purpose, Purpose::Corosync(_)))
+        {
+            problem.explains.insert(Element::Node(name.clone()));
+        }
+    }
+}
+
+fn needs_through<'g>(
+    graph: &'g Graph,
+    node: &NodeName,
+    interface: &'g IfaceName,
+) -> impl Iterator<Item = &'g Need> + use<'g> {
+    let needs = graph.needs_of(node).iter();
+    needs.filter(move |need| need.stacks().any(|stack| stack.uses(interface)))
+}
+
+/// Returns the interfaces of the segments in which no MTU has a majority.
+fn tied_peers(mismatches: &[MtuMismatch]) -> impl Iterator<Item = &InterfaceMtu> {
+    mismatches.iter().flat_map(|mismatch| match mismatch {
+        MtuMismatch::Tie(segment) => segment.peers.as_slice(),
+        _ => &[],
+    })
+}
+
+/// Returns what can fail while the traffic for an interface goes astray. The other nodes of its
+/// networks miss answers too.
+fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> Vec<Element> {
+    let mut elements = vec![Element::Iface(name.clone(), interface.clone())];
+    let (mut loses_a_link, mut keeps_a_link) = (false, false);
+
+    for need in graph.needs_of(name) {
+        let stack = need.stacks().find(|stack| stack.top() == Some(interface));
+        let Some(stack) = stack.filter(|_| !need.purpose.is_guest_network()) else {
+            keeps_a_link |= matches!(need.purpose, Purpose::Corosync(_));
+            continue;
+        };
+
+        let ports = stack.ports.iter().map(|port| &port.name);
+        for below in stack.through.iter().chain(ports) {
+            elements.push(Element::Iface(name.clone(), below.clone()));
+        }
+        for node in graph.nodes.keys() {
+            if node == name || need.purpose.is_between_nodes() {
+                elements.push(Element::Need(node.clone(), need.purpose.clone()));
+            }
+        }
+        if let Purpose::Corosync(link) = need.purpose {
+            elements.push(Element::Network(link));
+            loses_a_link = true;
+        }
+    }
+
+    if loses_a_link && !keeps_a_link {
+        elements.push(Element::Node(name.clone()));
+    }
+    elements
+}

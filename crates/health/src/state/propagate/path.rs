@@ -1,0 +1,460 @@
+//! How far the faults of paths reach.
+
+use std::collections::BTreeSet;
+
+use facts::name::{LinkNumber, NodeName};
+
+use super::effect::Effect;
+use super::{Problem, Severity};
+use crate::element::Element;
+use crate::fault::{
+    Kind, KnetFault, KnetTrouble, LinkFault, LoopFault, LoopSign, PathFault, Trouble,
+};
+use crate::purpose::Purpose;
+use crate::state::{Health, impact};
+use crate::topology::Need;
+use crate::world::World;
+use crate::world::knet::NodePair;
+use crate::world::membership::lacks_quorum;
+use crate::world::place::Extent;
+
+/// Corosync loses its token from this share of lost packets, if it has no other link.
+const CRITICAL_PERMILLE: u64 = 20;
+
+impl Effect {
+    /// A failed probe shows that a place loses something, not that all of it is broken. The needs that
+    /// it breaks have their own evidence.
+    pub(super) fn of_path(fault: &PathFault) -> Self {
+        if fault.is_needed {
+            Self::Impairs
+        } else {
+            Self::Harmless
+        }
+    }
+
+    pub(super) fn of_loop(fault: &LoopFault) -> Self {
+        if fault.does_harm() {
+            Self::Impairs
+        } else {
+            Self::Harmless
+        }
+    }
+}
+
+/// Returns the elements that suffer from a fault of a path, beside its own. A fault that is not located
+/// counts at every suspect.
+pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
+    let mut elements = Vec::new();
+    match kind {
+        Kind::Path(fault) => {
+            elements.extend(
+                fault
+                    .users
+                    .iter()
+                    .map(|(node, purpose)| Element::Need(node.clone(), purpose.clone())),
+            );
+            if fault.place.is_at_ends && !fault.place.is_in_tunnels() {
+                elements.extend(fault.place.ends.keys().map(|end| end.element()));
+            }
+        }
+        Kind::Knet(fault) => {
+            let blamed = BTreeSet::from_iter(fault.place.ends.keys().map(|end| &end.node));
+            for pair in &fault.pairs {
+                // The direction that works is not affected.
+                if !matches!(fault.trouble, KnetTrouble::OneWay(_)) {
+                    elements.extend(pair.elements());
+                }
+                if fault.pairs.len() == 1 && !fault.place.is_at_ends {
+                    elements
+                        .extend([&pair.one, &pair.other].map(|name| Element::Node(name.clone())));
+                }
+                for name in [&pair.one, &pair.other] {
+                    let is_suspect = match &fault.place.extent {
+                        Extent::Node(node) => node == name,
+                        _ => !fault.place.is_at_ends || blamed.contains(name),
+                    };
+                    if is_suspect {
+                        elements.push(Element::Need(name.clone(), Purpose::Corosync(pair.link)));
+                    }
+                }
+            }
+        }
+        Kind::Loop(fault) => elements.extend(flooded(world, fault)),
+        _ => {}
+    }
+
+    elements.sort();
+    elements.dedup();
+    elements
+}
+
+/// Returns the needs in a looped network, and their cards. A flood reaches all its nodes, also those
+/// that have not reported it yet. A loop can cut an agent off before that.
+fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
+    let mut needs = Vec::new();
+    for (name, ports) in &fault.ports {
+        needs.extend(
+            world
+                .needs_through(name, ports)
+                .into_iter()
+                .map(|need| (name, need)),
+        );
+    }
+
+    let seen = needs.clone();
+    let is_flood = matches!(fault.sign, LoopSign::Flood { .. });
+    for (name, node) in &world.graph.nodes {
+        if node.is_current && !is_flood {
+            continue;
+        }
+        for need in &node.needs {
+            let nodes = BTreeSet::from_iter(
+                seen.iter()
+                    .filter(|(_, other)| other.purpose == need.purpose)
+                    .map(|(name, _)| name),
+            );
+            if nodes.len() == fault.ports.len() {
+                needs.push((name, need));
+            }
+        }
+    }
+
+    let mut elements = BTreeSet::new();
+    for (name, need) in needs {
+        elements.insert(Element::Need(name.clone(), need.purpose.clone()));
+        if let Purpose::Corosync(link) = need.purpose {
+            elements.insert(Element::Network(link));
+        }
+        for stack in need.stacks() {
+            let interfaces = stack
+                .ports
+                .iter()
+                .map(|port| &port.name)
+                .chain(&stack.through);
+            elements.extend(
+                interfaces.map(|interface| Element::Iface(name.clone(), interface.clone())),
+            );
+        }
+    }
+    elements
+}
+
+impl Health<'_> {
+    pub(super) fn spread_path<'h>(&'h self, fault: &'h PathFault, problem: &mut Problem<'h>) {
+        let (world, place) = (&self.world, &fault.place);
+        problem.suspects = place.suspects();
+        problem.nodes.extend(place.ends.keys().map(|end| &end.node));
+
+        let mut users = Vec::new();
+        for (name, purpose) in &fault.users {
+            let needs = world.graph.needs_of(name).iter();
+            users.extend(
+                needs
+                    .filter(|need| need.purpose == *purpose)
+                    .map(|need| (name, need)),
+            );
+        }
+
+        for &(name, need) in &users {
+            let is_lost = self.breaks(fault, name, need);
+            if is_lost || place.is_at_ends {
+                problem
+                    .explains
+                    .extend(impact::of_need(self.world.nodelist(), name, need));
+            }
+            if !is_lost {
+                problem.impaired_needs.push((name, need));
+            } else if need.purpose != Purpose::Collector {
+                problem.lost_needs.push((name, need));
+            }
+
+            if fault.figures.is_heavy_loss() && need.is_vital() {
+                problem.severity = Severity::Critical;
+            }
+            if let Purpose::Corosync(link) = need.purpose {
+                let peers = users
+                    .iter()
+                    .filter(|(peer, other)| *peer != name && other.purpose == need.purpose);
+                problem
+                    .explains
+                    .extend(peers.map(|(peer, _)| Element::knet(name, peer, link)));
+            }
+        }
+
+        match fault.trouble {
+            Trouble::Deaf => problem.shows_at.clone_from(&problem.explains),
+            Trouble::NoGateway(_) => {
+                problem.shows_at = users
+                    .iter()
+                    .map(|(name, need)| world.server_or_need(name, need))
+                    .collect();
+                // This explains the servers behind it, and the fault of the node that noticed first.
+                problem.explains.extend(
+                    users
+                        .iter()
+                        .map(|(name, _)| Element::Need((*name).clone(), Purpose::Gateway)),
+                );
+            }
+            Trouble::Unreachable => {}
+            _ if place.is_at_ends => self.spread_from_ports(fault, problem),
+            // A fault that takes all these ports explains a loss at an unknown place between them.
+            _ if problem.fault.at == Element::Cluster => {
+                problem.shows_at.clone_from(&problem.suspects)
+            }
+            _ => {}
+        }
+
+        if matches!(fault.trouble, Trouble::NoGateway(_)) && users.len() > 1 {
+            problem.severity = Severity::Critical;
+        }
+        if fault.trouble == Trouble::Tunnels && users.iter().any(|(_, need)| need.is_vital()) {
+            problem.severity = Severity::Critical;
+        }
+    }
+
+    /// Whether the fault leaves the need without a path.
+    fn breaks(&self, fault: &PathFault, name: &NodeName, need: &Need) -> bool {
+        let by_tests = self.world.graph.tested.breaks_all(name, need, &need.paths);
+        match fault.trouble {
+            Trouble::Deaf | Trouble::Unreachable => true,
+            // Servers in the node's own subnets do not need it.
+            Trouble::NoGateway(_) => false,
+            Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_) | Trouble::ServerLost => {
+                by_tests
+            }
+            Trouble::Mute
+            | Trouble::LacksVlans
+            | Trouble::LacksUntagged
+            | Trouble::Detour(_)
+            | Trouble::Tunnels => {
+                // The other members of an LACP bond still carry their share.
+                let ports = fault.place.ports();
+                let is_only_way = need.stacks().all(|stack| {
+                    !stack.speaks_lacp()
+                        || stack
+                            .card()
+                            .is_some_and(|bond| ports.contains(&(name.clone(), bond.clone())))
+                });
+                by_tests || (fault.place.is_at_ends && is_only_way)
+            }
+        }
+    }
+
+    /// Adds what else suffers from ports that fail their tests.
+    fn spread_from_ports(&self, fault: &PathFault, problem: &mut Problem<'_>) {
+        let (graph, place) = (&self.world.graph, &fault.place);
+        let is_in_all_vlans = matches!(
+            fault.trouble,
+            Trouble::Mute | Trouble::Lossy | Trouble::BlindBond
+        );
+
+        let mut troubled = BTreeSet::new();
+        for end in place.ends.keys() {
+            let mut ports = graph.tested.members(&end.port_id());
+            ports.push(end.port_id());
+            for stack in graph.needs_of(&end.node).iter().flat_map(Need::stacks) {
+                if stack.has_port(&end.port) && !graph.is_standby_port(&end.port_id()) {
+                    ports.extend(stack.card().map(|bond| (end.node.clone(), bond.clone())));
+                }
+            }
+            for (name, port) in ports {
+                problem
+                    .explains
+                    .extend(end.vlan.map(|vlan| Element::Vlan(name, port, vlan.get())));
+            }
+            // The port can differ from those of the other nodes, but only because it is the wrong one.
+            if let Trouble::Detour(_) = fault.trouble {
+                problem.explains.insert(end.element());
+            }
+            if !is_in_all_vlans || graph.is_standby_port(&end.port_id()) {
+                continue;
+            }
+
+            for need in graph.needs_of(&end.node) {
+                for stack in need.stacks().filter(|stack| stack.uses(&end.port)) {
+                    problem.explains.extend(impact::of_need(
+                        self.world.nodelist(),
+                        &end.node,
+                        need,
+                    ));
+                    troubled.extend(
+                        stack
+                            .ports
+                            .iter()
+                            .map(|port| Element::Iface(end.node.clone(), port.name.clone())),
+                    );
+                }
+            }
+        }
+
+        if fault.trouble != Trouble::Mute {
+            // A port's own errors or flaps are the cause, if it has any.
+            troubled.retain(|port| {
+                self.faults_on(port).any(|(other, _)| match &other.kind {
+                    // A bond does not use a port without a link.
+                    Kind::Link(LinkFault::NoLink { .. }) => false,
+                    Kind::Link(kind) => kind.loses_frames(),
+                    _ => false,
+                })
+            });
+            if !troubled.is_empty() {
+                problem.shows_at = troubled;
+            }
+            self.explain_parted_nodes(problem);
+        } else if let Extent::Switch(Some(_)) = place.extent {
+            // The failure of a single VLAN does not show that a switch hangs.
+            let vlans = BTreeSet::from_iter(place.ends.keys().map(|end| end.vlan));
+            if vlans.len() > 1 || vlans.contains(&None) {
+                let switch = place
+                    .ends
+                    .keys()
+                    .find_map(|end| self.world.last_switch(&end.node, &end.port));
+                problem.explains.extend(self.silent_nodes_behind(switch));
+            }
+        }
+    }
+
+    /// Returns the silent nodes whose corosync links all ran through this switch.
+    fn silent_nodes_behind(&self, switch: Option<&String>) -> Vec<Element> {
+        let mut nodes = Vec::new();
+        for (name, node) in self
+            .world
+            .graph
+            .nodes
+            .iter()
+            .filter(|(_, node)| !node.is_current)
+        {
+            let links = node
+                .needs
+                .iter()
+                .filter(|need| matches!(need.purpose, Purpose::Corosync(_)));
+            let ports = links
+                .flat_map(Need::stacks)
+                .flat_map(|stack| &stack.ports)
+                .filter(|port| !port.is_standby);
+            let switches =
+                BTreeSet::from_iter(ports.map(|port| self.world.last_switch(name, &port.name)));
+            if switch.is_some() && switches == BTreeSet::from([switch]) {
+                nodes.push(Element::Node(name.clone()));
+            }
+        }
+        nodes
+    }
+
+    /// Lets a lossy port explain a loss of quorum. It can break corosync's ring for everybody, so that
+    /// nodes part although their links are up. That holds unless a link is down elsewhere.
+    fn explain_parted_nodes(&self, problem: &mut Problem<'_>) {
+        let is_on_ring = problem
+            .explains
+            .iter()
+            .any(|element| matches!(element, Element::Knet { .. }));
+        if !is_on_ring || !self.world.nodes.iter().any(lacks_quorum) {
+            return;
+        }
+
+        for (trouble, pair) in self.bad_connections() {
+            if matches!(trouble, KnetTrouble::Down { .. })
+                && !problem.explains.contains(&pair.element())
+            {
+                return;
+            }
+        }
+        problem
+            .explains
+            .extend(self.knet_networks().into_iter().map(Element::Network));
+    }
+
+    pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, problem: &mut Problem<'h>) {
+        if fault.pairs.is_empty() {
+            return;
+        }
+        problem.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
+        if !fault.place.is_at_ends {
+            problem.suspects = fault.place.suspects();
+        }
+
+        let is_critical = match fault.trouble {
+            KnetTrouble::Down { networks_left } if fault.is_whole_network => {
+                problem.explains.insert(problem.fault.at.clone());
+                problem.nodes.extend(self.world.cluster.nodes.keys());
+                networks_left <= 1
+            }
+            KnetTrouble::Down { .. } if matches!(problem.fault.at, Element::Switch(_)) => {
+                problem
+                    .explains
+                    .extend(fault.links().into_iter().map(Element::Network));
+                problem.ends_with = problem.explains.first().cloned();
+                self.has_no_spare_link(fault)
+            }
+            KnetTrouble::Lossy { permille } => {
+                problem.explains.clone_from(&problem.shows_at);
+                permille >= CRITICAL_PERMILLE && self.has_no_spare_link(fault)
+            }
+            KnetTrouble::Slow { us } => {
+                us >= u64::from(self.world.thresholds.latency_critical_us)
+                    && self.has_no_spare_link(fault)
+            }
+            _ => false,
+        };
+        if is_critical {
+            problem.severity = Severity::Critical;
+        }
+    }
+
+    /// Whether two of the fault's nodes have no other link that is up and free of the same trouble.
+    fn has_no_spare_link(&self, fault: &KnetFault) -> bool {
+        let mut unusable = BTreeSet::new();
+        for (trouble, pair) in self.bad_connections() {
+            let is_same = std::mem::discriminant(trouble) == std::mem::discriminant(&fault.trouble);
+            if is_same || matches!(trouble, KnetTrouble::Down { .. } | KnetTrouble::OneWay(_)) {
+                unusable.insert(pair.clone());
+            }
+        }
+
+        let links = self.knet_networks();
+        let is_unusable = |pair: &NodePair, link: &LinkNumber| {
+            unusable.contains(&NodePair {
+                link: *link,
+                ..pair.clone()
+            })
+        };
+        fault
+            .pairs
+            .iter()
+            .any(|pair| links.iter().all(|link| is_unusable(pair, link)))
+    }
+
+    fn bad_connections(&self) -> Vec<(&KnetTrouble, &NodePair)> {
+        let mut connections = Vec::new();
+        for fault in self.faults() {
+            if let Kind::Knet(fault) = &fault.kind {
+                connections.extend(fault.pairs.iter().map(|pair| (&fault.trouble, pair)));
+            }
+        }
+        connections
+    }
+
+    pub(super) fn spread_loop<'h>(&'h self, fault: &'h LoopFault, problem: &mut Problem<'h>) {
+        problem.nodes.extend(fault.ports.keys());
+        if !fault.does_harm() {
+            return;
+        }
+
+        problem.severity = Severity::Critical;
+        problem.explains = flooded(&self.world, fault);
+        problem.hurt = self.hurt_by(&Vec::from_iter(problem.explains.iter().cloned()));
+        if let Element::Switch(_) = problem.fault.at {
+            problem.explains.insert(problem.fault.at.clone());
+        }
+
+        // The silence came after the flood, so it must not count as its cause.
+        problem.shows_at.clear();
+        for (name, ports) in fault.ports.iter().filter(|_| fault.cut_off.is_empty()) {
+            problem.shows_at.extend(
+                ports
+                    .iter()
+                    .map(|port| Element::Iface(name.clone(), port.clone())),
+            );
+        }
+    }
+}

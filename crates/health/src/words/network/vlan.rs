@@ -1,0 +1,134 @@
+//! The words for missing VLANs.
+
+use facts::name::{IfaceName, NodeName};
+use facts::report::Family;
+use facts::shell;
+
+use crate::fault::{BridgeKind, MissingVlans, VlanEvidence};
+use crate::words::{VlanSet, Words};
+
+const UNDO_ON_NODE: &str = "Restore the old lines of /etc/network/interfaces.";
+const UNDO_ON_SWITCH: &str = "Take the VLAN off the switch port again.";
+
+pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
+    let port = &missing.interface;
+    let vlans = VlanSet::from_iter(missing.lacked.iter().filter_map(|(_, vlan)| *vlan));
+    let vlans_are = match vlans.len() {
+        1 => format!("{vlans} is"),
+        _ => format!("{vlans} are"),
+    };
+
+    match &missing.evidence {
+        VlanEvidence::NotOnBridge { bridge, kind } => {
+            Words::new(format!("{vlans_are} missing on {bridge} of {node}"), "")
+                .seen(format!("{port}: no {vlans}"))
+                .fix(bridge_fix(node, bridge, port, *kind, &vlans))
+                .undo(UNDO_ON_NODE)
+        }
+        VlanEvidence::Taken { bridge, by } => Words::new(
+            format!("{vlans_are} missing on {bridge} of {node}"),
+            format!("{by} takes its frames"),
+        )
+        .seen(format!("{port}: no {vlans}"))
+        .fix(format!(
+            "On {node}, replace {by} with a VLAN interface on {bridge}."
+        ))
+        .undo(UNDO_ON_NODE),
+        VlanEvidence::NotAnnounced {
+            announced,
+            nodes,
+            switch,
+            switch_port,
+        } => {
+            let switch = switch.as_deref().unwrap_or("the switch");
+            let place = match switch_port {
+                Some(switch_port) => format!("{switch} port {switch_port}"),
+                None => switch.to_owned(),
+            };
+            Words::new(
+                format!("{vlans_are} probably missing on {place} ({node} {port})"),
+                format!("LLDP announces that to {announced} of {nodes} nodes, but not there"),
+            )
+            .seen(format!("{port}: {vlans} not announced"))
+            .fix(format!(
+                "Compare the VLANs of {place} with those of another node's port. `{}` on {node} shows what is \
+                 announced.",
+                shell!("lldpcli show neighbors ports {} details", port)
+            ))
+            .undo(UNDO_ON_SWITCH)
+        }
+        VlanEvidence::Silent { bridge, peers, .. } => {
+            let headline = match vlans.is_empty() {
+                true => format!("{node} receives no untagged traffic on {port}"),
+                false => format!("{vlans_are} probably missing on the switch at {node} {port}"),
+            };
+            silence(headline, node, bridge, port, peers)
+        }
+    }
+}
+
+fn bridge_fix(
+    name: &NodeName,
+    bridge: &IfaceName,
+    uplink: &IfaceName,
+    kind: BridgeKind,
+    vlans: &VlanSet,
+) -> String {
+    match kind {
+        BridgeKind::VlanAware => format!(
+            "Add {vlans} to `bridge-vids` of {bridge} in /etc/network/interfaces on {name}, then run \
+             `ifreload -a`. `{}` shows the running VLANs.",
+            shell!("bridge vlan show dev {}", uplink)
+        ),
+        BridgeKind::VlanAwareSelf => format!(
+            "{bridge} itself is no member of {vlans}, as `{}` on {name} shows. `ifreload -a` adds it for \
+             each configured VLAN interface.",
+            shell!("bridge vlan show dev {}", bridge)
+        ),
+        BridgeKind::Traditional => format!(
+            "{bridge} is not VLAN-aware, so it needs an uplink whose name has room for the tag in 15 \
+             characters. Or set `bridge-vlan-aware yes` in /etc/network/interfaces on {name}."
+        ),
+        BridgeKind::OpenVswitch => format!(
+            "Add {vlans} to `trunks` in the `ovs_options` of {uplink} in /etc/network/interfaces on {name}, \
+             then run `ifreload -a`. `{}` shows the running VLANs.",
+            shell!("ovs-vsctl list port {}", uplink)
+        ),
+    }
+}
+
+fn silence(
+    headline: String,
+    node: &NodeName,
+    bridge: &IfaceName,
+    port: &IfaceName,
+    peers: &[NodeName],
+) -> Words {
+    let others = match peers {
+        [peer] => format!("that of {peer} does"),
+        _ => format!("those of {} other nodes do", peers.len()),
+    };
+
+    let mut words = Words::new(
+        headline,
+        format!("{bridge} hears nothing there, but {others}"),
+    )
+    .seen_on(
+        node,
+        Family::Bridges,
+        format!("{bridge}: no address learnt on {port}"),
+    )
+    .seen_on(node, Family::Links, format!("{port}: has a link"));
+    for peer in peers {
+        words = words.seen_on(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
+    }
+
+    words
+        .fix(format!(
+            "On the switch, compare the VLANs of this port with those of another node's. `{}` on {node} \
+             shows what arrives.",
+            shell!("bridge fdb show br {} | grep {}", bridge, port)
+        ))
+        .fix("With frame tests enabled, `quorate network test` settles it.")
+        .undo(UNDO_ON_SWITCH)
+}

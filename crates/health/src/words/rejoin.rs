@@ -1,0 +1,169 @@
+//! The words for nodes that would not rejoin the cluster.
+
+use std::fmt;
+
+use facts::corosync_conf::{ConfCopy, KeyState, QDEVICE_DATABASE};
+use facts::name_list::listed;
+
+use super::Words;
+use crate::fault::{RejoinFault, RejoinProblem};
+
+/// The number of problems that are spelt out.
+const MAX_NAMED: usize = 4;
+const EDIT: &str = "Copy /etc/pve/corosync.conf to /root/corosync.conf, correct the copy and raise its config_version. \
+    Test it with `corosync -t -c /root/corosync.conf`, then copy it back.";
+
+pub(super) fn describe(fault: &RejoinFault) -> Words {
+    let nodes = listed(fault.risks.iter().map(|risk| &risk.node));
+    let news = match fault.is_certain {
+        true => "would not rejoin the cluster after a reboot",
+        false => "might not rejoin fully after a reboot",
+    };
+    let mut words = Words::new(format!("{nodes} {news}"), "");
+
+    let mut named = Vec::new();
+    for risk in &fault.risks {
+        if let Some(first) = risk.problems.first() {
+            let (witness, family) = &risk.source;
+            words = words.seen_on(witness, *family, first.to_string());
+        }
+        for problem in &risk.problems {
+            if named.len() < MAX_NAMED && !named.contains(&problem) {
+                named.push(problem);
+            }
+        }
+    }
+
+    if !matches!(named.as_slice(), [RejoinProblem::MissedVersion { .. }]) {
+        words = words
+            .fix("Until this is fixed, do not reboot, and do not restart corosync or pve-cluster.");
+    }
+    for problem in named {
+        let affected = fault
+            .risks
+            .iter()
+            .filter(|risk| risk.problems.contains(problem));
+        words = match listed(affected.map(|risk| &risk.node)) {
+            all if all == nodes => words.and(&problem.to_string()),
+            some => words.and(&format!("on {some}, {problem}")),
+        };
+        if !words.fix.iter().any(|step| step == problem.remedy()) {
+            words = words.fix(problem.remedy());
+        }
+    }
+    words.undo("Keep a copy of each file before you change it.")
+}
+
+impl fmt::Display for RejoinProblem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Rejected(copy, why) => write!(f, "corosync rejects {}: {why}", copy.path()),
+            Self::Quorum(why) => write!(f, "corosync rejects its quorum settings: {why}"),
+            Self::Provider(name) => write!(f, "corosync has no quorum provider {name:?}"),
+            Self::NoProvider => f.write_str("corosync.conf has no quorum provider"),
+            Self::NoClusterCopy => {
+                f.write_str("/etc/pve/corosync.conf is missing, so pmxcfs would start alone")
+            }
+            Self::Key(path, KeyState::Missing) => write!(f, "{path} is missing"),
+            Self::Key(path, KeyState::TooShort) => write!(f, "{path} is too short"),
+            Self::Key(path, KeyState::Replaced) => {
+                write!(f, "{path} is not the key that corosync runs with")
+            }
+            Self::Key(path, _) => write!(f, "{path} was rewritten after corosync had read it"),
+            Self::NoQdeviceDatabase => write!(f, "{QDEVICE_DATABASE} is missing"),
+            Self::NotListed(name) => write!(f, "the host name {name} is not in corosync.conf"),
+            Self::Unresolved(name) => write!(
+                f,
+                "pmxcfs needs a non-loopback address for the host name {name}, and finds none"
+            ),
+            Self::RingName(name, None) => write!(f, "the ring address {name} does not resolve"),
+            Self::RingName(name, Some(address)) => write!(
+                f,
+                "the ring address {name} resolves to {address}, which the cluster does not run with"
+            ),
+            Self::ForeignAddress(name, address) => write!(
+                f,
+                "the host name {name} resolves to {address}, which the node does not have"
+            ),
+            Self::OldVersion { file, running } => write!(
+                f,
+                "corosync.conf has version {file}, and another node runs with {running}"
+            ),
+            Self::MissedVersion { file, running } => write!(
+                f,
+                "it went down with version {file} of corosync.conf, and the cluster now has {running}"
+            ),
+            Self::OtherProtocol { file, running } => {
+                let [file, running] = [file, running].map(|parts| parts.join("/"));
+                write!(
+                    f,
+                    "corosync.conf sets {file}, and the cluster runs with {running}"
+                )
+            }
+            Self::LacksMember(id) => write!(f, "corosync.conf lacks the member with node id {id}"),
+            Self::Moved {
+                node,
+                link,
+                file,
+                running,
+            } => write!(
+                f,
+                "corosync.conf gives {node} the address {file} on link {link}, and the cluster runs with {running}"
+            ),
+            Self::OtherLinkSetting(link, key, running) => write!(
+                f,
+                "corosync.conf changes the {key} of link {link}, which runs with {running}"
+            ),
+            Self::OtherSetting(key, running) => {
+                let running = running.as_deref().unwrap_or("the default");
+                write!(f, "corosync.conf changes {key}, which runs with {running}")
+            }
+            Self::NoAddress(link, address) => {
+                write!(f, "no interface has {address}, the address of link {link}")
+            }
+            Self::NoCommonLink => {
+                f.write_str("corosync.conf has none of the links that the cluster runs with")
+            }
+        }
+    }
+}
+
+impl RejoinProblem {
+    fn remedy(&self) -> &'static str {
+        match self {
+            Self::Rejected(ConfCopy::Local, _) => {
+                "Correct /etc/corosync/corosync.conf; `corosync -t` tests it. pmxcfs does not overwrite a higher config_version."
+            }
+            Self::NoClusterCopy => "Copy /etc/corosync/corosync.conf to /etc/pve/corosync.conf.",
+            Self::Key(_, KeyState::Rewritten) => {
+                "Compare the key's `sha256sum` with another node's. If it differs, copy the key from there."
+            }
+            Self::Key(_, KeyState::Replaced) => {
+                "Copy the old key back from another node with `scp -p`. To change the key, copy the new one to all nodes, then raise config_version in /etc/pve/corosync.conf."
+            }
+            Self::Key(..) => {
+                "Copy the key from another node with `scp -p`. Do not generate a new one."
+            }
+            Self::NoQdeviceDatabase => {
+                "Corosync-qdevice does not start without it. Copy the directory from another node with `scp -rp`."
+            }
+            Self::NotListed(_) => "Put the node's name from corosync.conf back into /etc/hostname.",
+            Self::Unresolved(_) | Self::ForeignAddress(..) => {
+                "Give the host name the node's own address in /etc/hosts; `getent ahosts NAME` shows the result."
+            }
+            Self::RingName(..) => {
+                "Give the name its running address in /etc/hosts or DNS; `corosync-cmapctl runtime.members` lists those."
+            }
+            Self::MissedVersion { .. } => {
+                "When the node is up again, copy /etc/corosync/corosync.conf to it from another node, and run `systemctl start corosync` there."
+            }
+            Self::Moved { .. } => {
+                "Put the running address back, in /etc/hosts if it is a name. To change an address, add a new link first, and then remove the old one."
+            }
+            Self::NoAddress(..) => {
+                "Add the address to /etc/network/interfaces, or correct corosync.conf."
+            }
+            _ => EDIT,
+        }
+    }
+}

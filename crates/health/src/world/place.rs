@@ -1,0 +1,299 @@
+//! Says which port, switch or cable the blamed ends have in common.
+
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::{IfaceName, NodeName, VlanId};
+
+use crate::element::Element;
+use crate::topology::locate::{Loss, Split};
+use crate::topology::tested::{End, Scope};
+use crate::topology::{Need, PortId, SwitchOf};
+use crate::world::World;
+
+/// Where some probes fail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Place {
+    pub extent: Extent,
+    /// The ends whose probes fail, each with what it loses.
+    pub ends: BTreeMap<End, Loss>,
+    /// Whether the ends themselves are at fault, and not something between them.
+    pub is_at_ends: bool,
+    /// The two groups of ports that it separates, if those work among themselves.
+    pub sides: Option<[BTreeSet<PortId>; 2]>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Extent {
+    Port(Plug),
+    /// `None` stands for the switch of ports that have all fallen silent, if it has no name.
+    Switch(Option<String>),
+    SwitchLink(String, String),
+    /// A cable between two nodes, by its first end.
+    Cable(PortId),
+    /// All ports of a node, or ones that are unknown.
+    Node(NodeName),
+    /// The way to some servers. It is not certain if the fault can as well be at the ends.
+    Servers {
+        addresses: Vec<IpAddr>,
+        storage: Option<String>,
+        is_certain: bool,
+    },
+    /// Anywhere between the ends.
+    Between,
+}
+
+/// A node's port or bond, with what is known about the other end of its cable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Plug {
+    pub id: PortId,
+    pub is_standby: bool,
+    pub peer: Option<NodeName>,
+    pub switch: Option<String>,
+    pub switch_port: Option<String>,
+}
+
+impl Place {
+    pub(crate) fn new(extent: Extent, ends: BTreeMap<End, Loss>) -> Self {
+        let is_at_ends = matches!(
+            extent,
+            Extent::Port(_) | Extent::Switch(_) | Extent::Node(_)
+        );
+        Self {
+            extent,
+            ends,
+            is_at_ends,
+            sides: None,
+        }
+    }
+
+    pub fn ports(&self) -> BTreeSet<PortId> {
+        self.ends.keys().map(End::port_id).collect()
+    }
+
+    /// Whether only the traffic in VXLAN tunnels is lost.
+    pub fn is_in_tunnels(&self) -> bool {
+        self.ends.keys().all(|end| end.scope == Scope::Overlay)
+    }
+
+    /// Returns the element that stands for the place. The first port stands for an unknown switch.
+    pub(crate) fn element(&self) -> Element {
+        let first_port = self.ends.keys().next().map(End::element);
+        match &self.extent {
+            Extent::Port(Plug {
+                id: (node, port), ..
+            })
+            | Extent::Cable((node, port)) => Element::Iface(node.clone(), port.clone()),
+            Extent::Switch(Some(name)) | Extent::SwitchLink(name, _) => {
+                Element::Switch(name.clone())
+            }
+            Extent::Node(name) => Element::Node(name.clone()),
+            Extent::Servers {
+                storage: Some(id), ..
+            } => Element::Storage(id.clone()),
+            Extent::Switch(None) | Extent::Servers { .. } => first_port.unwrap_or(Element::Cluster),
+            Extent::Between => Element::Cluster,
+        }
+    }
+
+    /// Returns the elements at one of which the fault is, if the probes cannot tell them apart.
+    pub(crate) fn suspects(&self) -> BTreeSet<Element> {
+        match &self.extent {
+            Extent::SwitchLink(one, other) => BTreeSet::from([
+                Element::Switch(other.clone()),
+                Element::SwitchLink(one.clone(), other.clone()),
+            ]),
+            Extent::Servers {
+                is_certain: true, ..
+            } => BTreeSet::new(),
+            _ if self.is_at_ends => BTreeSet::new(),
+            _ => self.ends.keys().map(End::element).collect(),
+        }
+    }
+}
+
+/// The result of the localiser for one source, and what else is known about the ports.
+#[derive(Default)]
+pub(crate) struct Blame {
+    pub drops: BTreeMap<End, Loss>,
+    pub splits: Vec<Split>,
+    /// The ports that fail with a blamed end, and work with others.
+    pub sound: BTreeSet<PortId>,
+    /// The ports that pass nothing at all.
+    pub mute: BTreeSet<PortId>,
+    /// The ports and bonds with a fault that their node can read.
+    pub faulty: BTreeSet<PortId>,
+}
+
+impl World<'_> {
+    /// Returns the places that explain all blamed ends and splits.
+    pub(crate) fn places(&self, mut blame: Blame) -> Vec<Place> {
+        // A fault that a node can read explains the failed probes first.
+        for split in std::mem::take(&mut blame.splits) {
+            let faulty = Vec::from_iter(
+                split
+                    .ends()
+                    .filter(|end| blame.faulty.contains(&end.port_id())),
+            );
+            match faulty.as_slice() {
+                [end] if split.is_one_pair() && split.loss == Loss::Some => {
+                    blame.drops.insert((*end).clone(), split.loss);
+                }
+                _ => blame.splits.push(split),
+            }
+        }
+
+        let mut places: Vec<Place> = Vec::new();
+        for (end, loss) in &blame.drops {
+            let extent = self.extent_of(&end.port_id(), &blame);
+            match places.iter_mut().find(|place| place.extent == extent) {
+                Some(place) => drop(place.ends.insert(end.clone(), *loss)),
+                None => places.push(Place::new(extent, BTreeMap::from([(end.clone(), *loss)]))),
+            }
+        }
+
+        if let Some(between) = self.place_between(&blame.splits)
+            && places
+                .iter()
+                .all(|place| place.element() != between.element())
+        {
+            places.push(between);
+        }
+        places
+    }
+
+    /// Returns the switch of a blamed port if most of its ports lose the same, and else the port.
+    fn extent_of(&self, port: &PortId, blame: &Blame) -> Extent {
+        let switch = self.switch_name(port);
+        let losses = losses_at(port, blame);
+
+        // A firewall, a route or a fault that it can read is a matter of the node.
+        let can_be_switch = |port: &PortId| {
+            let is_located = switch.is_some() || blame.mute.contains(port);
+            is_located && self.switch_name(port) == switch && !blame.faulty.contains(port)
+        };
+        if !can_be_switch(port) || losses.iter().all(|(.., scope)| *scope != Scope::All) {
+            return Extent::Port(self.plug(port));
+        }
+
+        let mut alike = BTreeSet::from_iter(blame.drops.keys().map(End::port_id));
+        alike.retain(|other| can_be_switch(other) && losses_at(other, blame) == losses);
+        let sound = blame
+            .sound
+            .iter()
+            .filter(|other| switch.is_some() && self.switch_name(other) == switch);
+        if alike.len() > 1 && alike.len() > 2 * sound.count() {
+            return Extent::Switch(switch.map(str::to_owned));
+        }
+        Extent::Port(self.plug(port))
+    }
+
+    /// Returns one place for all splits: one switch or cable usually explains them.
+    fn place_between(&self, splits: &[Split]) -> Option<Place> {
+        let mut ends = BTreeMap::new();
+        let mut switches = BTreeSet::new();
+        let mut has_one_switch_per_side = true;
+        for split in splits {
+            for side in &split.sides {
+                let own =
+                    BTreeSet::from_iter(side.iter().map(|end| self.switch_name(&end.port_id())));
+                has_one_switch_per_side &= own.len() == 1;
+                switches.extend(own);
+                ends.extend(side.iter().map(|end| (end.clone(), split.loss)));
+            }
+        }
+
+        let ports = BTreeSet::from_iter(ends.keys().map(End::port_id));
+        let has_groups = splits.iter().any(|split| !split.is_one_pair());
+        let sides = splits
+            .first()?
+            .sides
+            .each_ref()
+            .map(|side| side.iter().map(End::port_id).collect());
+        let extent = match Vec::from_iter(switches).as_slice() {
+            [Some(one), Some(other)] if has_one_switch_per_side && ports.len() > 2 => {
+                Extent::SwitchLink((*one).to_owned(), (*other).to_owned())
+            }
+            // One switch is a smaller explanation than most of its ports.
+            [Some(switch)] if ports.len() > 2 => Extent::Switch(Some((*switch).to_owned())),
+            _ => match self.direct_cable(&ports) {
+                Some(end) => Extent::Cable(end),
+                None => Extent::Between,
+            },
+        };
+        Some(Place {
+            extent,
+            ends,
+            is_at_ends: false,
+            sides: has_groups.then_some(sides),
+        })
+    }
+
+    /// Returns the first end of the cable that joins these two ports or bonds, as in a mesh.
+    fn direct_cable(&self, ports: &BTreeSet<PortId>) -> Option<PortId> {
+        let [first, second] = Vec::from_iter(ports)[..] else {
+            return None;
+        };
+        self.port_cabled_to(second, &first.0)?;
+        Some((
+            first.0.clone(),
+            self.port_cabled_to(first, &second.0)?.clone(),
+        ))
+    }
+
+    /// Returns this port, or a member of this bond, if its cable leads straight to `peer`.
+    fn port_cabled_to(&self, (node, name): &PortId, peer: &NodeName) -> Option<&IfaceName> {
+        for stack in self.graph.needs_of(node).iter().flat_map(Need::stacks) {
+            for port in &stack.ports {
+                let is_named = port.name == *name || stack.card() == Some(name);
+                if is_named && port.peer.as_ref() == Some(peer) {
+                    return Some(&port.name);
+                }
+            }
+        }
+        None
+    }
+
+    fn switch_name(&self, (node, port): &PortId) -> Option<&str> {
+        let topology = self.topology();
+        let SwitchOf::Known(id) = topology.switch_of(node, port) else {
+            return None;
+        };
+        Some(
+            topology
+                .switches
+                .get(id)
+                .map_or(&id.0, |switch| &switch.label),
+        )
+    }
+
+    pub(crate) fn plug(&self, id: &PortId) -> Plug {
+        let (name, port) = id;
+        let traced = self
+            .graph
+            .nodes
+            .get(name)
+            .and_then(|node| node.ports.get(port));
+        let past = self
+            .cluster
+            .nodes
+            .get(name)
+            .and_then(|node| node.past.ports.get(port));
+        Plug {
+            id: id.clone(),
+            is_standby: self.graph.is_standby_port(id),
+            peer: traced.and_then(|port| port.far_end.node()).cloned(),
+            switch: self.switch_name(id).map(str::to_owned),
+            switch_port: past.and_then(|past| past.chassis.as_ref()?.port.clone()),
+        }
+    }
+}
+
+fn losses_at(port: &PortId, blame: &Blame) -> BTreeSet<(Loss, Option<VlanId>, Scope)> {
+    let own = blame
+        .drops
+        .iter()
+        .filter(|(end, _)| (&end.node, &end.port) == (&port.0, &port.1));
+    own.map(|(end, loss)| (*loss, end.vlan, end.scope))
+        .collect()
+}

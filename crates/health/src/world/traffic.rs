@@ -1,0 +1,53 @@
+//! When a port last carried traffic, and for how long it could have.
+
+use facts::name::{IfaceName, VlanId};
+use facts::proof::Readings;
+use facts::report::Facts as _;
+use jiff::{SignedDuration, Timestamp};
+
+use crate::cluster::FreshNode;
+
+/// Returns when the agent last saw a port carry a VLAN. The port is checked again, because the agent
+/// reports its memory only once a minute, and a snapshot reads it from a file.
+pub(crate) fn carried_at(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    vlan: Option<VlanId>,
+) -> Option<Timestamp> {
+    let mut proofs = node.agent()?.proofs.iter();
+    let proof = proofs.find(|proof| proof.name == *port)?;
+    let at = proof.carried_at(vlan)?;
+    Readings::of(node).confirms(proof).then_some(at)
+}
+
+/// Returns the age of a time on the node's own clock.
+pub(crate) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
+    let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
+    let now_ms = node.now.unix_ms.saturating_add(skew_ms);
+    SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
+}
+
+/// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of
+/// traffic mean anything.
+pub(crate) fn has_listened_for(
+    node: &FreshNode<'_>,
+    port: &IfaceName,
+    time: SignedDuration,
+) -> bool {
+    let (past, now) = (&node.node.past, node.now);
+    let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
+
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    if past.boots.within(time_ms, now) > 0 || booted_at.is_some_and(|at| age(node, at) < time) {
+        return false;
+    }
+
+    let Some(port) = past.ports.get(port) else {
+        return false;
+    };
+    // The counter also shows a loss of carrier between two reports.
+    port.carrier_changes.rose_within(time_ms, now) == 0
+        && port
+            .learns_since_ms
+            .is_none_or(|since_ms| now.mono_ms.saturating_sub(since_ms) > time_ms)
+}

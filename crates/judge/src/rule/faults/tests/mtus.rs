@@ -1,0 +1,227 @@
+//! MTUs that do not fit together.
+
+use crate::rule_spec::GatePolicy;
+use expect_test::expect;
+use facts::cmap::{Cmap, CmapValue};
+use facts::link::Link;
+use facts::reading::Reading;
+use health::cluster::ConnectionState;
+
+use crate::network_testing::*;
+use crate::rule::faults::*;
+use crate::rule::findings_of;
+use crate::rule_spec::When;
+
+fn set_mtu(fixture: &mut ClusterFixture, node: &str, interfaces: &[&str], mtu: u32) {
+    fixture.edit(node, |report| {
+        for name in interfaces {
+            link(report, name).mtu_bytes = Some(mtu);
+        }
+    });
+}
+
+/// Creates one node for each MTU of eno3.
+fn with_mtus(mtus: &[u32]) -> ClusterFixture {
+    let mut fixture = ClusterFixture::with_nodes(mtus.len().try_into().unwrap());
+    for (id, mtu) in (1..).zip(mtus) {
+        set_mtu(&mut fixture, &format!("pve-{id:02}"), &["eno3"], *mtu);
+    }
+
+    measure(&mut fixture, 0, |from, to| {
+        mtus[from as usize - 1].min(mtus[to as usize - 1]) - 115
+    });
+    fixture
+}
+
+/// Sets the path MTU that knet has measured on the last link, by the ids of both nodes.
+fn measure(fixture: &mut ClusterFixture, knet_mtu: u32, passes: impl Fn(u32, u32) -> u32) {
+    fixture.edit_all(|node, report| {
+        let key = "runtime.config.totem.knet_mtu".to_owned();
+        report.cmap = known(Cmap::from_iter([(key, CmapValue::U32(knet_mtu))]));
+
+        let links = value(&mut report.corosync).links.as_mut().unwrap();
+        for peer in links.last_mut().unwrap().peers.as_mut().unwrap() {
+            peer.mtu_bytes = Some(passes(number_of(node), peer.node_id));
+        }
+    });
+}
+
+fn policies(fixture: &ClusterFixture) -> Vec<Option<GatePolicy>> {
+    let findings = findings_of(MTU_MISMATCH, &fixture.scene());
+    Vec::from_iter(findings.iter().map(|found| found.policy_elsewhere))
+}
+
+#[test]
+fn interface_is_narrower_than_the_one_above() {
+    let mut fixture = trunk(LACP);
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    set_mtu(&mut fixture, "pve-03", &["bond0", "nic0", "nic1"], 1_500);
+    expect!["warning pve-03/bond0: pve-03 bond0 drops jumbo frames: MTU 1500, but bond0.40 above it has 9000"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    assert_eq!(policies(&fixture), [None]);
+
+    set_mtu(&mut fixture, "pve-03", &["bond0", "nic0"], 9_000);
+    expect![
+        "warning pve-03/nic1: pve-03 nic1 drops jumbo frames: MTU 1500, but bond0 above it has 9000"
+    ]
+    .assert_eq(&fixture.sentences(MTU_MISMATCH));
+}
+
+#[test]
+fn ignores_smaller_bridge_and_guest_ports() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-03", |report| {
+        value(&mut report.links).push(Link {
+            kind: Some("tun".to_owned()),
+            master: Some(iface("vmbr0")),
+            mtu_bytes: Some(1_400),
+            ..Link::named(iface("tap100i0"))
+        });
+    });
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+}
+
+#[test]
+fn nodes_differ_from_the_majority() {
+    assert!(with_mtus(&[9_000; 3]).found(MTU_MISMATCH).is_empty());
+
+    let fixture = with_mtus(&[9_000, 9_000, 1_500]);
+    expect!["warning pve-03/eno3: pve-03 eno3 drops jumbo frames: MTU 1500, others 9000 for corosync link 1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+    expect!["warning pve-03/eno3: pve-03 eno3 sends frames that the others drop: MTU 9000, others 1500 for corosync link 1"].assert_eq(&with_mtus(&[1_500, 1_500, 9_000]).sentences(MTU_MISMATCH));
+
+    let fixture = with_mtus(&[9_000, 1_500, 9_000, 9_000, 1_500, 9_000, 9_000, 9_000]);
+    assert_eq!(
+        fixture.found(MTU_MISMATCH),
+        ["warning pve-02/eno3", "warning pve-05/eno3"]
+    );
+}
+
+#[test]
+fn nodes_with_one_server_are_peers() {
+    let mut fixture = trunk(LACP);
+    set_mtu(&mut fixture, "pve-03", &["bond0.40"], 1_500);
+    expect!["warning pve-03/bond0.40: pve-03 bond0.40 drops jumbo frames: MTU 1500, others 9000 for storage nas"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+}
+
+#[test]
+fn only_the_storage_of_guests_warns_early() {
+    for (interface, is_early) in [("bond0.40", true), ("nic1", true), ("vmbr0", false)] {
+        let mut fixture = trunk(LACP);
+        set_mtu(&mut fixture, "pve-03", &[interface], 1_400);
+
+        let findings = findings_of(MTU_MISMATCH, &fixture.scene());
+        assert_eq!(findings[0].troubles_guests, is_early, "{interface}");
+    }
+}
+
+#[test]
+fn ties_are_one_finding_that_blames_nobody() {
+    expect!["warning the cluster: nodes drop each other's large frames: MTU 1500 on pve-02, but 9000 on pve-01 for corosync link 1"].assert_eq(&with_mtus(&[9_000, 1_500]).sentences(MTU_MISMATCH));
+
+    let mut fixture = with_mtus(&[9_000, 1_500, 9_000, 1_500]);
+    for node in ["pve-01", "pve-02"] {
+        set_mtu(&mut fixture, node, &["vmbr0"], 1_400);
+    }
+    expect!["warning the cluster: nodes drop each other's large frames: MTU 1400 on pve-01, pve-02, but 1500 on pve-03, pve-04 for corosync link 0; MTU 1500 on pve-02, pve-04, but 9000 on pve-01, pve-03 for corosync link 1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+}
+
+#[test]
+fn absent_node_changes_neither_blame_nor_tie() {
+    for mtus in [&[9_000, 9_000, 1_500][..], &[9_000, 9_000, 1_500, 1_500]] {
+        let mut fixture = with_mtus(mtus);
+        let before = fixture.sentences(MTU_MISMATCH);
+
+        pull(&mut fixture, "pve-01", "eno3");
+        assert_eq!(fixture.sentences(MTU_MISMATCH), before);
+
+        fixture
+            .connection("pve-01", ConnectionState::Silent)
+            .advance_s(3_600);
+        assert_eq!(fixture.sentences(MTU_MISMATCH), before);
+    }
+}
+
+#[test]
+fn waits_for_links_of_rebooted_node() {
+    let mut fixture = with_mtus(&[9_000, 9_000, 1_500]);
+    fixture
+        .reboot("pve-01")
+        .edit("pve-01", |report| report.links = Reading::NeverHeard);
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    fixture.advance_s(3_600);
+    assert_eq!(fixture.found(MTU_MISMATCH), ["warning the cluster"]);
+}
+
+#[test]
+fn ignores_unplugged_and_node_local_networks() {
+    let mut fixture = with_mtus(&[9_000, 1_500]);
+    pull(&mut fixture, "pve-02", "eno3");
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    let mut fixture = with_mtus(&[1_500, 1_500, 1_400]);
+    fixture.edit_all(|_, report| {
+        link(report, "eno3").addresses.as_mut().unwrap()[0].address = ip("172.17.0.1");
+    });
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    let mut fixture = with_mtus(&[1_500, 1_400]);
+    fixture.edit_all(|_, report| link(report, "eno3").kind = Some("bridge".to_owned()));
+    assert!(
+        fixture.found(MTU_MISMATCH).is_empty(),
+        "a bridge without ports"
+    );
+}
+
+#[test]
+fn guest_sends_more_than_its_bridge_passes() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-03", |report| card(report).mtu_bytes = Some(9_000));
+    expect!["warning pve-03/vmbr0: pve-03 vmbr0 drops jumbo frames: MTU 1500, but guest 103 sends 9000 in guest VLAN 30 on vmbr0"].assert_eq(&alarms(&fixture));
+    assert_eq!(policies(&fixture), [None]);
+}
+
+#[test]
+fn narrow_bond_is_one_finding() {
+    let mut fixture = trunk(LACP);
+    for node in ["pve-01", "pve-02"] {
+        set_mtu(&mut fixture, node, &["vmbr0", "bond0.20"], 9_000);
+    }
+    measure(&mut fixture, 0, |from, to| {
+        if from == 3 || to == 3 { 1_397 } else { 8_885 }
+    });
+    let lowered = ["nic0", "nic1", "bond0", "bond0.40"];
+    set_mtu(&mut fixture, "pve-03", &lowered, 1_500);
+    fixture.edit("pve-03", |report| card(report).mtu_bytes = Some(9_000));
+    assert_eq!(fixture.found(MTU_MISMATCH), ["warning pve-03/bond0"]);
+}
+
+#[test]
+fn wide_bridge_is_one_finding() {
+    let mut fixture = ClusterFixture::healthy();
+    set_mtu(&mut fixture, "pve-03", &["vmbr0"], 9_000);
+    assert_eq!(fixture.found(MTU_MISMATCH), ["warning pve-03/bond0"]);
+    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+}
+
+#[test]
+fn fix_applies_the_change() {
+    let mut stacked = trunk(LACP);
+    set_mtu(&mut stacked, "pve-03", &["nic1"], 1_500);
+    let mut guest = trunk(LACP);
+    guest.edit("pve-03", |report| card(report).mtu_bytes = Some(9_000));
+
+    for fixture in [
+        stacked,
+        guest,
+        with_mtus(&[9_000, 9_000, 1_500]),
+        with_mtus(&[9_000, 1_500]),
+    ] {
+        let steps = findings_of(MTU_MISMATCH, &fixture.scene()).remove(0).remedy;
+        assert!(
+            steps.iter().any(|step| step.contains("`ifreload -a`")),
+            "{steps:?}"
+        );
+    }
+}

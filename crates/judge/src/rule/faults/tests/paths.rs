@@ -1,0 +1,524 @@
+//! Failed tests, and answers that stay out.
+
+use expect_test::expect;
+use facts::bridge::{LearntAddresses, Silence};
+use facts::cmap::{Cmap, CmapValue};
+use facts::network_tests::Delivery;
+use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
+use facts::report::{Facts as _, Family};
+use health::cluster::ConnectionState;
+use health::cluster::tested_testing::{bad_end, bad_port, set_echoes, test_echoes, test_frames};
+use health::element::Element;
+
+use crate::finding::{Finding, Severity};
+use crate::network_testing::*;
+use crate::rule::faults::*;
+use crate::rule::findings_of;
+use crate::rule_spec::{GatePolicy, When};
+
+#[test]
+fn port_that_loses_more_than_vlans_is_reported_here() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 1), Some(30), Lost));
+    assert!(fixture.found(PATH_TEST_FAILED).is_empty());
+
+    test_frames(&mut fixture, None, bad_port((2, 1), Some(0), Lost));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) does not carry untagged traffic: a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) passes no test packets: a failover would break that traffic"].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn port_stays_a_suspect_when_its_loss_spreads() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    set_echoes(&mut fixture, "10.40.", bad_end(2, Lossy));
+    let port = findings_of(PATH_TEST_FAILED, &fixture.scene())
+        .remove(0)
+        .subject;
+
+    set_echoes(&mut fixture, "10.40.", |_, _| Lossy);
+    let [wider] = findings_of(PATH_TEST_FAILED, &fixture.scene())
+        .try_into()
+        .unwrap();
+    assert!(wider.subject != port && wider.suspects.contains(&port));
+
+    set_echoes(&mut fixture, "10.40.", |_, _| Passed);
+    assert!(fixture.found(PATH_TEST_FAILED).is_empty());
+}
+
+#[test]
+fn hung_switch_explains_only_the_silent_nodes_behind_it() {
+    for (card, is_explained) in [(0, true), (1, false)] {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        test_frames(&mut fixture, None, |from, to, _| {
+            match [from.1, to.1].contains(&card) {
+                true => Lost,
+                false => Passed,
+            }
+        });
+        fixture.connection("pve-03", ConnectionState::Silent);
+        let node = Element::Node(crate::testing::node_name(3));
+        let found = findings_of(PATH_TEST_FAILED, &fixture.scene());
+        assert_eq!(found[0].effects.contains(&node), is_explained);
+    }
+}
+
+#[test]
+fn ports_that_all_stop_passing_frames_are_one_fault() {
+    let mut fixture = layout(3, STOCK, &["10.10.0"], &["sw-a"]);
+    test_frames(&mut fixture, None, |_, _, _| Lost);
+    assert!(
+        fixture.found(PATH_TEST_FAILED).is_empty(),
+        "they have never passed any"
+    );
+    fixture.edit_all(|_, report| {
+        let frames = value(&mut report.tests).frames.as_mut().unwrap();
+        frames.ports.truncate(1);
+        frames.ports[0].has_received = true;
+    });
+    assert_eq!(fixture.found(PATH_TEST_FAILED), ["critical switch sw-a"]);
+
+    let mut unnamed = layout(3, STOCK, &["10.10.0"], &[]);
+    unnamed.edit_all(|node, report| {
+        let scene = fixture.scene();
+        report.tests = known(scene.node(node).unwrap().tests().unwrap().clone());
+    });
+    assert_eq!(unnamed.found(PATH_TEST_FAILED), ["critical pve-01/nic0"]);
+}
+
+#[test]
+fn mute_port_keeps_its_switch_when_lldp_expires() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
+    fixture.edit("pve-02", |report| value(&mut report.lldp).truncate(1));
+    let said = fixture.sentences(PATH_TEST_FAILED);
+    assert!(
+        said.contains("sw-b port Ethernet2 (pve-02 nic1, standby)"),
+        "{said}"
+    );
+}
+
+#[test]
+fn port_that_passes_echoes_but_no_frames_only_filters_addresses() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 0), None, Lost));
+    assert_eq!(fixture.found(PATH_TEST_FAILED), ["critical pve-02/nic0"]);
+    test_echoes(&mut fixture, |_, _| Some(Passed));
+    assert!(fixture.found(PATH_TEST_FAILED).is_empty());
+}
+
+fn findings(fixture: &ClusterFixture) -> Vec<Finding> {
+    findings_of(VLAN_MISSING, &fixture.scene())
+}
+
+#[test]
+fn names_the_switch_port_of_a_standby_that_lacks_a_vlan() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |_, _, _| Passed);
+    assert!(fixture.found(VLAN_MISSING).is_empty());
+
+    fixture.edit("pve-03", |report| {
+        value(&mut report.lldp)[1].port = Some("7".to_owned())
+    });
+    test_frames(&mut fixture, None, bad_port((3, 1), Some(30), Lost));
+    expect!["warning pve-03/nic1: VLAN 30 is missing on sw-b port 7 (pve-03 nic1, standby): a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    pull(&mut fixture, "pve-03", "nic1");
+    assert!(fixture.found(VLAN_MISSING).is_empty());
+}
+
+#[test]
+fn active_port_without_a_guest_vlan_is_critical() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 0), Some(30), Lost));
+    expect![[r#"critical pve-02/nic0: VM 102 "web-2" has no network: VLAN 30 is missing on sw-a port Ethernet2 (pve-02 nic0): no path to guest VLAN 30 on vmbr0"#]].assert_eq(&alarms(&fixture));
+    fixture.connection("pve-02", ConnectionState::Silent);
+    assert!(fixture.found(VLAN_MISSING).is_empty());
+}
+
+#[test]
+fn vlan_that_the_node_does_not_need_is_no_incident() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
+    assert!(fixture.found(VLAN_MISSING).is_empty());
+    assert_eq!(in_unused_vlans(&fixture.scene()).len(), 1);
+}
+
+#[test]
+fn ha_guest_needs_the_vlans_of_its_trunk_on_other_nodes() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+    test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
+    assert!(fixture.found(VLAN_MISSING).is_empty());
+
+    migrate_by_ha(&mut fixture);
+    assert_eq!(fixture.found(VLAN_MISSING), ["warning pve-02/nic0"]);
+}
+
+#[test]
+fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
+    let mut fixture = stock(3);
+    migrate_by_ha(&mut fixture);
+    fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+
+    let grid = crate::network::Overview::new(&fixture.scene()).guest_vlans;
+    assert!(grid.iter().all(|row| row.tag != Some(31)));
+}
+
+#[test]
+fn same_vlan_on_several_ports_is_missing_on_their_switch() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        match tag == 40 && from.1 + to.1 > 0 {
+            true => Lost,
+            false => Passed,
+        }
+    });
+    assert_eq!(fixture.found(VLAN_MISSING), ["warning switch sw-b"]);
+}
+
+#[test]
+fn names_the_link_between_two_switches() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, |from, to, tag| {
+        match tag == 30 && from.1 != to.1 {
+            true => Lost,
+            false => Passed,
+        }
+    });
+    expect!["warning switch sw-a: VLAN 30 is missing on the link between sw-a and sw-b: tests fail from pve-01 nic0, pve-02 nic0 and pve-03 nic0 to pve-01 nic1, pve-02 nic1 and pve-03 nic1"].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn all_evidence_for_one_vlan_of_a_bond_is_one_finding() {
+    let mut fixture = trunk(LACP);
+    let evidence = |fixture: &ClusterFixture| {
+        let [found] = &findings(fixture)[..] else {
+            panic!("{}", fixture.sentences(VLAN_MISSING));
+        };
+        assert_eq!(found.subject.to_string(), "pve-02/bond0");
+        (found.severity, found.evidence[0].family)
+    };
+
+    fixture.edit("pve-02", |report| hear(report, &[(1, 20)]));
+    assert_eq!(evidence(&fixture), (Severity::Warning, Family::Bridges));
+
+    fixture.edit("pve-02", |report| {
+        for neighbour in value(&mut report.lldp) {
+            neighbour.vlans.retain(|id| *id != vlan(30));
+        }
+    });
+    assert_eq!(evidence(&fixture), (Severity::Warning, Family::Lldp));
+
+    test_frames(&mut fixture, Some("bond0"), |from, to, tag| {
+        match tag == 30 && [from.0, to.0].contains(&2) {
+            true => Lost,
+            false => Passed,
+        }
+    });
+    assert_eq!(evidence(&fixture), (Severity::Critical, Family::Tests));
+}
+
+fn learnt(port: &str, id: Option<u64>, addresses: u32) -> LearntAddresses {
+    LearntAddresses {
+        port: iface(port),
+        vlan: id.map(vlan),
+        addresses,
+        silence: Silence::None,
+    }
+}
+
+fn hear(report: &mut NodeReport, vlans: &[(u64, u32)]) {
+    let rows = vlans
+        .iter()
+        .map(|(id, count)| learnt("bond0", Some(*id), *count));
+    value(&mut report.bridges)[0].seen = Some(rows.collect());
+}
+
+fn set_mtu(fixture: &mut ClusterFixture, node: &str, interfaces: &[&str], mtu: u32) {
+    fixture.edit(node, |report| {
+        for name in interfaces {
+            link(report, name).mtu_bytes = Some(mtu);
+        }
+    });
+}
+
+/// Creates one node for each MTU of eno3.
+fn with_mtus(mtus: &[u32]) -> ClusterFixture {
+    let mut fixture = ClusterFixture::with_nodes(mtus.len().try_into().unwrap());
+    for (id, mtu) in (1..).zip(mtus) {
+        set_mtu(&mut fixture, &format!("pve-{id:02}"), &["eno3"], *mtu);
+    }
+
+    measure(&mut fixture, 0, |from, to| {
+        mtus[from as usize - 1].min(mtus[to as usize - 1]) - 115
+    });
+    fixture
+}
+
+/// Sets the path MTU that knet has measured on the last link, by the ids of both nodes.
+fn measure(fixture: &mut ClusterFixture, knet_mtu: u32, passes: impl Fn(u32, u32) -> u32) {
+    fixture.edit_all(|node, report| {
+        let key = "runtime.config.totem.knet_mtu".to_owned();
+        report.cmap = known(Cmap::from_iter([(key, CmapValue::U32(knet_mtu))]));
+
+        let links = value(&mut report.corosync).links.as_mut().unwrap();
+        for peer in links.last_mut().unwrap().peers.as_mut().unwrap() {
+            peer.mtu_bytes = Some(passes(number_of(node), peer.node_id));
+        }
+    });
+}
+
+/// Sends echoes of 9000 bytes over eno3, which are too large between the nodes that `fails` accepts.
+fn echo_on_eno3(fixture: &mut ClusterFixture, fails: impl Fn(u32, u32) -> bool) {
+    test_echoes(fixture, |from, to| {
+        Some(if fails(from, to) { SmallOnly } else { Passed })
+    });
+    fixture.edit_all(|node, report| {
+        for echo in &mut value(&mut report.tests).echoes {
+            echo.source = ip(&format!("10.1.0.{}", number_of(node)));
+            echo.destination = ip(&format!(
+                "10.1.0.{}",
+                number_of(echo.peer.as_ref().unwrap())
+            ));
+        }
+    });
+}
+
+fn policies(fixture: &ClusterFixture) -> Vec<Option<GatePolicy>> {
+    let findings = findings_of(MTU_MISMATCH, &fixture.scene());
+    Vec::from_iter(findings.iter().map(|found| found.policy_elsewhere))
+}
+
+#[test]
+fn corosync_measures_a_narrow_path() {
+    let mut fixture = with_mtus(&[9_000; 8]);
+    measure(&mut fixture, 0, |_, _| 8_885);
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    measure(&mut fixture, 0, |_, _| 1_397);
+    expect!["warning corosync network 1: corosync link 1 drops large frames between all nodes: corosync measures 1397 bytes, though the interfaces have MTU 9000; it fails at switch sw-b"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    let if_it_lasts = GatePolicy::WarnIfItLasts(When::Always);
+    assert_eq!(policies(&fixture), [Some(if_it_lasts)]);
+
+    measure(&mut fixture, 0, |from, to| {
+        if from == 3 || to == 3 { 1_397 } else { 8_885 }
+    });
+    expect!["warning pve-03/eno3: corosync link 1 of pve-03 drops large frames: corosync measures 1397 bytes, though the interfaces have MTU 9000; it fails at sw-b port Ethernet6 (pve-03 eno3)"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+}
+
+#[test]
+fn ignores_overhead_manual_limit_and_unmeasured_path() {
+    // 469 is knet's initial value with encryption.
+    for (mtu, passes, knet_mtu) in [(1_500, 1_397, 0), (9_000, 1_397, 1_397), (9_000, 469, 0)] {
+        let mut fixture = with_mtus(&[mtu; 3]);
+        measure(&mut fixture, knet_mtu, |_, _| passes);
+        assert!(
+            fixture.found(MTU_MISMATCH).is_empty(),
+            "{mtu} {passes} {knet_mtu}"
+        );
+    }
+}
+
+#[test]
+fn measurements_to_a_smaller_peer_add_nothing() {
+    let mut fixture = with_mtus(&[9_000, 9_000, 1_500]);
+    let before = fixture.sentences(MTU_MISMATCH);
+
+    echo_on_eno3(&mut fixture, |from, to| from == 3 || to == 3);
+    assert_eq!(fixture.sentences(MTU_MISMATCH), before);
+    assert_eq!(fixture.found(MTU_MISMATCH), ["warning pve-03/eno3"]);
+
+    fixture.connection("pve-03", ConnectionState::Silent);
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+}
+
+#[test]
+fn echoes_find_the_switch_port() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_echoes(&mut fixture, |_, _| None);
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+
+    test_echoes(&mut fixture, |from, to| {
+        Some(if from == 2 || to == 2 {
+            SmallOnly
+        } else {
+            Passed
+        })
+    });
+    expect![[r#"critical pve-02/nic0: VM 102 "web-2" lost storage: sw-a port Ethernet2 (pve-02 nic0) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes"#]].assert_eq(&alarms(&fixture));
+    assert_eq!(policies(&fixture), [None]);
+}
+
+#[test]
+fn frames_find_a_standby_port_or_a_switch() {
+    let mut fixture = trunk(ACTIVE_BACKUP);
+    test_frames(&mut fixture, None, bad_port((2, 1), Some(40), SmallOnly));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes; a failover would break that traffic"].assert_eq(&alarms(&fixture));
+
+    test_frames(&mut fixture, None, |from, to, tag| {
+        if tag == 40 && from.1 + to.1 > 0 {
+            SmallOnly
+        } else {
+            Passed
+        }
+    });
+    assert_eq!(fixture.found(MTU_MISMATCH), ["warning switch sw-b"]);
+
+    test_frames(&mut fixture, None, bad_port((2, 0), Some(31), SmallOnly));
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
+    assert_eq!(in_unused_vlans(&fixture.scene()).len(), 1);
+}
+
+#[test]
+fn tests_and_corosync_are_one_finding() {
+    let mut fixture = with_mtus(&[9_000; 3]);
+    echo_on_eno3(&mut fixture, |from, to| from == 3 || to == 3);
+    measure(&mut fixture, 0, |from, to| {
+        if from == 3 || to == 3 { 1_397 } else { 8_885 }
+    });
+    expect!["warning pve-03/eno3: sw-b port Ethernet6 (pve-03 eno3) drops jumbo frames: small frames pass in untagged traffic, but not 9000 bytes"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+
+    // That port does not explain the path between the other two.
+    measure(&mut fixture, 0, |_, _| 1_397);
+    assert_eq!(
+        fixture.found(MTU_MISMATCH),
+        ["warning pve-03/eno3", "warning corosync network 1"]
+    );
+
+    echo_on_eno3(&mut fixture, |_, _| true);
+    let said = alarms(&fixture);
+    assert!(
+        said.starts_with("warning switch sw-b") && said.lines().count() == 1,
+        "{said}"
+    );
+}
+
+#[test]
+fn gateway_is_dead_only_if_resolution_fails() {
+    let mut fixture = stock(3);
+    let entry = neighbour(GATEWAY, "vmbr0", OUTSIDE);
+    fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
+    assert!(alarms(&fixture).is_empty());
+    let fail = |report: &mut NodeReport| value(&mut report.routes).neighbours[0].has_failed = true;
+    fixture.edit("pve-03", fail);
+    expect!["warning pve-03/vmbr0: pve-03 does not reach its gateway 10.10.0.254: it gets no answer on vmbr0"].assert_eq(&alarms(&fixture));
+    fixture.edit_all(|_, report| fail(report));
+    expect!["critical gateway 10.10.0.254: gateway 10.10.0.254 does not answer: pve-01..03 have no way out"].assert_eq(&alarms(&fixture));
+}
+
+/// Lets a minute pass, in which every port sends `sent` frames. The port `name` of the `deaf`
+/// nodes receives none.
+fn minute(fixture: &mut ClusterFixture, name: &str, deaf: &[u32], sent: u64) {
+    fixture.advance_s(60).edit_all(|node, report| {
+        let host = value(&mut report.host);
+        host.uptime_s += 60;
+        for port in &mut host.traffic {
+            port.tx_packets += sent;
+            if port.name != iface(name) || !deaf.contains(&number_of(node)) {
+                port.rx_packets += 1;
+            }
+        }
+    });
+}
+
+#[test]
+fn blames_the_port_or_the_switch_until_a_frame_arrives() {
+    let mut fixture = separate();
+    minute(&mut fixture, "nic3", &[2], 60);
+    expect![[r#"critical pve-02/nic3: VM 102 "web-2" has no network: nothing arrives at pve-02 nic3: the link is up, and guests keep sending; no path to guest network vmbr1"#]].assert_eq(&fixture.sentences(PORT_HEARS_NOTHING));
+
+    minute(&mut fixture, "nic3", &[1, 2, 3], 60);
+    minute(&mut fixture, "nic3", &[1, 2, 3], 0);
+    expect![[r#"critical switch sw-g: 3 guests have no network: switch sw-g passes nothing to pve-01 nic3, pve-02 nic3 and pve-03 nic3: the link is up, and guests keep sending; no path to guest network vmbr1; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&fixture.sentences(PORT_HEARS_NOTHING));
+
+    minute(&mut fixture, "nic3", &[], 60);
+    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
+}
+
+#[test]
+fn reboot_does_not_repair_a_deaf_port() {
+    for is_deaf_before in [true, false] {
+        let mut fixture = separate();
+        minute(&mut fixture, "nic3", &[2], u64::from(is_deaf_before) * 60);
+        fixture.reboot("pve-02").edit("pve-02", |report| {
+            let host = value(&mut report.host);
+            host.uptime_s = 0;
+            for port in &mut host.traffic {
+                (port.rx_packets, port.tx_packets) = (0, 0);
+            }
+        });
+
+        minute(&mut fixture, "nic3", &[2], u64::from(!is_deaf_before) * 60);
+        assert_eq!(fixture.found(PORT_HEARS_NOTHING), ["critical pve-02/nic3"]);
+    }
+}
+
+#[test]
+fn switch_that_has_stopped_lldp_can_be_quiet() {
+    let mut fixture = separate();
+    fixture.edit("pve-02", |report| value(&mut report.lldp).clear());
+    minute(&mut fixture, "nic3", &[], 60);
+
+    minute(&mut fixture, "nic3", &[2], 60);
+    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
+}
+
+#[test]
+fn ignores_idle_ports_and_those_with_echo_tests() {
+    for (port, sent) in [("nic3", 4), ("nic2", 60)] {
+        let mut fixture = separate();
+        for _ in 0..10 {
+            minute(&mut fixture, port, &[1, 2, 3], sent);
+        }
+        assert!(fixture.found(PORT_HEARS_NOTHING).is_empty(), "{port}");
+    }
+}
+
+#[test]
+fn without_lldp_two_nodes_must_miss_each_other() {
+    let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
+    fixture.edit_all(|_, report| card(report).bridge = Some("vmbr1".to_owned()));
+
+    minute(&mut fixture, "nic3", &[2], 60);
+    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
+    minute(&mut fixture, "nic3", &[2, 3], 60);
+    assert_eq!(fixture.found(PORT_HEARS_NOTHING), ["critical pve-02/nic3"]);
+}
+
+#[test]
+fn needs_a_lost_link_on_the_card_and_a_working_one_elsewhere() {
+    let mut fixture = separate();
+    fixture
+        .connection("pve-03", ConnectionState::Silent)
+        .advance_s(60);
+    assert!(fixture.found(PORT_UNREACHABLE).is_empty());
+    disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
+    expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: its agent is silent for the same reason; the node itself runs; no path to storage pbs, the gateway and the management network, corosync link 1 is down"].assert_eq(&alarms(&fixture));
+    disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
+    assert!(fixture.found(PORT_UNREACHABLE).is_empty());
+}
+
+#[test]
+fn echo_tests_show_a_dead_card_without_corosync() {
+    let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
+    fixture
+        .connection("pve-03", ConnectionState::Silent)
+        .advance_s(60);
+    assert!(fixture.found(PORT_UNREACHABLE).is_empty());
+
+    set_echoes(&mut fixture, "10.40.0", bad_end(3, Delivery::Lost));
+    assert!(
+        fixture.found(PORT_UNREACHABLE).is_empty(),
+        "that is another card"
+    );
+
+    set_echoes(&mut fixture, "10.10.0", bad_end(1, Delivery::Lost));
+    assert!(
+        fixture.found(PORT_UNREACHABLE).is_empty(),
+        "pve-02 still reaches it"
+    );
+
+    set_echoes(&mut fixture, "10.10.0", bad_end(3, Delivery::Lost));
+    assert_eq!(fixture.found(PORT_UNREACHABLE), ["critical pve-03/nic0"]);
+}
