@@ -170,6 +170,7 @@ fn one_way_link_degrades_its_network() {
         pve-01 to pve-02 over link 0 is broken: link 0 from pve-01 to pve-02 is disconnected
         corosync link 0 on pve-01 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
         pve-02 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
+        pve-02 to pve-01 over link 0 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
         corosync link 0 on pve-02 is degraded: corosync link 0 between pve-01 and pve-02 is one-way
     "#]]
     .assert_eq(&troubles(&fixture));

@@ -153,8 +153,8 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
         (Kind::Network(kind), at) => marks.extend(network::marks(world, at, kind, state)),
         (Kind::Host(fault), Element::Cluster) => return host::marks(fault, state),
         (kind @ (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)), at) => {
-            // The state of the cluster is that of its votes, and a connection has two directions.
-            marks.retain(|_| !matches!(at, Element::Cluster | Element::Knet { .. }));
+            // The state of the cluster is that of its votes.
+            marks.retain(|_| *at != Element::Cluster);
             marks.extend(
                 super::path::sufferers(world, kind)
                     .into_iter()

@@ -60,10 +60,7 @@ pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
         Kind::Knet(fault) => {
             let blamed = BTreeSet::from_iter(fault.place.ends.keys().map(|end| &end.node));
             for pair in &fault.pairs {
-                // The direction that works is not affected.
-                if !matches!(fault.trouble, KnetTrouble::OneWay(_)) {
-                    elements.extend(pair.elements());
-                }
+                elements.extend(pair.elements());
                 if fault.pairs.len() == 1 && !fault.place.is_at_ends {
                     elements
                         .extend([&pair.one, &pair.other].map(|name| Element::Node(name.clone())));

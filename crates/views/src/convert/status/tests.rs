@@ -108,11 +108,11 @@ fn matrix(fixture: &ClusterFixture, link: usize) -> Vec<String> {
 }
 
 #[test]
-fn one_way_link_is_broken_in_one_direction() {
+fn one_way_link_is_broken_in_one_direction_and_degraded_in_the_other() {
     let mut fixture = ClusterFixture::with_nodes(3);
     disconnect(&mut fixture, 1, |from, to| (from, to) == (3, 1));
     assert_eq!(matrix(&fixture, 0), [".++", "+.+", "++."]);
-    assert_eq!(matrix(&fixture, 1), [".++", "+.+", "-+."]);
+    assert_eq!(matrix(&fixture, 1), [".+~", "+.+", "-+."]);
 }
 
 #[test]
