@@ -8,6 +8,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::element::Element;
+use health::fault::{Kind, KnetTrouble, Trouble};
 use health::state::{Health, State};
 use judge::finding::Severity;
 use judge::rule::Urgency;
@@ -61,7 +62,7 @@ pub(super) fn assess_recovery(
         status.state,
         status.problems().join(", ")
     );
-    if status.state != State::Degraded {
+    if status.state != State::Degraded || is_mute_switch(element, health) {
         RecoveryState::Unconfirmed(words)
     } else if is_aggregate_element(element) {
         works
@@ -71,6 +72,20 @@ pub(super) fn assess_recovery(
     } else {
         RecoveryState::Degraded(words)
     }
+}
+
+/// Whether the element is a switch that passes nothing. One that boots has its links long before it
+/// forwards.
+fn is_mute_switch(element: &Element, health: &Health<'_>) -> bool {
+    let mut own = health
+        .faults_on(element)
+        .filter(|(fault, _)| fault.at == *element);
+    matches!(element, Element::Switch(_))
+        && own.any(|(fault, _)| match &fault.kind {
+            Kind::Knet(knet) => matches!(knet.trouble, KnetTrouble::Down { .. }),
+            Kind::Path(path) => path.trouble == Trouble::Mute,
+            _ => false,
+        })
 }
 
 /// Whether so many unrelated faults can degrade the element that this says nothing about one of them.
