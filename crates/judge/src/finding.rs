@@ -46,7 +46,7 @@ pub struct Finding {
     /// The cluster components that this finding reports as lost or impaired. Another finding counts
     /// as its cause if that finding's `effects` covers all of them.
     pub shows_at: BTreeSet<Element>,
-    /// The places at one of which the fault is, if the rule cannot tell yet. Its later finding about
+    /// The places at one of which the fault is, if only probes show it. A finding of the same rule about
     /// one of them counts as the cause of this one.
     pub suspects: BTreeSet<Element>,
     /// The cluster components that are lost as a result of this fault.
@@ -198,6 +198,14 @@ impl Finding {
             && self.key() != other.key()
             && !other.covers_with_one_effect(self)
             && (!self.is_plan() || self.plan_predicts(other))
+    }
+
+    /// Whether this can be the fault of `earlier`, which further probes have placed differently. An alarm
+    /// that is sent at once stands for itself.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        self.rule == earlier.rule
+            && self.rule.urgency < Urgency::AtOnce
+            && !self.suspects.is_disjoint(&earlier.suspects)
     }
 
     /// Whether something is wrong now, as opposed to a weak point, a note or a plan.

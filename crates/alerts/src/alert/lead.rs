@@ -112,8 +112,7 @@ impl<'a> LeadSelector<'a> {
     fn is_due(&self, fault: &Fault) -> bool {
         let found = fault.finding(self.findings);
         self.in_threads.contains(&fault.id)
-            || (has_outlasted_delay(fault, found, self.incidents, self.unix_ms)
-                && self.is_still_found(fault))
+            || (has_outlasted_delay(fault, found, self.unix_ms) && self.is_still_found(fault))
     }
 
     /// Whether a rule still finds the fault. It stays open for a while after its problem has

@@ -34,6 +34,11 @@ impl CauseFinder<'_> {
         incidents.open_fault_for(cause).map(|fault| fault.id)
     }
 
+    /// Returns the finding that has replaced the `last` one of a fault.
+    pub(super) fn successor(&self, last: &Finding) -> Option<&Finding> {
+        self.findings.iter().find(|found| found.continues(last))
+    }
+
     /// Returns the faults that must get another cause, or none.
     pub(super) fn cause_changes(
         &self,
@@ -55,7 +60,11 @@ impl CauseFinder<'_> {
         }
 
         for (id, last) in past.superseded_faults(incidents, &self.judged) {
-            if let Some(cause) = self.current_cause(last, incidents) {
+            let successor = self
+                .successor(last)
+                .and_then(|found| incidents.open_fault_for(found));
+            let successor = successor.map(|fault| incidents.root_of(fault).id);
+            if let Some(cause) = self.current_cause(last, incidents).or(successor) {
                 changes.push((id, Some(cause)));
             }
         }
@@ -94,7 +103,11 @@ impl CauseFinder<'_> {
                 .map(|(_, last)| last)
         });
 
-        let root = finding.and_then(|finding| self.causes.cause_of(finding));
+        let root = finding.and_then(|finding| {
+            self.causes
+                .cause_of(finding)
+                .or_else(|| self.successor(finding))
+        });
         root.is_some_and(|root| root.key() == cause.key())
     }
 }

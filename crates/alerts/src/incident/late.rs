@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::name_list::listed;
 use jiff::Timestamp;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
@@ -18,8 +19,6 @@ pub const LATE_MS: i64 = 300_000;
 /// The number of late lines that an incident records. Beyond it, only a node's first line of each
 /// kind is recorded.
 const MAX_RECORDED: u64 = 40;
-/// The maximum number of node names in one sentence.
-const MAX_NAMED: usize = 4;
 
 /// Returns the phrase that follows the node names in the summary, such as `lost quorum`. `None` if
 /// the event is not worth reporting late.
@@ -106,7 +105,7 @@ impl History {
         let mut clauses = Vec::new();
         for (meaning, nodes) in &self.who {
             if let Some(phrase) = phrase_for(meaning) {
-                clauses.push(format!("{} {phrase}", list_nodes(nodes)));
+                clauses.push(format!("{} {phrase}", listed(nodes)));
             }
         }
 
@@ -127,21 +126,6 @@ fn format_utc_time(unix_ms: Option<i64>) -> String {
     match unix_ms.map(Timestamp::from_millisecond) {
         Some(Ok(at)) => at.strftime("%F %T").to_string(),
         _ => "an unknown time".to_owned(),
-    }
-}
-
-/// Names the first few nodes, and counts the rest.
-fn list_nodes(nodes: &BTreeSet<NodeName>) -> String {
-    let names: Vec<&str> = nodes.iter().take(MAX_NAMED).map(NodeName::as_str).collect();
-    let more = nodes.len() - names.len();
-    if more > 0 {
-        return format!("{} and {more} more nodes", names.join(", "));
-    }
-
-    match names.as_slice() {
-        [] => String::new(),
-        [only] => (*only).to_owned(),
-        [first @ .., last] => format!("{} and {last}", first.join(", ")),
     }
 }
 
@@ -231,7 +215,7 @@ mod tests {
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01 and pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01, pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -272,7 +256,7 @@ mod tests {
         let mut incidents = Incidents::default();
         apply(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01 and pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01, pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
     }
 
     #[test]

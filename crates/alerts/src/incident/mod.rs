@@ -186,6 +186,9 @@ pub struct IncidentDetails {
     pub recalls: BTreeSet<(NodeName, RememberedValue)>,
     #[serde(default)]
     pub touched: Touched,
+    /// The time for which it was found at other places before, which counts towards its first message.
+    #[serde(default)]
+    pub head_start_ms: u64,
 }
 
 impl IncidentDetails {
@@ -215,6 +218,7 @@ impl IncidentDetails {
             prediction: finding.prediction.clone(),
             recalls: finding.recalls.clone(),
             touched,
+            head_start_ms: fault.map_or(0, |fault| fault.said.head_start_ms),
         }
     }
 }

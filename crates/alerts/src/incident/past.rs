@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::wait::has_outlasted_delay;
-use super::{Fault, FaultId, Incidents};
+use super::{Fault, FaultId, Incidents, RETURN_MS};
 use health::cluster::Now;
 use health::element::Element;
 use judge::cause::Causes;
@@ -21,7 +21,7 @@ const REPAIR_SHOWS_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
-    /// The last finding of each open fault, and its time.
+    /// The last finding of each open or recently closed fault, and its time.
     last: BTreeMap<FaultId, (Finding, u64)>,
     /// For each rule, the components that it currently reports as lost, in any of its findings.
     lost: BTreeMap<RuleId, BTreeMap<Element, LossTimes>>,
@@ -62,7 +62,7 @@ impl FindingPast {
 
         let mut latest_ms = None;
         for (id, (last, found_ms)) in &self.last {
-            let Some(cause) = incidents.open.get(id) else {
+            let Some(cause) = incidents.get(*id) else {
                 continue;
             };
             if under != Some(*id) && !last.explains(count) {
@@ -71,8 +71,8 @@ impl FindingPast {
 
             let ago_ms = now.mono_ms.saturating_sub(*found_ms);
             let then = now.unix_ms.saturating_sub_unsigned(ago_ms);
-            let was_due = last.severity > Severity::Info
-                && has_outlasted_delay(cause, Some(last), incidents, then);
+            let was_due =
+                last.severity > Severity::Info && has_outlasted_delay(cause, Some(last), then);
             if was_due || cause.is_plan() {
                 latest_ms = latest_ms.max(Some(*found_ms));
             }
@@ -134,7 +134,9 @@ impl FindingPast {
         findings: &[Finding],
         now_ms: u64,
     ) {
-        self.last.retain(|id, _| incidents.open.contains_key(id));
+        self.last.retain(|id, (_, at_ms)| {
+            incidents.open.contains_key(id) || now_ms < at_ms.saturating_add_signed(RETURN_MS)
+        });
 
         for finding in findings {
             let Some(fault) = incidents.open_fault_for(finding) else {

@@ -8,8 +8,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::element::Element;
-use health::fault::{Kind, KnetTrouble, Trouble};
-use health::state::{Health, State};
+use health::state::State;
 use judge::finding::Severity;
 use judge::rule::Urgency;
 use judge::scene::Scene;
@@ -26,12 +25,8 @@ pub(super) enum RecoveryState {
 }
 
 /// Judges from the health model whether a fault that its rule no longer finds has recovered.
-pub(super) fn assess_recovery(
-    fault: &Fault,
-    scene: &Scene<'_>,
-    health: &Health<'_>,
-) -> RecoveryState {
-    if let Some(why) = missing_input_reason(fault, scene, health) {
+pub(super) fn assess_recovery(fault: &Fault, scene: &Scene<'_>) -> RecoveryState {
+    if let Some(why) = missing_input_reason(fault, scene) {
         return RecoveryState::Unconfirmed(why);
     }
 
@@ -47,13 +42,13 @@ pub(super) fn assess_recovery(
     // The state of an HA manager is part of HA's status, even if the journal showed the fault.
     if let Element::Lrm(name) = element
         && !has_left_cluster(name, scene)
-        && let Some(why) = why_unreadable(name, Family::Ha, scene, health)
+        && let Some(why) = why_unreadable(name, Family::Ha, scene)
     {
         return RecoveryState::Unconfirmed(why);
     }
 
-    let status = health.status(element);
-    if status.is_absent || status.state <= State::Assumed || health.world.is_unused(element) {
+    let status = scene.health().status(element);
+    if status.is_absent || status.state <= State::Assumed || scene.world().is_unused(element) {
         return works;
     }
 
@@ -62,7 +57,7 @@ pub(super) fn assess_recovery(
         status.state,
         status.problems().join(", ")
     );
-    if status.state != State::Degraded || is_mute_switch(element, health) {
+    if status.state != State::Degraded {
         RecoveryState::Unconfirmed(words)
     } else if is_aggregate_element(element) {
         works
@@ -72,20 +67,6 @@ pub(super) fn assess_recovery(
     } else {
         RecoveryState::Degraded(words)
     }
-}
-
-/// Whether the element is a switch that passes nothing. One that boots has its links long before it
-/// forwards.
-fn is_mute_switch(element: &Element, health: &Health<'_>) -> bool {
-    let mut own = health
-        .faults_on(element)
-        .filter(|(fault, _)| fault.at == *element);
-    matches!(element, Element::Switch(_))
-        && own.any(|(fault, _)| match &fault.kind {
-            Kind::Knet(knet) => matches!(knet.trouble, KnetTrouble::Down { .. }),
-            Kind::Path(path) => path.trouble == Trouble::Mute,
-            _ => false,
-        })
 }
 
 /// Whether so many unrelated faults can degrade the element that this says nothing about one of them.
@@ -103,11 +84,7 @@ fn is_record_about_cluster(fault: &Fault) -> bool {
 }
 
 /// Returns why the fault could not be found now, even if it were there.
-pub(super) fn missing_input_reason(
-    fault: &Fault,
-    scene: &Scene<'_>,
-    health: &Health<'_>,
-) -> Option<String> {
+pub(super) fn missing_input_reason(fault: &Fault, scene: &Scene<'_>) -> Option<String> {
     if is_record_about_cluster(fault) && scene.leases.is_none() {
         return Some("the leases cannot be read".to_owned());
     }
@@ -118,7 +95,7 @@ pub(super) fn missing_input_reason(
         if has_left_cluster(name, scene) {
             continue;
         }
-        if let Some(why) = why_unreadable(name, *family, scene, health) {
+        if let Some(why) = why_unreadable(name, *family, scene) {
             unread.push((*family, why));
         } else {
             read.insert(*family);
@@ -165,12 +142,7 @@ fn has_left_cluster(name: &NodeName, scene: &Scene<'_>) -> bool {
 }
 
 /// Returns why one fact of a node is of no use.
-fn why_unreadable(
-    name: &NodeName,
-    family: Family,
-    scene: &Scene<'_>,
-    health: &Health<'_>,
-) -> Option<String> {
+fn why_unreadable(name: &NodeName, family: Family, scene: &Scene<'_>) -> Option<String> {
     let Some(node) = scene.node(name) else {
         return Some(format!("{name} does not report"));
     };
@@ -182,7 +154,7 @@ fn why_unreadable(
     }
 
     for element in prerequisites(name, family) {
-        let status = health.status(&element);
+        let status = scene.health().status(&element);
         if !status.is_absent && !status.state.is_usable() {
             return Some(format!("{element} is {}", status.state));
         }

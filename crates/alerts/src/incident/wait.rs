@@ -4,7 +4,7 @@
 //! slow reading, and its cause has had time to open first. People can see the incident from then on.
 //! The message follows when the fault has been open for long enough, which depends on its harm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Fault, Incidents, is_recent};
 use health::delay::Delay;
@@ -65,6 +65,10 @@ struct Age {
     present_ms: u64,
     last_seen_ms: u64,
     appearances: u32,
+    /// The elements at which it last showed, and its suspects.
+    places: BTreeSet<Element>,
+    /// The age of the findings that it has replaced.
+    head_start_ms: u64,
 }
 
 impl Ages {
@@ -98,14 +102,35 @@ impl Ages {
             if age.since_ms.is_none() {
                 age.since_ms = Some(now_ms);
                 age.appearances = age.appearances.saturating_add(1);
+                age.head_start_ms = 0;
             }
+            age.places = &finding.shows_at | &finding.suspects;
             self.ages.entry(key).or_insert(age);
         }
 
         for (key, mut age) in before {
-            age.since_ms = None;
+            if let Some(since_ms) = age.since_ms.take() {
+                let lasted_ms = now_ms.saturating_sub(since_ms) + age.head_start_ms;
+                self.hand_over(key.0, &age.places, lasted_ms);
+            }
             self.ages.insert(key, age);
         }
+    }
+
+    /// Passes the age of a finding that has just vanished to the new ones at its places. A flapping link
+    /// first shows between two nodes, then at one port, then in the whole network. If each of these
+    /// restarted the wait, the alert might never be sent.
+    fn hand_over(&mut self, rule: RuleId, places: &BTreeSet<Element>, lasted_ms: u64) {
+        for ((own_rule, _), age) in &mut self.ages {
+            let is_new = age.since_ms == Some(self.updated_ms);
+            if is_new && *own_rule == rule && !age.places.is_disjoint(places) {
+                age.head_start_ms = age.head_start_ms.max(lasted_ms);
+            }
+        }
+    }
+
+    pub(super) fn head_start_ms(&self, finding: &Finding) -> u64 {
+        self.age_of(finding).map_or(0, |age| age.head_start_ms)
     }
 
     fn age_of(&self, finding: &Finding) -> Option<&Age> {
@@ -192,12 +217,7 @@ fn awaits_repetition(seen: &Evidence, found_for_ms: u64, scene: &Scene<'_>) -> b
 }
 
 /// Whether the fault has been open long enough for an alert to be sent.
-pub(crate) fn has_outlasted_delay(
-    open: &Fault,
-    finding: Option<&Finding>,
-    incidents: &Incidents,
-    now: i64,
-) -> bool {
+pub(crate) fn has_outlasted_delay(open: &Fault, finding: Option<&Finding>, now: i64) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity, finding) {
         (Urgency::WeakPoint, ..) => return false,
         (Urgency::AtOnce, ..) => 0,
@@ -209,10 +229,8 @@ pub(crate) fn has_outlasted_delay(
         _ => WARNING_LASTS_MS,
     };
 
-    !is_recent(open.since_unix_ms(), waits_ms, now)
-        || incidents.faults().any(|earlier| {
-            is_continuation(open, earlier) && !is_recent(earlier.since_unix_ms(), waits_ms, now)
-        })
+    let left_ms = waits_ms.saturating_sub_unsigned(open.said.head_start_ms);
+    !is_recent(open.since_unix_ms(), left_ms, now)
 }
 
 /// Whether guests are certainly hurt. If they only may be offline, their node is silent, and the
@@ -220,32 +238,6 @@ pub(crate) fn has_outlasted_delay(
 fn hurts_guests(finding: &Finding) -> bool {
     let mut guests = finding.text.hurt.iter();
     guests.any(|guest| guest.harm != Harm::MayBeOffline)
-}
-
-/// Whether `open` describes the fault of `earlier` with a wider subject. A flapping link
-/// first shows between two nodes, then at one port, then in the whole network. If each of these
-/// restarted the delay, the alert might never be sent.
-fn is_continuation(open: &Fault, earlier: &Fault) -> bool {
-    // The effects of planned work are no earlier sign of its faults.
-    let is_effect = earlier.place.under == Some(open.id) && !open.is_plan();
-    let overlaps = earlier
-        .closed_unix_ms
-        .is_none_or(|closed| closed > open.since_unix_ms());
-
-    (earlier.rule == open.rule || is_effect)
-        && earlier.rule.urgency > Urgency::WeakPoint
-        && overlaps
-        && has_wider_subject(open, earlier)
-}
-
-/// Whether `fault` is about the whole cluster where `other` is about nodes, or about one node of
-/// the pair that `other` is about.
-fn has_wider_subject(fault: &Fault, other: &Fault) -> bool {
-    match (&fault.subject.nodes()[..], &other.subject.nodes()[..]) {
-        ([], [_, ..]) => true,
-        ([node], pair @ [_, _]) => pair.contains(node),
-        _ => false,
-    }
 }
 
 #[cfg(test)]

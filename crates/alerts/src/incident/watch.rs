@@ -17,7 +17,6 @@ use super::{
 use facts::name::NodeName;
 use health::delay::Delay;
 use health::panic_guard::PanicGuard;
-use health::state::Health;
 use judge::cause::Causes;
 use judge::finding::{Finding, Severity};
 use judge::rule;
@@ -285,16 +284,14 @@ impl IncidentWatch {
             }
         }
 
-        let mut health = None;
         for fault in incidents.open() {
             if finder.judged.contains(&fault.id) || fault.is_history() {
                 continue;
             }
-            let health = health.get_or_insert_with(|| scene.health());
 
             let assessed = PanicGuard::default().run("recovery", || {
                 let is_judged = !rule::has_panicked(finder.findings);
-                is_judged.then(|| self.assess_recovery(fault, scene, health))
+                is_judged.then(|| self.assess_recovery(fault, incidents, finder, scene))
             });
             let recovery = assessed.unwrap_or_else(|| {
                 RecoveryState::Unconfirmed("a bug in Quorate can hide it".to_owned())
@@ -306,7 +303,7 @@ impl IncidentWatch {
             }
 
             // Planned work that can no longer be confirmed must stop hiding its effects.
-            if fault.is_plan() && missing_input_reason(fault, scene, health).is_some() {
+            if fault.is_plan() && missing_input_reason(fault, scene).is_some() {
                 finder.judged.insert(fault.id);
             }
         }
@@ -318,9 +315,17 @@ impl IncidentWatch {
     fn assess_recovery(
         &self,
         fault: &Fault,
+        incidents: &Incidents,
+        finder: &CauseFinder<'_>,
         scene: &Scene<'_>,
-        health: &Health<'_>,
     ) -> RecoveryState {
+        if let Some(last) = self.past.last_finding(fault)
+            && let Some(successor) = finder.successor(last)
+            && incidents.open_fault_for(successor).is_none()
+        {
+            return RecoveryState::Unconfirmed(successor.text.headline.clone());
+        }
+
         let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
         let is_recounting = fault.said.is_count
             && self.began.is_some_and(|(at_ms, last)| {
@@ -332,7 +337,7 @@ impl IncidentWatch {
                 "the collector has restarted, and counts again".to_owned(),
             );
         }
-        assess_recovery(fault, scene, health)
+        assess_recovery(fault, scene)
     }
 
     /// Opens or reopens a fault for each finding that is old enough.
@@ -364,7 +369,8 @@ impl IncidentWatch {
 
             // A fault that returns in another incident is a new one, so that both keep their history.
             let earlier = earlier.filter(|fault| fault.place.incident == place.incident);
-            let said = IncidentDetails::of(finding, earlier);
+            let mut said = IncidentDetails::of(finding, earlier);
+            said.head_start_ms = self.ages.head_start_ms(finding);
             let (id, step) = match earlier {
                 Some(fault) => (fault.id, IncidentStep::CameBack { said }),
                 None => {

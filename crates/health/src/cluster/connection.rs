@@ -3,7 +3,9 @@
 use serde::{Deserialize, Serialize};
 
 /// The state of the connection from a node's agent to the collector.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum ConnectionState {
     /// The stream is open and active.
@@ -11,6 +13,7 @@ pub enum ConnectionState {
     /// The node has stopped reporting.
     Silent,
     /// The node is enrolled, but has not reported since the collector started.
+    #[default]
     NeverHeard,
     /// The node's certificate was revoked.
     Revoked,

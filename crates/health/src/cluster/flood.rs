@@ -13,6 +13,7 @@ use super::Now;
 /// A switch with storm control lets about twice as many frames a second pass. The first reading covers
 /// only a part of a flood, and would otherwise make it look usual.
 const MIN_FRAMES_PER_S: u64 = 50;
+const EBB_FRAMES_PER_S: u64 = 10;
 /// The largest mean size of the frames in a flood. Most broadcasts have under 100 bytes.
 const MAX_MEAN_BYTES: u64 = 600;
 /// A flood has this many times the port's usual surplus.
@@ -55,7 +56,12 @@ impl Surplus {
         let sent = is.tx_packets.saturating_sub(was.tx_packets);
         let bytes = is.rx_bytes.saturating_sub(was.rx_bytes);
 
-        let is_one_sided = received / 2 >= sent && bytes / MAX_MEAN_BYTES <= received;
+        // A loop swells and ebbs, and nodes answer its frames. So a flood ends only well below its start.
+        let (max_sent, min_frames_per_s) = match self.flood {
+            Some(_) => (received - received / 6, EBB_FRAMES_PER_S),
+            None => (received / 2, MIN_FRAMES_PER_S),
+        };
+        let is_one_sided = sent <= max_sent && bytes / MAX_MEAN_BYTES <= received;
         let frames_per_s = match is_one_sided {
             true => (received - sent) / seconds,
             false => 0,
@@ -67,7 +73,7 @@ impl Surplus {
         let usual = *self.usual.get_or_insert(frames_per_s.min(since_boot));
 
         let earlier = self.flood.take();
-        self.high = (frames_per_s >= MIN_FRAMES_PER_S).then_some(frames_per_s);
+        self.high = (frames_per_s >= min_frames_per_s).then_some(frames_per_s);
         if self.high.is_none() || frames_per_s / TIMES_USUAL < usual {
             // A minute weighs a quarter. During trouble, agents report every few seconds.
             let parts = (240 / seconds).max(4);

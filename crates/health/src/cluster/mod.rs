@@ -25,7 +25,7 @@ pub mod testing;
 pub mod witness;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -93,6 +93,16 @@ pub struct Cluster {
 }
 
 impl Cluster {
+    /// Returns what a node last reported, however long ago. A node that is not known has no facts.
+    pub fn last_facts(&self, name: &NodeName) -> &NodeFacts {
+        static NONE: LazyLock<NodeFacts> = LazyLock::new(NodeFacts::default);
+        self.nodes.get(name).map_or(&NONE, |node| &node.seen)
+    }
+
+    pub fn port_past(&self, node: &NodeName, port: &IfaceName) -> Option<&PortPast> {
+        self.nodes.get(node)?.past.ports.get(port)
+    }
+
     /// Builds a cluster from one node's report, for use on that node.
     ///
     /// Ages come from the node's own clock. A fact is left out if the agent has not read it yet, or
@@ -230,6 +240,10 @@ pub struct FreshNode<'a> {
 }
 
 impl<'a> FreshNode<'a> {
+    pub fn port_past(&self, port: &IfaceName) -> Option<&'a PortPast> {
+        self.node.past.ports.get(port)
+    }
+
     /// Returns the age of one of the node's journal lines, by the node's own clock. It is negative
     /// if that clock was set back.
     pub fn age_of_line_ms(&self, line: &facts::journal::JournalEvent) -> Option<i64> {

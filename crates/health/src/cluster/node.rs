@@ -28,7 +28,7 @@ impl HeldFact {
 }
 
 /// The facts of one node that the collector has at one moment.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeFacts {
     pub connection: ConnectionState,
     /// When the agent last sent a message, on the collector's monotonic clock.

@@ -62,7 +62,7 @@ impl DownPort<'_> {
     }
 
     fn was_seen_losing_link(&self) -> bool {
-        let past = self.node.node.past.ports.get(&self.link.name);
+        let past = self.node.port_past(&self.link.name);
         past.is_some_and(|past| past.lost_carrier_ms.is_some())
     }
 }
@@ -224,7 +224,7 @@ fn bypassed_peer<'a>(graph: &'a Graph, node: &GraphNode, link: &Link) -> Option<
 }
 
 /// Returns a node that forwards this node's traffic now.
-fn relay_node(node: &GraphNode) -> Option<&NodeName> {
+pub(super) fn relay_node(node: &GraphNode) -> Option<&NodeName> {
     node.needs
         .iter()
         .flat_map(|need| &need.paths)
@@ -233,8 +233,8 @@ fn relay_node(node: &GraphNode) -> Option<&NodeName> {
 }
 
 /// Whether a routing daemon has used this port before, as in a routed mesh.
-fn was_routed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let past = node.node.past.ports.get(port);
+pub(super) fn was_routed(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let past = node.port_past(port);
     past.is_some_and(|past| past.routed_ms.is_some())
 }
 

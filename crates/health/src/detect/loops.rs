@@ -14,7 +14,7 @@ use crate::cluster::{ConnectionState, FreshNode};
 use crate::element::Element;
 use crate::fault::{Fault, Kind, KnetTrouble, LoopFault, LoopSign, Trouble};
 use crate::purpose::Purpose;
-use crate::topology::Need;
+use crate::topology::{Need, Stack};
 use crate::world::World;
 use crate::world::port;
 
@@ -47,7 +47,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 
     let flood = flood(world, faults, !looped.is_empty());
     if looped.is_empty() || flood.as_ref().is_some_and(LoopFault::does_harm) {
-        faults.extend(flood.map(|fault| place(world, fault, Family::Host)));
+        faults.extend(flood.map(|fault| place(world, fault)));
         return;
     }
 
@@ -62,7 +62,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         .keys()
         .any(|name| has_left(name) && !corosync_links(world, &fault, name).is_empty());
     fault.has_loss = loses_member || !lossy_nodes(world, &fault, faults).is_empty();
-    faults.push(place(world, fault, Family::Journal));
+    faults.push(place(world, fault));
 }
 
 fn new_fault(sign: LoopSign, ports: Ports) -> LoopFault {
@@ -107,14 +107,10 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
     }
 
     for (name, ports) in &fault.ports {
-        let tests = world
-            .cluster
-            .nodes
-            .get(name)
-            .and_then(|node| node.seen.tests());
+        let tests = world.cluster.last_facts(name).tests();
         for (guest, port) in tests.into_iter().flat_map(|tests| &tests.returned_guests) {
             let mut stacks = world
-                .needs_through(name, ports)
+                .needs_bridged_with(name, ports)
                 .into_iter()
                 .flat_map(Need::stacks);
             if stacks.any(|stack| stack.uses(port)) {
@@ -154,7 +150,7 @@ fn lossy_nodes<'f>(
         let needs = looped
             .ports
             .get(name)
-            .map(|ports| world.needs_through(name, ports));
+            .map(|ports| world.needs_bridged_with(name, ports));
         let is_running = world
             .node(name)
             .is_some_and(|node| node.node.going_down().is_none());
@@ -177,15 +173,12 @@ fn lossy_nodes<'f>(
                     .filter(|(name, purpose)| is_looped(name, purpose));
                 nodes.extend(users.map(|(name, _)| name));
             }
-            Kind::Knet(knet)
-                if !matches!(
-                    knet.trouble,
-                    KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. }
-                ) =>
-            {
-                // The links of a node that starts are one-way for a moment.
-                if is_flood && matches!(knet.trouble, KnetTrouble::OneWay(_)) {
-                    continue;
+            Kind::Knet(knet) => {
+                match knet.trouble {
+                    KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. } => continue,
+                    // The links of a node that starts are one-way for a moment.
+                    KnetTrouble::OneWay(_) if is_flood => continue,
+                    _ => {}
                 }
 
                 for pair in &knet.pairs {
@@ -193,11 +186,7 @@ fn lossy_nodes<'f>(
                     let looped_ends =
                         ends.map(|name| is_looped(name, &Purpose::Corosync(pair.link)));
                     if looped_ends == [true, true] || (!is_flood && looped_ends.contains(&true)) {
-                        nodes.extend(
-                            ends.into_iter().filter(|name| {
-                                fault.at.node().is_none_or(|blamed| blamed == *name)
-                            }),
-                        );
+                        nodes.extend(knet.suspects_in(pair));
                     }
                 }
             }
@@ -212,7 +201,7 @@ fn lossy_nodes<'f>(
 fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
     let has_collector = |name: &NodeName, ports| {
         world
-            .needs_through(name, ports)
+            .needs_bridged_with(name, ports)
             .iter()
             .any(|need| need.purpose == Purpose::Collector)
     };
@@ -248,11 +237,7 @@ fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
 /// Whether the echo tests of `witness` with `peer` lose some packets, but not all. A loop can block one
 /// network completely while the others work.
 fn has_partial_loss(world: &World<'_>, witness: &NodeName, peer: &NodeName) -> bool {
-    let tests = world
-        .cluster
-        .nodes
-        .get(witness)
-        .and_then(|node| node.seen.tests());
+    let tests = world.cluster.last_facts(witness).tests();
 
     let (mut loses, mut answers) = (false, false);
     for echo in tests.into_iter().flat_map(|tests| &tests.echoes) {
@@ -270,7 +255,7 @@ fn corosync_links(world: &World<'_>, fault: &LoopFault, name: &NodeName) -> BTre
         .ports
         .get(name)
         .into_iter()
-        .flat_map(|ports| world.needs_through(name, ports))
+        .flat_map(|ports| world.needs_bridged_with(name, ports))
     {
         if let Purpose::Corosync(link) = need.purpose {
             links.insert(Element::Network(link));
@@ -280,46 +265,38 @@ fn corosync_links(world: &World<'_>, fault: &LoopFault, name: &NodeName) -> BTre
 }
 
 /// Puts a loop at the only switch or the first corosync network that all its nodes share.
-fn place(world: &World<'_>, fault: LoopFault, seen_in: Family) -> Fault {
-    let mut switches = Vec::new();
+fn place(world: &World<'_>, fault: LoopFault) -> Fault {
+    let is_flood = matches!(fault.sign, LoopSign::Flood { .. });
+    let (mut switches, mut links, mut first_port) = (Vec::new(), Vec::new(), None);
     for (name, ports) in &fault.ports {
-        // The switches choose the member of a bond at which a flood arrives, so all members count.
-        let stacks = world
-            .needs_through(name, ports)
-            .into_iter()
-            .flat_map(Need::stacks);
-        let cards = stacks
-            .filter(|stack| seen_in == Family::Host && ports.iter().any(|port| stack.uses(port)))
-            .flat_map(|stack| &stack.ports)
-            .map(|port| &port.name)
-            .chain(ports);
-        switches.push(BTreeSet::from_iter(
-            cards.filter_map(|card| world.last_switch_name(name, card)),
-        ));
+        let mut own = BTreeSet::new();
+        for port in ports {
+            // The switches choose the member of a bond at which a flood arrives, so all members count.
+            let mut stacks = world.graph.needs_of(name).iter().flat_map(Need::stacks);
+            let stack = stacks.find(|stack| is_flood && stack.has_port(port));
+            let card = stack.and_then(Stack::card).unwrap_or(port);
+            own.extend(world.switches_behind(&(name.clone(), card.clone())));
+            first_port.get_or_insert(Element::Iface(name.clone(), port.clone()));
+        }
+        switches.push(own);
+        links.push(corosync_links(world, &fault, name));
     }
-    let switches = switches
-        .into_iter()
-        .reduce(|shared, own| &shared & &own)
-        .unwrap_or_default();
 
-    let links = fault
-        .ports
-        .keys()
-        .map(|name| corosync_links(world, &fault, name));
-    let link = links
-        .reduce(|shared, own| &shared & &own)
-        .and_then(|mut links| links.pop_first());
-
-    let first_port = fault
-        .ports
-        .iter()
-        .find_map(|(name, ports)| Some(Element::Iface(name.clone(), ports.first()?.clone())));
-    let at = match Vec::from_iter(switches).as_slice() {
-        _ if fault.ports.len() == 1 && seen_in == Family::Journal => first_port,
-        [switch] => Some(Element::Switch(switch.clone())),
-        _ => link,
+    let [mut switches, mut links] = [switches, links].map(|sets| {
+        let shared = sets.into_iter().reduce(|shared, own| &shared & &own);
+        shared.unwrap_or_default()
+    });
+    let at = match switches.len() {
+        _ if fault.ports.len() == 1 && !is_flood => first_port,
+        1 => switches.pop_first(),
+        _ => links.pop_first(),
     };
 
     let nodes = Vec::from_iter(fault.ports.keys().cloned());
+    let seen_in = if is_flood {
+        Family::Host
+    } else {
+        Family::Journal
+    };
     Fault::new(at.unwrap_or(Element::Cluster), Kind::Loop(fault)).seen_by(&nodes, seen_in)
 }

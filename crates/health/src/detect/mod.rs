@@ -71,11 +71,11 @@ pub(crate) const ALL: &[Detector] = &[
     ("the next boot", boot::detect),
     ("Quorate itself", own::detect),
     ("corosync", watchdog::detect_corosync),
+    ("corosync links", knet::detect),
     ("lost quorum", quorum::detect_loss),
     ("the presence of nodes", presence::detect),
     ("votes", quorum::detect),
     ("watchdogs", watchdog::detect),
-    ("corosync links", knet::detect),
     ("loops", loops::detect),
 ];
 

@@ -328,11 +328,7 @@ impl<'a> Members<'a> {
             return;
         };
 
-        let is_current = world
-            .graph
-            .nodes
-            .get(node)
-            .is_some_and(|node| node.is_current);
+        let is_current = world.graph.is_current(node);
         let has_link = stack.ports.iter().any(|port| port.state != PathState::Down);
         let is_live = is_current && has_link;
         self.peers.insert(

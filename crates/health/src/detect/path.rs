@@ -15,6 +15,9 @@ use crate::world::World;
 use crate::world::place::{Blame, Extent, Place};
 use facts::network::stack::Failover;
 
+/// A server gets so few test packets that its loss still shows this long after a repair.
+const SERVER_LOSS_LINGERS_MS: u64 = 120_000;
+
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     let tested = &world.graph.tested;
     if tested.drops.is_empty() && tested.splits.is_empty() && tested.server_faults.is_empty() {
@@ -40,7 +43,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             faults.extend(
                 places
                     .into_iter()
-                    .map(|place| fault_at(&world.graph, place, is_needed)),
+                    .map(|place| fault_at(world, place, is_needed)),
             );
         }
     }
@@ -54,19 +57,13 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
         let (Kind::Link(kind), Some((node, port))) = (&fault.kind, fault.at.interface()) else {
             continue;
         };
-        if !kind.loses_frames() {
-            continue;
+        if kind.loses_frames() || matches!(kind, LinkFault::NoLink { .. }) {
+            ports.insert((node.clone(), port.clone()));
         }
 
-        ports.insert((node.clone(), port.clone()));
-        // A bond does not use a port without a link.
         for stack in world.graph.needs_of(node).iter().flat_map(Need::stacks) {
-            if stack.has_port(port) && !matches!(kind, LinkFault::NoLink { .. }) {
-                ports.extend(
-                    End::of_stack(node, stack)
-                        .map(|end| end.port_id())
-                        .filter(|(_, own)| Some(own) == stack.card()),
-                );
+            if kind.loses_frames() && stack.has_port(port) {
+                ports.extend(stack.card().map(|bond| (node.clone(), bond.clone())));
             }
         }
     }
@@ -168,6 +165,7 @@ fn add_server(
     {
         if let Extent::Servers { addresses, .. } = &mut place.extent {
             addresses.push(address);
+            place.alternatives.extend(storage.map(Element::Storage));
             place
                 .ends
                 .extend(server.ends.iter().map(|end| (end.clone(), server.loss)));
@@ -177,11 +175,14 @@ fn add_server(
 
     let extent = Extent::Servers {
         addresses: vec![address],
-        storage: storage.filter(|_| bond.is_none()),
+        storage: storage.take_if(|_| bond.is_none()),
         is_certain: server.is_certain,
     };
     let ends = BTreeMap::from_iter(server.ends.iter().map(|end| (end.clone(), server.loss)));
-    places.push(Place::new(extent, ends));
+    places.push(Place {
+        alternatives: storage.map(Element::Storage).into_iter().collect(),
+        ..Place::new(extent, ends)
+    });
 }
 
 /// Returns the only end that loses some packets to a server, if it is an LACP bond. A bad member
@@ -197,7 +198,8 @@ fn suspect_bond<'a>(graph: &Graph, fault: &'a ServerFault) -> Option<&'a End> {
     stacks.any(Stack::speaks_lacp).then_some(end)
 }
 
-fn fault_at(graph: &Graph, place: Place, is_needed: bool) -> Fault {
+fn fault_at(world: &World<'_>, place: Place, is_needed: bool) -> Fault {
+    let graph = &*world.graph;
     let servers = match &place.extent {
         Extent::Servers { addresses, .. } => addresses.clone(),
         _ => Vec::new(),
@@ -221,7 +223,7 @@ fn fault_at(graph: &Graph, place: Place, is_needed: bool) -> Fault {
             }
         }
     }
-    for server in servers {
+    for &server in &servers {
         fault.figures.merge(graph.tested.figures_of(server));
     }
     fault.trouble = classify(graph, &fault.place, &stacks);
@@ -246,7 +248,11 @@ fn fault_at(graph: &Graph, place: Place, is_needed: bool) -> Fault {
     let nodes = BTreeSet::from_iter(place.ends.keys().map(|end| end.node.clone()));
     // A need that is unknown would make these look harmless.
     let has_needs = matches!(fault.trouble, Trouble::LacksVlans | Trouble::Narrow(_));
-    Fault::new(at, Kind::Path(fault))
+    let is_slow_to_end = fault.trouble == Trouble::Lossy && !servers.is_empty();
+    let mut fault = Fault::new(at, Kind::Path(fault));
+    fault.last_event_ms =
+        is_slow_to_end.then(|| world.now.mono_ms.saturating_sub(SERVER_LOSS_LINGERS_MS));
+    fault
         .seen_by(&nodes, Family::Tests)
         .seen_by(nodes.iter().filter(|_| has_needs), Family::Guests)
 }

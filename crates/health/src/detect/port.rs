@@ -129,7 +129,7 @@ fn frame_loss(
         return Some(LinkFault::HalfDuplex);
     }
 
-    let past = node.node.past.ports.get(&link.name)?;
+    let past = node.port_past(&link.name)?;
     let limit = u64::from(thresholds.interface(&link.name).port_errors());
     let mut are_rare = true;
     for (errors, frames) in [
@@ -171,7 +171,7 @@ pub(super) fn flaps(
     thresholds: NodeThresholds<'_>,
 ) -> Option<Rate> {
     let thresholds = thresholds.interface(name);
-    let past = node.node.past.ports.get(name)?;
+    let past = node.port_past(name)?;
     let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
     let limit = u64::from(thresholds.flaps());
 
@@ -200,7 +200,7 @@ fn slowdown(node: &FreshNode<'_>, link: &Link) -> Option<LinkFault> {
         return None;
     }
 
-    let usual_mbps = node.node.past.ports.get(&link.name)?.best_speed_mbps?;
+    let usual_mbps = node.port_past(&link.name)?.best_speed_mbps?;
     LinkFault::slow(link.speed_mbps?, usual_mbps, Than::Before)
 }
 

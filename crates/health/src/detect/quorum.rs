@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::{Daemon, Meaning};
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
@@ -14,12 +14,12 @@ use crate::element::Element;
 use crate::fault::{
     COROSYNC_RESTARTS_MS, ExitReason, Fault, Kind, LossExtent, Partition, QuorumFault, QuorumLoss,
 };
-use crate::purpose::Purpose;
-use crate::world::knet::is_connected;
+use crate::world::knet::NodePair;
 use crate::world::membership::{
     corosync_failure, has_corosync_ended, has_quorum, is_quorate, lacks_corosync, lacks_quorum,
     member, names,
 };
+use crate::world::place::Place;
 use crate::world::presence::Standing;
 use crate::world::votes::{forced_quorum, is_just_forced, listed_votes};
 use crate::world::{World, qdevice};
@@ -40,24 +40,53 @@ const QDEVICE_WAIT_MS: i64 = 30_000;
 
 type Partitions = BTreeMap<Partition, Vec<NodeName>>;
 
+pub(super) fn detect_loss(world: &World<'_>, faults: &mut Vec<Fault>) {
+    for mut fault in losses(world) {
+        if let Kind::Quorum(QuorumFault::Lost(loss)) = &mut fault.kind {
+            loss.cuts = cuts(world, loss, faults);
+        }
+        faults.push(fault);
+    }
+}
+
+/// Returns the places of the dead links to a partition. Those of a node that is off blame nothing.
+fn cuts(world: &World<'_>, loss: &QuorumLoss, faults: &[Fault]) -> Vec<Place> {
+    let is_cut = |pair: &NodePair| {
+        world.runs_corosync(&pair.one)
+            && world.runs_corosync(&pair.other)
+            && loss.reporters().any(|name| pair.has(name))
+    };
+
+    let mut places = Vec::new();
+    for fault in faults {
+        if let Kind::Knet(knet) = &fault.kind
+            && knet.trouble.is_outage()
+            && knet.pairs.iter().any(is_cut)
+            && !knet.place.ends.is_empty()
+            && !places.contains(&knet.place)
+        {
+            places.push(knet.place.clone());
+        }
+    }
+    places
+}
+
 /// Finds lost quorum. If the rest of the cluster may be quorate, each partition without quorum is
 /// one fault. Otherwise there is one for the whole cluster.
-pub(super) fn detect_loss(world: &World<'_>, faults: &mut Vec<Fault>) {
+fn losses(world: &World<'_>) -> Vec<Fault> {
     let partitions = partitions_without_quorum(world);
     if partitions.is_empty() {
-        faults.extend(last_corosync_ended(world));
-        return;
+        return Vec::from_iter(last_corosync_ended(world));
     }
+    let minorities = |unknown| {
+        let parts = partitions.iter();
+        Vec::from_iter(parts.filter_map(|part| minority(world, part, unknown)))
+    };
 
     let reporters = Vec::from_iter(partitions.values().flatten());
     let quorate = witness::quorate(&world.nodes);
     if quorate.iter().any(|node| !reporters.contains(&node.name())) {
-        faults.extend(
-            partitions
-                .iter()
-                .filter_map(|part| minority(world, part, &[])),
-        );
-        return;
+        return minorities(&[]);
     }
 
     // The nodes whose corosync does not answer can have quorum among themselves.
@@ -70,12 +99,7 @@ pub(super) fn detect_loss(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
     let needed = partitions.keys().filter_map(|part| part.needed).min();
     if votes > 0 && Some(votes) >= needed {
-        faults.extend(
-            partitions
-                .iter()
-                .filter_map(|part| minority(world, part, &unknown)),
-        );
-        return;
+        return minorities(&unknown);
     }
 
     let listed = world.nodelist().into_iter().flat_map(names);
@@ -86,7 +110,7 @@ pub(super) fn detect_loss(world: &World<'_>, faults: &mut Vec<Fault>) {
         LossExtent::Cluster { down },
         cluster_delay(world, &reporters),
     );
-    faults.push(loss(world, Element::Cluster, extent, partitions, delay));
+    vec![loss(world, Element::Cluster, extent, partitions, delay)]
 }
 
 /// Returns the partitions that have no quorum or a forced one, each with the nodes that report it.
@@ -122,13 +146,8 @@ fn minority(
     (partition, reporters): (&Partition, &Vec<NodeName>),
     unknown: &[NodeName],
 ) -> Option<Fault> {
-    let (mut lonely_cards, mut have_booted) = (Vec::new(), true);
-    for node in reporters.iter().filter_map(|name| world.node(name)) {
-        have_booted &= node.node.past.boots.within(BOOT_JOINS_MS, world.now) > 0;
-        if let Some(card) = card_without_peers(world, node) {
-            lonely_cards.push((node.name().clone(), card.clone()));
-        }
-    }
+    let mut nodes = reporters.iter().filter_map(|name| world.node(name));
+    let have_booted = nodes.all(|node| node.node.past.boots.within(BOOT_JOINS_MS, world.now) > 0);
 
     // Wait, because a restarted corosync is alone at first, and a partition that has just gone
     // silent last reported that it was quorate.
@@ -141,30 +160,9 @@ fn minority(
     let at = Element::Node(reporters.first()?.clone());
     let extent = LossExtent::Partition {
         unknown: unknown.to_vec(),
-        lonely_cards,
     };
     let partitions = Partitions::from([(partition.clone(), reporters.clone())]);
     Some(loss(world, at, extent, partitions, delay))
-}
-
-/// Returns the card or bond that carries all corosync links of a node, if none of them reaches a peer.
-fn card_without_peers<'w>(world: &'w World<'_>, node: &FreshNode<'_>) -> Option<&'w IfaceName> {
-    let mut cards = BTreeSet::new();
-    for link in node.corosync()?.links.as_ref()? {
-        let mut peers = link.peers.as_ref()?.iter();
-        if peers.any(|peer| is_connected(node, peer.node_id, link.link) == Some(true)) {
-            return None;
-        }
-
-        let traced = world.graph.nodes.get(node.name())?;
-        cards.insert(
-            traced
-                .need(&Purpose::Corosync(link.link))?
-                .only_stack()?
-                .card()?,
-        );
-    }
-    cards.pop_first().filter(|_| cards.is_empty())
 }
 
 /// Returns a fault if corosync has ended on the last nodes that could report the loss of quorum.
@@ -210,6 +208,7 @@ fn loss(
         extent,
         partitions,
         forced,
+        cuts: Vec::new(),
         stopped: stopped.iter().map(|node| node.name().clone()).collect(),
         exit_reason: stopped
             .iter()

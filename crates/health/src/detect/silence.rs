@@ -8,12 +8,14 @@ use facts::name::NodeName;
 use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
+use super::cable::{relay_node, was_routed};
+use crate::cluster::RememberedValue;
 use crate::element::Element;
 use crate::fault::{Fault, Kind, PathFault, Trouble};
 use crate::purpose::Purpose;
 use crate::topology::locate::Loss;
 use crate::topology::tested::End;
-use crate::topology::{GraphNode, Need};
+use crate::topology::{GraphNode, Need, PathState};
 use crate::world::World;
 use crate::world::knet;
 use crate::world::membership::id_of;
@@ -22,6 +24,7 @@ use crate::world::place::{Blame, Extent, Place};
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     dead_gateways(world, faults);
     deaf_uplinks(world, faults);
+    faults.extend(unrouted_cable(world));
 
     for (name, node) in &world.graph.nodes {
         if world.node(name).is_none() {
@@ -109,6 +112,36 @@ fn deaf_uplinks(world: &World<'_>, faults: &mut Vec<Fault>) {
             Fault::new(fault.place.element(), Kind::Path(fault)).seen_by(&nodes, Family::Host),
         );
     }
+}
+
+/// Finds a cable between two nodes that their routing daemons used, and now avoid by a third node. The
+/// daemons' hellos are its only probes.
+fn unrouted_cable(world: &World<'_>) -> Option<Fault> {
+    let mut ends = BTreeMap::new();
+    for (name, traced) in &world.graph.nodes {
+        let node = world.node(name)?;
+        for (port, state) in &traced.ports {
+            let is_idle = state.state == PathState::Up
+                && was_routed(node, port)
+                && traced.needs_on(port).next().is_none();
+            if is_idle && relay_node(traced).is_some() {
+                ends.insert(End::new(name, port, None), Loss::All);
+            }
+        }
+    }
+
+    let nodes = BTreeSet::from_iter(ends.keys().map(|end| end.node.clone()));
+    let extent = match nodes.len() {
+        0 | 1 => return None,
+        2 => Extent::Cable(ends.keys().next()?.port_id()),
+        _ => Extent::Between,
+    };
+    let fault = PathFault::new(Trouble::Unrouted, Place::new(extent, ends.clone()));
+    let mut fault = Fault::new(fault.place.element(), Kind::Path(fault));
+    for End { node, port, .. } in ends.into_keys() {
+        fault = fault.recalling(&node, Some(RememberedValue::Routed { port }));
+    }
+    Some(fault.seen_by(&nodes, Family::Routes))
 }
 
 /// Blames the card of a silent agent if the peers have lost the node on that card, but still reach

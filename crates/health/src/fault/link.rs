@@ -133,15 +133,11 @@ pub enum LacpWait {
 }
 
 impl LinkFault {
-    /// Whether the port loses frames by this fault, so that probes through it fail.
+    /// Whether the port stays in use with this fault, and loses frames.
     pub(crate) fn loses_frames(&self) -> bool {
         match self {
             Self::Errors(errors) => !errors.are_rare,
-            Self::NoLink { .. }
-            | Self::Hung(_)
-            | Self::Flaps { .. }
-            | Self::HalfDuplex
-            | Self::Overflows { .. } => true,
+            Self::Hung(_) | Self::Flaps { .. } | Self::HalfDuplex | Self::Overflows { .. } => true,
             _ => false,
         }
     }

@@ -51,6 +51,7 @@ pub struct Fault {
     /// The past values that show it. A collector needs them to find it again after a restart.
     pub recalls: Vec<(NodeName, RememberedValue)>,
     /// The monotonic time of the latest event, if the fault is a count of past events, such as flaps.
+    /// If that time is unknown, it is the earliest possible one.
     pub last_event_ms: Option<u64>,
 }
 

@@ -53,6 +53,8 @@ pub enum Trouble {
     Deaf,
     /// The peers have lost a silent node on its agent's card, and still reach it elsewhere.
     Unreachable,
+    /// A cable of a routed mesh has its link, but the routing daemons have stopped using it.
+    Unrouted,
     /// The gateway does not answer ARP or neighbour discovery.
     NoGateway(IpAddr),
 }
@@ -146,6 +148,8 @@ impl PathFault {
             );
         match self.trouble {
             Trouble::Deaf => Delay::CONFIRM,
+            // The daemons find each other again after a restart.
+            Trouble::Unrouted => Delay::LASTING,
             // The links of a node that has lost power go down one after the other.
             Trouble::Unreachable => Delay::PINGS_NOTICE,
             // The kernel tries again several times. One node's warning is sent later anyway.
@@ -158,8 +162,25 @@ impl PathFault {
     }
 }
 
+impl KnetTrouble {
+    /// Whether corosync cannot use the connection at all.
+    pub(crate) fn is_outage(&self) -> bool {
+        matches!(self, Self::Down { .. } | Self::OneWay(_))
+    }
+}
+
 impl KnetFault {
     pub(crate) const NARROW_DELAY: Delay = Delay::LASTING.after_timer(PMTUD_INTERVAL_MS);
+
+    /// Returns those nodes of one of its connections at which the fault can be.
+    pub(crate) fn suspects_in<'p>(&self, pair: &'p NodePair) -> Vec<&'p NodeName> {
+        let mut nodes = vec![&pair.one, &pair.other];
+        nodes.retain(|name| match &self.place.extent {
+            Extent::Node(node) => node == *name,
+            _ => !self.place.is_at_ends || self.place.ends.keys().any(|end| end.node == **name),
+        });
+        nodes
+    }
 
     pub fn links(&self) -> BTreeSet<LinkNumber> {
         self.pairs.iter().map(|pair| pair.link).collect()

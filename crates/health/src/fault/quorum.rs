@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 
 use super::ExitReason;
 use crate::delay::Delay;
+use crate::world::place::Place;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QuorumFault {
@@ -41,6 +42,8 @@ pub struct QuorumLoss {
     /// The nodes of the cluster on which corosync has ended.
     pub stopped: Vec<NodeName>,
     pub exit_reason: Option<ExitReason>,
+    /// The places at which running nodes have lost their links to these partitions.
+    pub cuts: Vec<Place>,
     /// The time in which a restart, a boot or a returning network could still explain it.
     pub delay: Delay,
 }
@@ -51,8 +54,6 @@ pub enum LossExtent {
     Partition {
         /// The nodes whose corosync does not answer, if no other one reports quorum.
         unknown: Vec<NodeName>,
-        /// The cards that carry all corosync links of a node, and reach no peer.
-        lonely_cards: Vec<(NodeName, IfaceName)>,
     },
     /// No partition has quorum.
     Cluster { down: Vec<NodeName> },

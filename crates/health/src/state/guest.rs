@@ -94,13 +94,7 @@ impl Health<'_> {
 
     /// Returns the guests that run on a node, or that ran there when it last reported.
     pub(super) fn guests_of(&self, name: &NodeName) -> Vec<Guest> {
-        let Some(guests) = self
-            .world
-            .cluster
-            .nodes
-            .get(name)
-            .and_then(|node| node.seen.guests())
-        else {
+        let Some(guests) = self.world.cluster.last_facts(name).guests() else {
             return Vec::new();
         };
 
@@ -113,13 +107,7 @@ impl Health<'_> {
     }
 
     fn ha_guests_of(&self, name: &NodeName) -> Vec<Guest> {
-        let Some(ha) = self
-            .world
-            .cluster
-            .nodes
-            .get(name)
-            .and_then(|node| node.seen.ha())
-        else {
+        let Some(ha) = self.world.cluster.last_facts(name).ha() else {
             return Vec::new();
         };
         let managed: BTreeSet<u32> = ha.services().filter_map(|(id, _)| guest_id(id)).collect();

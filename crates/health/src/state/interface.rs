@@ -155,7 +155,7 @@ impl Health<'_> {
         let port = Element::Iface(node.name().clone(), name.clone());
         self.apply_link_faults(&port, &mut status);
 
-        let past = node.node.past.ports.get(name);
+        let past = node.port_past(name);
         let since_ms = match status.state {
             State::Working => past.and_then(|past| past.got_carrier_ms),
             _ => past.and_then(|past| past.lost_carrier_ms),

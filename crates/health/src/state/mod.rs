@@ -8,7 +8,6 @@ mod guest;
 mod ha;
 mod harm;
 mod host;
-pub mod impact;
 mod interface;
 mod knet;
 mod measures;

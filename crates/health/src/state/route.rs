@@ -14,12 +14,7 @@ impl Health<'_> {
     /// This is the status of its element, without tracing it again. If Ceph has several networks for
     /// one purpose, it is that of one of them.
     pub fn traced_need_status(&self, name: &NodeName, need: &Need) -> Status {
-        let is_current = self
-            .world
-            .graph
-            .nodes
-            .get(name)
-            .is_some_and(|node| node.is_current);
+        let is_current = self.world.graph.is_current(name);
         let is_needed = self.world.graph.need(name, &need.purpose).is_some();
 
         match self.world.node(name) {

@@ -19,7 +19,7 @@ impl<'a> Health<'a> {
 
     /// Returns the switch's name for the other end of a cable, also after the link was lost.
     pub fn switch_port(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
-        let past = self.world.cluster.nodes.get(node)?.past.ports.get(port)?;
+        let past = self.world.cluster.port_past(node, port)?;
         past.chassis.as_ref()?.port.clone()
     }
 

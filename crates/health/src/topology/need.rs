@@ -4,6 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use super::Stack;
+use crate::element::Element;
 use crate::purpose::Purpose;
 use facts::name::{IfaceName, NodeName};
 use facts::routes::{NeighbourEntry, Routes};
@@ -87,6 +88,11 @@ impl Need {
             guest_mtu: None,
             forwards: false,
         }
+    }
+
+    /// Returns the element that stands for this need of a node.
+    pub fn on(&self, node: &NodeName) -> Element {
+        Element::Need(node.clone(), self.purpose.clone())
     }
 
     /// The stacks of all paths. Empty unless the paths are traced.

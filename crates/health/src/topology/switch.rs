@@ -182,12 +182,12 @@ pub(super) fn chassis(
         return Some(chassis);
     }
 
-    let has_lost_carrier = fresh.node.past.ports.get(iface)?.lost_carrier_ms.is_some();
+    let has_lost_carrier = fresh.port_past(iface)?.lost_carrier_ms.is_some();
     last_chassis(fresh, iface).filter(|_| has_lost_carrier)
 }
 
 fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Option<String>)> {
-    let chassis = fresh.node.past.ports.get(iface)?.chassis.clone()?;
+    let chassis = fresh.port_past(iface)?.chassis.clone()?;
     Some((chassis.id, chassis.name))
 }
 
@@ -206,6 +206,6 @@ fn lacp_system_id(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
         return Some(partner.to_string());
     }
 
-    let past = fresh.node.past.ports.get(iface)?;
+    let past = fresh.port_past(iface)?;
     past.lacp_partner.as_ref().map(ToString::to_string)
 }

@@ -102,7 +102,7 @@ impl WhatIf {
 
         let mut absent = BTreeSet::new();
         for (place, name) in present.names.iter().enumerate() {
-            let is_reporting = graph.nodes.get(name).is_some_and(|node| node.is_current);
+            let is_reporting = graph.is_current(name);
             if !is_reporting && !present.is_member(place) {
                 absent.insert(name.clone());
             }

@@ -100,9 +100,14 @@ fn describe_place(fault: &KnetFault) -> String {
         Extent::Port(plug) if plug.switch.is_none() && plug.peer.is_none() => {
             format!("it fails at {} or its switch port", plug.id.1)
         }
-        Extent::Between if fault.is_whole_network => String::new(),
+        Extent::Between if fault.is_whole_network => path::alternatives(place),
         Extent::Between => path::suspects(place),
-        _ => format!("it fails at {}", path::name(place)),
+        _ if place.alternatives.is_empty() => format!("it fails at {}", path::name(place)),
+        _ => format!(
+            "it fails at {}; {}",
+            path::name(place),
+            path::alternatives(place)
+        ),
     }
 }
 

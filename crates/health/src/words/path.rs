@@ -34,6 +34,13 @@ pub(super) fn describe(fault: &PathFault) -> Words {
                 .fix("Check that the switch works, and that it does not block these ports.");
             (words, "no frame received")
         }
+        (Trouble::Unrouted, _) => {
+            let detail =
+                format!("{ports} have a link, but their traffic passes through another node");
+            let words = Words::new(format!("{} carries no routes", name(place)), detail)
+                .fix("Check that cable, and the neighbours of the routing daemon at both ends.");
+            (words, "no route uses it")
+        }
         (Trouble::Unreachable, Some(end)) => {
             let (node, card) = (&end.node, &end.port);
             let words = Words::new(format!("{node} is unreachable over {card}"), "its agent is silent for the same reason; the node itself runs")
@@ -69,7 +76,7 @@ pub(super) fn describe(fault: &PathFault) -> Words {
     let family = match fault.trouble {
         Trouble::Deaf => Family::Host,
         Trouble::Unreachable => Family::Links,
-        Trouble::NoGateway(_) => Family::Routes,
+        Trouble::NoGateway(_) | Trouble::Unrouted => Family::Routes,
         _ => Family::Tests,
     };
     for (node, port) in place.ports() {
@@ -271,6 +278,20 @@ fn name_plug(plug: &Plug) -> String {
 
 /// Names the ports at which a place shows, and all that can be at fault. Empty if its name says it all.
 pub(super) fn suspects(place: &Place) -> String {
+    Words::new("", failing_ports(place))
+        .and(&alternatives(place))
+        .detail
+}
+
+pub(super) fn alternatives(place: &Place) -> String {
+    let names = Vec::from_iter(place.alternatives.iter().map(Element::to_string));
+    match names.is_empty() {
+        true => String::new(),
+        false => format!("{} can be the cause too", names.join(" or ")),
+    }
+}
+
+fn failing_ports(place: &Place) -> String {
     let ports = place.ports();
     let all = list_ports(&ports);
     if let Some([from, to]) = &place.sides {

@@ -1,13 +1,18 @@
 //! The words for corosync's quorum and membership.
 
+use std::collections::BTreeSet;
+
 use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::Family;
 use facts::shell;
 use facts::text::counted;
 
-use super::Words;
+use super::{Words, path};
 use crate::fault::{LossExtent, QuorumFault, QuorumLoss};
+use crate::world::place::{Extent, Place};
+
+const MAX_CUTS: usize = 3;
 
 pub(super) fn describe(kind: &QuorumFault) -> Words {
     match kind {
@@ -55,16 +60,11 @@ pub(super) fn describe(kind: &QuorumFault) -> Words {
 fn describe_loss(loss: &QuorumLoss) -> Words {
     let reporters = Vec::from_iter(loss.reporters());
     let stopped = listed(&loss.stopped);
+    let cuts = Vec::from_iter(loss.cuts.iter().take(MAX_CUTS).map(describe_cut)).join("; ");
 
     let mut words = match &loss.extent {
-        LossExtent::Partition {
-            unknown,
-            lonely_cards,
-        } => {
-            let mut words = Words::new(lack_quorum(&reporters), describe_votes(loss));
-            for (node, card) in lonely_cards {
-                words = words.and(&format!("no peer answers on {card} of {node}"));
-            }
+        LossExtent::Partition { unknown } => {
+            let words = Words::new(lack_quorum(&reporters), describe_votes(loss)).and(&cuts);
             match unknown.as_slice() {
                 [] => words.and("the others keep running"),
                 names => words.and(&format!(
@@ -81,6 +81,7 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
             };
             Words::new("no quorum", absent)
                 .and(&describe_votes(loss))
+                .and(&cuts)
                 .in_short(lack_quorum(&reporters))
         }
         LossExtent::Stopped {
@@ -112,6 +113,15 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
          links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
     )
+}
+
+fn describe_cut(place: &Place) -> String {
+    let ports = BTreeSet::from_iter(place.ends.keys().map(|end| &end.port));
+    match &place.extent {
+        Extent::Node(node) => format!("no peer answers on {} of {node}", listed(ports)),
+        Extent::Between => path::suspects(place),
+        _ => format!("corosync fails at {}", path::name(place)),
+    }
 }
 
 fn lack_quorum(nodes: &[&NodeName]) -> String {

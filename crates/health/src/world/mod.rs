@@ -30,10 +30,10 @@ use facts::corosync_conf::CorosyncConf;
 use facts::ha::Armed;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::report::Facts as _;
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::thresholds::Thresholds;
-use crate::topology::SwitchId;
 use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink, place};
 
 pub use bond::Bond;
@@ -76,6 +76,11 @@ impl<'a> World<'a> {
     /// Returns the node with this name, if it reports.
     pub fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
         self.nodes.iter().find(|node| node.name() == name)
+    }
+
+    pub(crate) fn runs_corosync(&self, name: &NodeName) -> bool {
+        self.node(name)
+            .is_some_and(|node| node.corosync().is_some())
     }
 
     /// Returns the facts of a node that are still fresh, also if it has just gone silent.
@@ -131,26 +136,6 @@ impl<'a> World<'a> {
         })
     }
 
-    /// Returns the name under which [`Self::last_switch`] is shown.
-    pub(crate) fn last_switch_name(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
-        let id = SwitchId(self.last_switch(node, port)?.clone());
-        let chassis = self
-            .cluster
-            .nodes
-            .get(node)?
-            .past
-            .ports
-            .get(port)
-            .and_then(|past| past.chassis.as_ref());
-        match self.topology().switches.get(&id) {
-            Some(switch) => Some(switch.label.clone()),
-            None => chassis
-                .filter(|chassis| chassis.id == id.0)
-                .and_then(|chassis| chassis.name.clone())
-                .or(Some(id.0)),
-        }
-    }
-
     /// Returns the id of the switch that is declared for a port, or else the last one that LLDP
     /// showed there. This also works for a silent node.
     pub fn last_switch(&self, node: &NodeName, port: &IfaceName) -> Option<&'a String> {
@@ -158,7 +143,7 @@ impl<'a> World<'a> {
             return Some(&declared.name);
         }
 
-        let past = self.cluster.nodes.get(node)?.past.ports.get(port)?;
+        let past = self.cluster.port_past(node, port)?;
         Some(&past.chassis.as_ref()?.id)
     }
 }

@@ -105,16 +105,12 @@ impl World<'_> {
     }
 
     /// Returns the needs of a node that share a card or a bridge with these interfaces.
-    pub(crate) fn needs_through(
+    pub(crate) fn needs_bridged_with(
         &self,
         name: &NodeName,
         interfaces: &BTreeSet<IfaceName>,
     ) -> Vec<&Need> {
-        let links = self
-            .cluster
-            .nodes
-            .get(name)
-            .and_then(|node| node.seen.links());
+        let links = self.cluster.last_facts(name).links();
         let mut shared = BTreeSet::from_iter(interfaces);
         for link in links
             .into_iter()

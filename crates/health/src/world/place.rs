@@ -8,7 +8,7 @@ use facts::name::{IfaceName, NodeName, VlanId};
 use crate::element::Element;
 use crate::topology::locate::{Loss, Split};
 use crate::topology::tested::{End, Scope};
-use crate::topology::{Need, PortId, SwitchOf};
+use crate::topology::{Need, PortId, SwitchId, SwitchOf};
 use crate::world::World;
 
 /// Where some probes fail.
@@ -21,6 +21,8 @@ pub struct Place {
     pub is_at_ends: bool,
     /// The two groups of ports that it separates, if those work among themselves.
     pub sides: Option<[BTreeSet<PortId>; 2]>,
+    /// The switches and servers that all the failed probes pass too, and that no good probe clears.
+    pub alternatives: BTreeSet<Element>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -64,6 +66,7 @@ impl Place {
             ends,
             is_at_ends,
             sides: None,
+            alternatives: BTreeSet::new(),
         }
     }
 
@@ -96,19 +99,23 @@ impl Place {
         }
     }
 
-    /// Returns the elements at one of which the fault is, if the probes cannot tell them apart.
+    /// Returns the place, and all elements that the probes cannot tell from it.
     pub(crate) fn suspects(&self) -> BTreeSet<Element> {
+        let mut suspects = self.alternatives.clone();
+        suspects.insert(self.element());
+        suspects.remove(&Element::Cluster);
+
         match &self.extent {
-            Extent::SwitchLink(one, other) => BTreeSet::from([
+            Extent::SwitchLink(one, other) => suspects.extend([
                 Element::Switch(other.clone()),
                 Element::SwitchLink(one.clone(), other.clone()),
             ]),
             Extent::Servers {
                 is_certain: true, ..
-            } => BTreeSet::new(),
-            _ if self.is_at_ends => BTreeSet::new(),
-            _ => self.ends.keys().map(End::element).collect(),
+            } => suspects.retain(|suspect| suspect.node().is_none()),
+            _ => suspects.extend(self.ends.keys().map(End::element)),
         }
+        suspects
     }
 }
 
@@ -148,7 +155,10 @@ impl World<'_> {
             let extent = self.extent_of(&end.port_id(), &blame);
             match places.iter_mut().find(|place| place.extent == extent) {
                 Some(place) => drop(place.ends.insert(end.clone(), *loss)),
-                None => places.push(Place::new(extent, BTreeMap::from([(end.clone(), *loss)]))),
+                None => places.push(Place {
+                    alternatives: self.behind_only_port(end, &blame),
+                    ..Place::new(extent, BTreeMap::from([(end.clone(), *loss)]))
+                }),
             }
         }
 
@@ -160,6 +170,29 @@ impl World<'_> {
             places.push(between);
         }
         places
+    }
+
+    /// Returns the switch of a blamed end, and its links to the switches of the end's partners, if no
+    /// other port is in use there. Their faults look like that of the port.
+    fn behind_only_port(&self, end: &End, blame: &Blame) -> BTreeSet<Element> {
+        let (port, mut elements) = (end.port_id(), BTreeSet::new());
+        let Some(switch) = self.switch_name(&port) else {
+            return elements;
+        };
+
+        let mut others = self.switch_ports(switch);
+        others.retain(|other| other.id() != port && !self.graph.is_standby_port(&other.id()));
+        if !others.is_empty() || blame.faulty.contains(&port) || end.scope != Scope::All {
+            return elements;
+        }
+
+        elements.insert(Element::Switch(switch.to_owned()));
+        for other in blame.sound.iter().filter_map(|port| self.switch_name(port)) {
+            if other != switch {
+                elements.insert(Element::SwitchLink(other.to_owned(), switch.to_owned()));
+            }
+        }
+        elements
     }
 
     /// Returns the switch of a blamed port if most of its ports lose the same, and else the port.
@@ -221,9 +254,15 @@ impl World<'_> {
                 None => Extent::Between,
             },
         };
+
+        let mut alternatives = BTreeSet::new();
+        for port in ports.iter().filter(|_| extent == Extent::Between) {
+            alternatives.extend(self.switches_behind(port));
+        }
         Some(Place {
             extent,
             ends,
+            alternatives,
             is_at_ends: false,
             sides: has_groups.then_some(sides),
         })
@@ -254,17 +293,40 @@ impl World<'_> {
         None
     }
 
-    fn switch_name(&self, (node, port): &PortId) -> Option<&str> {
+    /// Returns the known switches of a port, or of all members of a bond.
+    pub(crate) fn switches_behind(&self, (node, name): &PortId) -> BTreeSet<Element> {
+        let mut ports = BTreeSet::from([name]);
+        for stack in self.graph.needs_of(node).iter().flat_map(Need::stacks) {
+            if stack.card() == Some(name) {
+                ports.extend(stack.ports.iter().map(|port| &port.name));
+            }
+        }
+
+        let names = ports
+            .into_iter()
+            .filter_map(|port| self.switch_name(&(node.clone(), port.clone())));
+        names.map(|name| Element::Switch(name.to_owned())).collect()
+    }
+
+    /// Returns the name of a port's switch. A port that hears nothing, or whose node is silent, is still
+    /// plugged into its last one.
+    pub(crate) fn switch_name(&self, (node, port): &PortId) -> Option<&str> {
         let topology = self.topology();
-        let SwitchOf::Known(id) = topology.switch_of(node, port) else {
-            return None;
-        };
-        Some(
-            topology
-                .switches
-                .get(id)
-                .map_or(&id.0, |switch| &switch.label),
-        )
+        match topology.switch_of(node, port) {
+            SwitchOf::Known(id) => return Some(&topology.switches.get(id)?.label),
+            SwitchOf::None => return None,
+            _ => {}
+        }
+        if let Some(declared) = self.site.switch_of(node, port) {
+            return Some(&declared.name);
+        }
+
+        let past = self.cluster.port_past(node, port)?;
+        let chassis = past.chassis.as_ref().filter(|_| past.expects_lldp())?;
+        match topology.switches.get(&SwitchId(chassis.id.clone())) {
+            Some(switch) => Some(&switch.label),
+            None => Some(chassis.name.as_ref().unwrap_or(&chassis.id)),
+        }
     }
 
     pub(crate) fn plug(&self, id: &PortId) -> Plug {
@@ -274,11 +336,7 @@ impl World<'_> {
             .nodes
             .get(name)
             .and_then(|node| node.ports.get(port));
-        let past = self
-            .cluster
-            .nodes
-            .get(name)
-            .and_then(|node| node.past.ports.get(port));
+        let past = self.cluster.port_past(name, port);
         Plug {
             id: id.clone(),
             is_standby: self.graph.is_standby_port(id),

@@ -91,12 +91,7 @@ fn port_with_high_surplus<'a>(node: &Node, need: &'a Need) -> Option<(&'a IfaceN
 
 /// Whether the byte counters show that the port runs close to its speed.
 pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let load = node
-        .node
-        .past
-        .ports
-        .get(port)
-        .and_then(|past| past.load_mbps);
+    let load = node.port_past(port).and_then(|past| past.load_mbps);
     let speed_mbps = node.link(port).and_then(|link| link.speed_mbps);
     let (Some(load), Some(speed_mbps)) = (load, speed_mbps) else {
         return false;

@@ -18,7 +18,7 @@ impl World<'_> {
 
         // A network can be quiet. But a switch with LLDP is not, and two nodes that send hear each other.
         let has_lldp = ports.iter().all(|port| {
-            let past = node.node.past.ports.get(*port);
+            let past = node.port_past(*port);
             past.is_some_and(PortPast::expects_lldp)
         });
         if has_lldp {
@@ -45,7 +45,7 @@ impl World<'_> {
                     continue;
                 }
 
-                let past = node.node.past.ports.get(&port.name);
+                let past = node.port_past(&port.name);
                 let unanswered_s = past.and_then(|past| past.unanswered_s).unwrap_or(0);
                 if unanswered_s < ANSWERED_WITHIN_S
                     || self.carries_own_traffic(node, &port.name)

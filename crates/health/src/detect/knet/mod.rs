@@ -19,13 +19,14 @@ use crate::topology::PortId;
 use crate::topology::locate::{Located, Loss, Probe, Sample, Split, locate};
 use crate::topology::tested::End;
 use crate::world::World;
-use crate::world::knet::NodePair;
+use crate::world::knet::{NodePair, configured_links};
 use crate::world::membership::reforming_ms;
 use crate::world::place::{Blame, Extent, Place};
 use crate::world::transfer::{self, Transfer};
 use measure::Measures;
 
 const LOSSY_PERMILLE: u64 = 10;
+const LOSS_WINDOW_MS: u64 = 180_000;
 /// Ordinary traffic fills a switch's queue for some milliseconds. Latency from this value has another
 /// cause.
 const QUEUE_US: u64 = 10_000;
@@ -149,10 +150,18 @@ impl<'s> Survey<'s, '_> {
             let pairs = open.extract_if(.., |pair| {
                 pair.has(name) && located.drops.contains_key(&(name, pair.link))
             });
-            found.push((
-                Place::new(Extent::Node(name.clone()), BTreeMap::new()),
-                pairs.cloned().collect(),
-            ));
+
+            // Its ports are suspects only while its corosync runs.
+            let mut ends = BTreeMap::new();
+            for party in located
+                .drops
+                .keys()
+                .filter(|(node, _)| *node == name && self.world.runs_corosync(name))
+            {
+                ends.extend(self.end(*party, None).map(|end| (end, Loss::All)));
+            }
+            let place = Place::new(Extent::Node(name.clone()), ends);
+            found.push((place, pairs.cloned().collect()));
         }
 
         // Links that share a card are one place, so all blamed ends are placed together.
@@ -309,30 +318,27 @@ impl<'s> Survey<'s, '_> {
             _ => place.element(),
         };
 
-        let mut witnesses = BTreeSet::new();
-        let mut suspects = BTreeSet::new();
-        for pair in &pairs {
-            witnesses.extend(
-                self.measures
-                    .get(pair)
-                    .into_iter()
-                    .flat_map(|ends| ends.keys().copied()),
-            );
-            suspects.extend([(&pair.one, pair.link), (&pair.other, pair.link)]);
-        }
-        suspects.retain(|(name, _)| at.node().is_none_or(|blamed| blamed == *name));
-
-        let can_be_load = matches!(self.mode, Mode::Slow | Mode::Lossy);
-        let transfer = competing_transfer(self.world, suspects).filter(|_| can_be_load);
         let trouble = self.trouble(&pairs);
         let mut fault = KnetFault {
             trouble,
             place,
             pairs,
             is_whole_network,
-            transfer,
+            transfer: None,
             delay: Delay::CONFIRM,
         };
+
+        let (mut witnesses, mut suspects) = (BTreeSet::new(), BTreeSet::new());
+        for pair in &fault.pairs {
+            let ends = self.measures.get(pair).into_iter().flatten();
+            witnesses.extend(ends.map(|(name, _)| *name));
+            for name in fault.suspects_in(pair) {
+                suspects.insert((name, pair.link));
+            }
+        }
+        if matches!(self.mode, Mode::Slow | Mode::Lossy) {
+            fault.transfer = competing_transfer(self.world, suspects);
+        }
         fault.delay = self.delay(&fault);
 
         let family = if matches!(self.mode, Mode::Flaps | Mode::Slow | Mode::Lossy) {
@@ -340,7 +346,9 @@ impl<'s> Survey<'s, '_> {
         } else {
             Family::Corosync
         };
-        let mut last_event_ms = None;
+        // A loss can be as old as the window in which the agents count it.
+        let window_start_ms = self.world.now.mono_ms.saturating_sub(LOSS_WINDOW_MS);
+        let mut last_event_ms = (self.mode == Mode::Lossy).then_some(window_start_ms);
         if self.mode == Mode::Flaps {
             let nodes = witnesses.iter().filter_map(|name| self.world.node(name));
             last_event_ms = nodes
@@ -418,9 +426,11 @@ impl<'s> Survey<'s, '_> {
         // Two nodes have no further pair that could report.
         let has_more_pairs = world.nodelist().is_none_or(|conf| conf.nodes.len() > 2);
 
+        let is_cut_off = matches!(&fault.place.extent, Extent::Node(name) if self.has_only_bad_connections(name));
+
         match fault.trouble {
             // A node without any link is about to leave the membership, which is the news.
-            KnetTrouble::Down { .. } if self.is_cut_off(&fault.place) => {
+            KnetTrouble::Down { .. } if is_cut_off => {
                 Delay::PINGS_NOTICE.after_timer(reforming_ms(&world.nodes))
             }
             KnetTrouble::Down { .. } => Delay::PINGS_NOTICE,
@@ -444,11 +454,6 @@ impl<'s> Survey<'s, '_> {
                 Delay::CONFIRM
             }
         }
-    }
-
-    /// Whether the place is a node, and all its connections are bad.
-    fn is_cut_off(&self, place: &Place) -> bool {
-        matches!(&place.extent, Extent::Node(name) if self.has_only_bad_connections(name))
     }
 
     fn has_only_bad_connections(&self, name: &NodeName) -> bool {
@@ -496,16 +501,13 @@ fn retransmits(world: &World<'_>) -> Option<Fault> {
     }
 
     // The first link normally carries all messages.
-    let links = world
+    let first = world
         .nodelist()
-        .into_iter()
-        .flat_map(|conf| &conf.nodes)
-        .flat_map(|entry| entry.addresses.keys());
-    let first = links.min();
+        .and_then(|conf| configured_links(conf).pop_first());
     let parties = world
         .nodes
         .iter()
-        .filter_map(|node| Some((node.name(), *first?)));
+        .filter_map(|node| Some((node.name(), first?)));
     let fault = KnetFault {
         trouble: KnetTrouble::Retransmits(counts.clone()),
         place: Place::new(Extent::Between, BTreeMap::new()),

@@ -146,7 +146,7 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
         (Kind::Setting(SettingFault::LacksPorts(_)), Element::Iface(node, bridge)) => {
             for need in world.graph.needs_of(node) {
                 if need.stacks().any(|stack| stack.uses(bridge)) {
-                    marks.push((Element::Need(node.clone(), need.purpose.clone()), state));
+                    marks.push((need.on(node), state));
                 }
             }
         }
@@ -155,6 +155,10 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
         (kind @ (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)), at) => {
             // The state of the cluster is that of its votes.
             marks.retain(|_| *at != Element::Cluster);
+            // A switch that boots has its links long before it forwards.
+            if matches!(at, Element::Switch(_)) && super::path::passes_nothing(kind) {
+                marks = vec![(at.clone(), State::Broken)];
+            }
             marks.extend(
                 super::path::sufferers(world, kind)
                     .into_iter()

@@ -2,6 +2,7 @@
 
 mod effect;
 mod host;
+mod loss;
 mod network;
 mod path;
 mod presence;
@@ -59,7 +60,7 @@ pub struct Problem<'a> {
     /// The needs that still work, but worse.
     pub impaired_needs: Vec<(&'a NodeName, &'a Need)>,
     pub hurt: Vec<HurtGuest>,
-    /// The places at one of which it is, if they cannot be told apart yet.
+    /// The places at one of which it is, if only probes show it.
     pub suspects: BTreeSet<Element>,
     /// The element that must work before it is over, if the fault's own is too coarse for that.
     pub ends_with: Option<Element>,
@@ -150,12 +151,16 @@ impl Health<'_> {
         }
         self.spread(effect, &mut problem);
         self.join_cut_links(&mut problem);
+        self.add_connections(&mut problem.explains);
 
-        if effect.state() == State::Broken || !problem.lost_needs.is_empty() {
+        // Guests can lose everything behind an element that is only degraded itself.
+        let is_severe = problem.severity == Severity::Critical
+            && matches!(fault.kind, Kind::Network(_) | Kind::Loop(_));
+        if is_severe || effect.state() == State::Broken || !problem.lost_needs.is_empty() {
             let mut lost = Vec::from_iter(problem.explains.iter().cloned());
             lost.push(fault.at.clone());
             for (node, need) in &problem.lost_needs {
-                lost.push(Element::Need((*node).clone(), need.purpose.clone()));
+                lost.push(need.on(node));
             }
             problem.hurt = self.hurt_by(&lost);
         }
@@ -242,7 +247,7 @@ impl Health<'_> {
                     continue;
                 }
 
-                let at = Element::Need(node.name().clone(), need.purpose.clone());
+                let at = need.on(node.name());
                 let has_cause = self.has_breaking_fault(&at);
                 if !has_cause && !is_explained(&at) && self.state(&at) == State::Broken {
                     let fault = Fault::new(at, Kind::Unexplained)

@@ -10,7 +10,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
-use crate::state::{Health, State, impact};
+use crate::state::{Health, State};
 use crate::topology::{Graph, Need};
 use crate::world::{PortSignal, World, configured};
 
@@ -78,8 +78,8 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
     let mut elements = BTreeSet::new();
     for (node, name) in interfaces {
         elements.insert(Element::Iface(node.clone(), name.clone()));
-        for need in needs_through(&world.graph, node, name) {
-            elements.insert(Element::Need(node.clone(), need.purpose.clone()));
+        for need in world.graph.needs_through(node, name) {
+            elements.insert(need.on(node));
         }
     }
     elements
@@ -131,12 +131,6 @@ impl Health<'_> {
             }
             NetworkFault::LeftLacp { link, .. } => self.spread_left_lacp(*link, problem),
         }
-
-        // Guests can lose everything behind an element that is only degraded itself.
-        let is_vital = problem.lost_needs.iter().any(|(_, need)| need.is_vital());
-        if effect(fault) != Effect::Breaks && (is_vital || problem.severity == Severity::Critical) {
-            problem.hurt = self.hurt_by(&Vec::from_iter(problem.explains.iter().cloned()));
-        }
     }
 
     /// Adds what a port without a link takes down, at both ends if its cable joins two nodes.
@@ -160,14 +154,12 @@ impl Health<'_> {
                 continue;
             };
             problem.nodes.insert(name);
-            problem.explains.extend(impact::of_interface(node, port));
+            problem.explains.extend(self.lost_with(node, [port]));
 
             // A mesh is unstable until it has found another path, and for good if there is none.
             for need in traced.needs_on(port) {
                 if outage.other_end.is_some() && need.purpose.is_between_nodes() {
-                    problem
-                        .explains
-                        .extend(impact::of_need(self.world.nodelist(), name, need));
+                    problem.explains.insert(need.on(name));
                 }
             }
         }
@@ -187,10 +179,10 @@ impl Health<'_> {
             if let Some(node) = self.world.node(name) {
                 problem
                     .explains
-                    .extend(self.storages_silenced_with(node, &ports));
+                    .extend(self.servers_silenced_with(node, &ports));
                 problem
                     .explains
-                    .extend(impact::of_switch_ports(node, ports));
+                    .extend(self.lost_with_switch_ports(node, ports));
                 continue;
             }
 
@@ -203,10 +195,7 @@ impl Health<'_> {
 
         for (name, node) in &self.world.graph.nodes {
             for need in &node.needs {
-                if problem
-                    .explains
-                    .contains(&Element::Need(name.clone(), need.purpose.clone()))
-                {
+                if problem.explains.contains(&need.on(name)) {
                     problem.lost_needs.push((name, need));
                 }
             }
@@ -217,30 +206,32 @@ impl Health<'_> {
         }
         // No element stands for these ports. Each has a fault of its own.
         if switch.symptom == SwitchSymptom::Unidentified {
+            for ((node, port), _) in switch.ports.clone() {
+                problem.suspects.insert(Element::Iface(node, port));
+            }
             problem.ends_with = Some(Element::Cluster);
         }
     }
 
-    /// Returns the broken storages that fell silent for a node when one of these ports lost its link.
+    /// Returns the storages and gateways that fell silent for a node when one of these ports lost its link.
     /// A bond over two switches does not help if the server has one cable.
-    fn storages_silenced_with(&self, node: &FreshNode<'_>, ports: &[&IfaceName]) -> Vec<Element> {
-        let mut storages = Vec::new();
+    fn servers_silenced_with(&self, node: &FreshNode<'_>, ports: &[&IfaceName]) -> Vec<Element> {
+        let mut lost = Vec::new();
         for outage in ports
             .iter()
             .filter_map(|port| node.node.past.outages.get(*port))
         {
             for need in self.needs_of(node.name()) {
                 let mut servers = need.paths.iter().filter_map(|path| path.destination);
-                if need.purpose.is_storage()
-                    && servers.any(|server| outage.can_explain_silence_of(server))
+                if servers.any(|server| outage.can_explain_silence_of(server))
                     && self.world.is_unanswered(node, need)
                     && self.need_status(node, need).state == State::Broken
                 {
-                    storages.push(Element::Need(node.name().clone(), need.purpose.clone()));
+                    lost.push(need.on(node.name()));
                 }
             }
         }
-        storages
+        lost
     }
 
     fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Problem<'h>) {
@@ -267,9 +258,7 @@ impl Health<'_> {
                 && let Some((interface, vlan)) = defect.vlan()
                 && vlans.lacked.contains(&(interface.clone(), Some(vlan)))
             {
-                problem
-                    .explains
-                    .extend(impact::of_need(self.world.nodelist(), name, need));
+                problem.explains.insert(need.on(name));
                 problem.lost_needs.push((name, need));
             }
         }
@@ -300,7 +289,7 @@ impl Health<'_> {
                 continue;
             }
 
-            for need in needs_through(graph, node, name) {
+            for need in graph.needs_through(node, name) {
                 let is_new = !problem.impaired_needs.contains(&(node, need));
                 if is_new && need.purpose.is_storage() && !need.guests.is_empty() {
                     problem.impaired_needs.push((node, need));
@@ -323,14 +312,12 @@ impl Health<'_> {
         problem.shows_at = lost.iter().copied().map(element).collect();
 
         lost.extend(stranded);
-        problem.explains = impact::of_interfaces(node, lost.iter().copied());
+        problem.explains = self.lost_with(node, lost.iter().copied());
         for need in self.world.graph.needs_of(name) {
             if let Some((at, _)) = self.world.blamed_setting(name, need)
                 && problem.explains.contains(&at)
             {
-                problem
-                    .explains
-                    .extend(impact::of_need(self.world.nodelist(), name, need));
+                problem.explains.insert(need.on(name));
             }
         }
 
@@ -370,7 +357,7 @@ impl Health<'_> {
         problem.shows_at.clear();
 
         if let (Some(link), Some(node)) = (link, self.world.node(name)) {
-            problem.explains = impact::of_interface(node, bond);
+            problem.explains = self.lost_with(node, [bond]);
             let mut all = problem.explains.iter();
             let to_peer =
                 all.find(|lost| matches!(lost, Element::Knet { link: own, .. } if *own == link));
@@ -382,9 +369,7 @@ impl Health<'_> {
         }
 
         for need in lost {
-            problem
-                .explains
-                .extend(impact::of_need(self.world.nodelist(), name, need));
+            problem.explains.insert(need.on(name));
         }
         if !kept
             .iter()
@@ -393,15 +378,6 @@ impl Health<'_> {
             problem.explains.insert(Element::Node(name.clone()));
         }
     }
-}
-
-fn needs_through<'g>(
-    graph: &'g Graph,
-    node: &NodeName,
-    interface: &'g IfaceName,
-) -> impl Iterator<Item = &'g Need> + use<'g> {
-    let needs = graph.needs_of(node).iter();
-    needs.filter(move |need| need.stacks().any(|stack| stack.uses(interface)))
 }
 
 /// Returns the interfaces of the segments in which no MTU has a majority.
@@ -431,7 +407,7 @@ fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> 
         }
         for node in graph.nodes.keys() {
             if node == name || need.purpose.is_between_nodes() {
-                elements.push(Element::Need(node.clone(), need.purpose.clone()));
+                elements.push(need.on(node));
             }
         }
         if let Purpose::Corosync(link) = need.purpose {

@@ -1,22 +1,23 @@
 //! How far the faults of paths reach.
 
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 
-use facts::name::{LinkNumber, NodeName};
+use facts::name::NodeName;
 
 use super::effect::Effect;
 use super::{Problem, Severity};
 use crate::element::Element;
-use crate::fault::{
-    Kind, KnetFault, KnetTrouble, LinkFault, LoopFault, LoopSign, PathFault, Trouble,
-};
+use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
 use crate::purpose::Purpose;
-use crate::state::{Health, impact};
+use crate::state::Health;
 use crate::topology::Need;
+use crate::topology::tested::{End, Scope};
 use crate::world::World;
 use crate::world::knet::NodePair;
 use crate::world::membership::lacks_quorum;
 use crate::world::place::Extent;
+use crate::world::presence::Standing;
 
 /// Corosync loses its token from this share of lost packets, if it has no other link.
 const CRITICAL_PERMILLE: u64 = 20;
@@ -41,6 +42,15 @@ impl Effect {
     }
 }
 
+/// Whether no probe gets through the fault's place.
+pub(super) fn passes_nothing(kind: &Kind) -> bool {
+    match kind {
+        Kind::Knet(fault) => matches!(fault.trouble, KnetTrouble::Down { .. }),
+        Kind::Path(fault) => fault.trouble == Trouble::Mute,
+        _ => false,
+    }
+}
+
 /// Returns the elements that suffer from a fault of a path, beside its own. A fault that is not located
 /// counts at every suspect.
 pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
@@ -58,21 +68,14 @@ pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
             }
         }
         Kind::Knet(fault) => {
-            let blamed = BTreeSet::from_iter(fault.place.ends.keys().map(|end| &end.node));
             for pair in &fault.pairs {
                 elements.extend(pair.elements());
                 if fault.pairs.len() == 1 && !fault.place.is_at_ends {
                     elements
                         .extend([&pair.one, &pair.other].map(|name| Element::Node(name.clone())));
                 }
-                for name in [&pair.one, &pair.other] {
-                    let is_suspect = match &fault.place.extent {
-                        Extent::Node(node) => node == name,
-                        _ => !fault.place.is_at_ends || blamed.contains(name),
-                    };
-                    if is_suspect {
-                        elements.push(Element::Need(name.clone(), Purpose::Corosync(pair.link)));
-                    }
+                for name in fault.suspects_in(pair) {
+                    elements.push(Element::Need(name.clone(), Purpose::Corosync(pair.link)));
                 }
             }
         }
@@ -92,7 +95,7 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
     for (name, ports) in &fault.ports {
         needs.extend(
             world
-                .needs_through(name, ports)
+                .needs_bridged_with(name, ports)
                 .into_iter()
                 .map(|need| (name, need)),
         );
@@ -118,7 +121,7 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
 
     let mut elements = BTreeSet::new();
     for (name, need) in needs {
-        elements.insert(Element::Need(name.clone(), need.purpose.clone()));
+        elements.insert(need.on(name));
         if let Purpose::Corosync(link) = need.purpose {
             elements.insert(Element::Network(link));
         }
@@ -154,10 +157,8 @@ impl Health<'_> {
 
         for &(name, need) in &users {
             let is_lost = self.breaks(fault, name, need);
-            if is_lost || place.is_at_ends {
-                problem
-                    .explains
-                    .extend(impact::of_need(self.world.nodelist(), name, need));
+            if is_lost {
+                problem.explains.insert(need.on(name));
             }
             if !is_lost {
                 problem.impaired_needs.push((name, need));
@@ -168,15 +169,8 @@ impl Health<'_> {
             if fault.figures.is_heavy_loss() && need.is_vital() {
                 problem.severity = Severity::Critical;
             }
-            if let Purpose::Corosync(link) = need.purpose {
-                let peers = users
-                    .iter()
-                    .filter(|(peer, other)| *peer != name && other.purpose == need.purpose);
-                problem
-                    .explains
-                    .extend(peers.map(|(peer, _)| Element::knet(name, peer, link)));
-            }
         }
+        self.explain_needs(fault, &users, problem);
 
         match fault.trouble {
             Trouble::Deaf => problem.shows_at.clone_from(&problem.explains),
@@ -185,14 +179,17 @@ impl Health<'_> {
                     .iter()
                     .map(|(name, need)| world.server_or_need(name, need))
                     .collect();
-                // This explains the servers behind it, and the fault of the node that noticed first.
-                problem.explains.extend(
-                    users
-                        .iter()
-                        .map(|(name, _)| Element::Need((*name).clone(), Purpose::Gateway)),
-                );
             }
             Trouble::Unreachable => {}
+            // A fault of the ports at which it shows explains a loss on the way to a server.
+            _ if matches!(place.extent, Extent::Servers { .. }) => {
+                problem.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+                problem.explains = problem
+                    .lost_needs
+                    .iter()
+                    .map(|(name, need)| need.on(name))
+                    .collect();
+            }
             _ if place.is_at_ends => self.spread_from_ports(fault, problem),
             // A fault that takes all these ports explains a loss at an unknown place between them.
             _ if problem.fault.at == Element::Cluster => {
@@ -201,12 +198,57 @@ impl Health<'_> {
             _ => {}
         }
 
-        if matches!(fault.trouble, Trouble::NoGateway(_)) && users.len() > 1 {
+        let is_critical = match fault.trouble {
+            Trouble::NoGateway(_) => users.len() > 1,
+            Trouble::Tunnels => users.iter().any(|(_, need)| need.is_vital()),
+            _ => self.endangers_token(fault.figures.sample.permille().into(), &problem.explains),
+        };
+        if is_critical {
             problem.severity = Severity::Critical;
         }
-        if fault.trouble == Trouble::Tunnels && users.iter().any(|(_, need)| need.is_vital()) {
-            problem.severity = Severity::Critical;
+    }
+
+    /// Adds the needs whose trouble a place explains. One between some nodes explains only the corosync
+    /// connections among these.
+    fn explain_needs(
+        &self,
+        fault: &PathFault,
+        users: &[(&NodeName, &Need)],
+        problem: &mut Problem<'_>,
+    ) {
+        let (graph, place) = (&self.world.graph, &fault.place);
+        let mut needs = users.to_vec();
+        for end in place
+            .ends
+            .keys()
+            .filter(|end| self.hits_all_vlans(fault, end))
+        {
+            let through = graph.needs_through(&end.node, &end.port);
+            needs.extend(through.map(|need| (&end.node, need)));
         }
+
+        for &(name, need) in &needs {
+            let (Purpose::Corosync(link), false) = (&need.purpose, place.is_at_ends) else {
+                problem.explains.insert(need.on(name));
+                continue;
+            };
+            for &(peer, other) in &needs {
+                if peer != name && other.purpose == need.purpose {
+                    problem.explains.insert(Element::knet(name, peer, *link));
+                }
+            }
+        }
+        self.add_connections(&mut problem.explains);
+    }
+
+    /// Whether all traffic at this end suffers, and not only that in the tested VLAN.
+    fn hits_all_vlans(&self, fault: &PathFault, end: &End) -> bool {
+        let is_of_cable = match fault.trouble {
+            Trouble::Mute => fault.place.is_at_ends,
+            Trouble::Lossy | Trouble::BlindBond => end.scope == Scope::All,
+            _ => false,
+        };
+        is_of_cable && !self.world.graph.is_standby_port(&end.port_id())
     }
 
     /// Whether the fault leaves the need without a path.
@@ -215,7 +257,7 @@ impl Health<'_> {
         match fault.trouble {
             Trouble::Deaf | Trouble::Unreachable => true,
             // Servers in the node's own subnets do not need it.
-            Trouble::NoGateway(_) => false,
+            Trouble::NoGateway(_) | Trouble::Unrouted => false,
             Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_) | Trouble::ServerLost => {
                 by_tests
             }
@@ -240,10 +282,6 @@ impl Health<'_> {
     /// Adds what else suffers from ports that fail their tests.
     fn spread_from_ports(&self, fault: &PathFault, problem: &mut Problem<'_>) {
         let (graph, place) = (&self.world.graph, &fault.place);
-        let is_in_all_vlans = matches!(
-            fault.trouble,
-            Trouble::Mute | Trouble::Lossy | Trouble::BlindBond
-        );
 
         let mut troubled = BTreeSet::new();
         for end in place.ends.keys() {
@@ -263,17 +301,12 @@ impl Health<'_> {
             if let Trouble::Detour(_) = fault.trouble {
                 problem.explains.insert(end.element());
             }
-            if !is_in_all_vlans || graph.is_standby_port(&end.port_id()) {
+            if !self.hits_all_vlans(fault, end) {
                 continue;
             }
 
             for need in graph.needs_of(&end.node) {
                 for stack in need.stacks().filter(|stack| stack.uses(&end.port)) {
-                    problem.explains.extend(impact::of_need(
-                        self.world.nodelist(),
-                        &end.node,
-                        need,
-                    ));
                     troubled.extend(
                         stack
                             .ports
@@ -287,12 +320,9 @@ impl Health<'_> {
         if fault.trouble != Trouble::Mute {
             // A port's own errors or flaps are the cause, if it has any.
             troubled.retain(|port| {
-                self.faults_on(port).any(|(other, _)| match &other.kind {
-                    // A bond does not use a port without a link.
-                    Kind::Link(LinkFault::NoLink { .. }) => false,
-                    Kind::Link(kind) => kind.loses_frames(),
-                    _ => false,
-                })
+                self.faults_on(port).any(
+                    |(other, _)| matches!(&other.kind, Kind::Link(kind) if kind.loses_frames()),
+                )
             });
             if !troubled.is_empty() {
                 problem.shows_at = troubled;
@@ -366,9 +396,7 @@ impl Health<'_> {
             return;
         }
         problem.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
-        if !fault.place.is_at_ends {
-            problem.suspects = fault.place.suspects();
-        }
+        problem.suspects = fault.place.suspects();
 
         let is_critical = match fault.trouble {
             KnetTrouble::Down { networks_left } if fault.is_whole_network => {
@@ -381,15 +409,15 @@ impl Health<'_> {
                     .explains
                     .extend(fault.links().into_iter().map(Element::Network));
                 problem.ends_with = problem.explains.first().cloned();
-                self.has_no_spare_link(fault)
+                self.has_no_spare_link(&problem.shows_at, &fault.trouble)
             }
             KnetTrouble::Lossy { permille } => {
                 problem.explains.clone_from(&problem.shows_at);
-                permille >= CRITICAL_PERMILLE && self.has_no_spare_link(fault)
+                self.endangers_token(permille, &problem.shows_at)
             }
             KnetTrouble::Slow { us } => {
                 us >= u64::from(self.world.thresholds.latency_critical_us)
-                    && self.has_no_spare_link(fault)
+                    && self.has_no_spare_link(&problem.shows_at, &fault.trouble)
             }
             _ => false,
         };
@@ -398,27 +426,34 @@ impl Health<'_> {
         }
     }
 
-    /// Whether two of the fault's nodes have no other link that is up and free of the same trouble.
-    fn has_no_spare_link(&self, fault: &KnetFault) -> bool {
-        let mut unusable = BTreeSet::new();
-        for (trouble, pair) in self.bad_connections() {
-            let is_same = std::mem::discriminant(trouble) == std::mem::discriminant(&fault.trouble);
-            if is_same || matches!(trouble, KnetTrouble::Down { .. } | KnetTrouble::OneWay(_)) {
-                unusable.insert(pair.clone());
+    /// Whether corosync loses its token if these connections lose so many packets.
+    fn endangers_token(&self, permille: u64, connections: &BTreeSet<Element>) -> bool {
+        permille >= CRITICAL_PERMILLE
+            && self.has_no_spare_link(connections, &KnetTrouble::Lossy { permille })
+    }
+
+    /// Whether the nodes of one of these connections have no other link that is up and free of this trouble.
+    fn has_no_spare_link(&self, connections: &BTreeSet<Element>, trouble: &KnetTrouble) -> bool {
+        let mut unusable = connections.clone();
+        for (other, pair) in self.bad_connections() {
+            if other.is_outage() || discriminant(other) == discriminant(trouble) {
+                unusable.extend(pair.elements());
             }
         }
 
         let links = self.knet_networks();
-        let is_unusable = |pair: &NodePair, link: &LinkNumber| {
-            unusable.contains(&NodePair {
-                link: *link,
-                ..pair.clone()
-            })
-        };
-        fault
-            .pairs
-            .iter()
-            .any(|pair| links.iter().all(|link| is_unusable(pair, link)))
+        connections.iter().any(|connection| {
+            let Element::Knet { from, to, .. } = connection else {
+                return false;
+            };
+            // The links to a node that is off are no loss of redundancy.
+            let is_member = |name| self.world.presence(name).standing != Standing::Down;
+            is_member(from)
+                && is_member(to)
+                && links
+                    .iter()
+                    .all(|link| unusable.contains(&Element::knet(from, to, *link)))
+        })
     }
 
     fn bad_connections(&self) -> Vec<(&KnetTrouble, &NodePair)> {
@@ -439,7 +474,6 @@ impl Health<'_> {
 
         problem.severity = Severity::Critical;
         problem.explains = flooded(&self.world, fault);
-        problem.hurt = self.hurt_by(&Vec::from_iter(problem.explains.iter().cloned()));
         if let Element::Switch(_) = problem.fault.at {
             problem.explains.insert(problem.fault.at.clone());
         }

@@ -12,10 +12,11 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
-use crate::state::{Health, State, impact};
+use crate::state::{Health, State};
 use crate::world::World;
 use crate::world::knet::links_across;
 use crate::world::membership::{has_member, is_quorate, lacks_quorum, name_of, names};
+use crate::world::place::Place;
 use crate::world::votes::{VoteCount, is_just_forced};
 
 impl Effect {
@@ -95,7 +96,7 @@ impl Health<'_> {
                 if !shutdown.already_down.is_empty() {
                     problem.severity = Severity::Critical;
                 }
-                problem.explains = impact::of_nodes(world, &[name.clone()].into());
+                problem.explains = self.lost_with_nodes(&[name.clone()].into());
 
                 // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
                 if !world.in_maintenance.contains(name) {
@@ -110,7 +111,7 @@ impl Health<'_> {
     /// other faults may be the cause and must stay visible, and it may share a partition with other
     /// nodes.
     fn spread_cut_off(&self, node: &FreshNode<'_>, peers: &[NodeName], problem: &mut Problem<'_>) {
-        let mut links = impact::of_nodes(&self.world, &[node.name().clone()].into());
+        let mut links = self.lost_with_nodes(&[node.name().clone()].into());
         links.retain(|link| link.nodes().into_iter().any(|end| peers.contains(end)));
         if !links.is_empty() {
             problem.shows_at.clone_from(&links);
@@ -153,6 +154,8 @@ impl Health<'_> {
             None => Element::Cluster,
         });
 
+        problem.suspects = loss.cuts.iter().flat_map(Place::suspects).collect();
+
         let mut members = BTreeSet::new();
         if let Some(conf) = world.nodelist() {
             for partition in loss.partitions.keys() {
@@ -183,7 +186,10 @@ impl Health<'_> {
                     .extend(members.into_iter().map(Element::Node));
             }
             // The absence of the silent nodes is why the others have no quorum.
-            LossExtent::Cluster { .. } => {
+            LossExtent::Cluster { ref down } => {
+                problem
+                    .suspects
+                    .extend(down.iter().cloned().map(Element::Node));
                 for (_, name) in world.nodelist().into_iter().flat_map(names) {
                     if !world.presence(&name).reports() {
                         problem.explains.insert(Element::Node(name));
@@ -208,7 +214,7 @@ impl Health<'_> {
         match fault.stall {
             Stall::Corosync { .. } => {
                 problem.ends_with = Some(Element::Membership(name.clone()));
-                problem.explains = impact::of_nodes(&self.world, &[name.clone()].into());
+                problem.explains = self.lost_with_nodes(&[name.clone()].into());
                 // No other fault counts as its cause.
                 problem.shows_at.clear();
             }

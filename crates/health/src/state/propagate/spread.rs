@@ -9,7 +9,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
-use crate::state::{Health, State, impact};
+use crate::state::{Health, State};
 use crate::topology::{Failures, Need, PathState, PortFailure, SharedService};
 use crate::world::{Bond, ceph};
 
@@ -94,9 +94,7 @@ impl Health<'_> {
             problem.explains.clone_from(&problem.shows_at);
         }
         match effect {
-            Effect::Interrupts => problem
-                .explains
-                .extend(impact::of_interface(node, interface)),
+            Effect::Interrupts => problem.explains.extend(self.lost_with(node, [interface])),
             Effect::Cuts(failure) => self.add_losses(node, interface, failure, problem),
             _ => {}
         }
@@ -123,13 +121,11 @@ impl Health<'_> {
                     .needs_of(name)
                     .filter(|need| links.contains(&need.purpose))
                 {
-                    problem
-                        .explains
-                        .extend(impact::of_need(self.world.nodelist(), name, need));
+                    problem.explains.insert(need.on(name));
                 }
             }
             (_, Effect::Interrupts, Some((_, port))) => {
-                problem.explains = impact::of_interface(node, port)
+                problem.explains = self.lost_with(node, [port])
             }
             (_, Effect::Cuts(failure), Some((_, bridge))) => {
                 self.add_losses(node, bridge, failure, problem)
@@ -144,9 +140,7 @@ impl Health<'_> {
                         .blamed_setting(name, need)
                         .is_some_and(|(blamed, _)| blamed == *at)
                     {
-                        problem
-                            .explains
-                            .extend(impact::of_need(self.world.nodelist(), name, need));
+                        problem.explains.insert(need.on(name));
                         problem.lost_needs.push((name, need));
                     }
                 }
@@ -157,9 +151,7 @@ impl Health<'_> {
                     .any(|(other, _)| matches!(other.kind, Kind::Link(LinkFault::NoLink { .. })))
                 {
                     let lost = problem.lost_needs.iter();
-                    problem.shows_at = lost
-                        .map(|(_, need)| Element::Need(name.clone(), need.purpose.clone()))
-                        .collect();
+                    problem.shows_at = lost.map(|(_, need)| need.on(name)).collect();
                 }
             }
             _ => {}
@@ -354,10 +346,7 @@ impl Health<'_> {
             ports
                 .map(|port| {
                     (
-                        node.node
-                            .past
-                            .ports
-                            .get(&port.name)
+                        node.port_past(&port.name)
                             .and_then(|past| past.lost_carrier_ms),
                         &port.name,
                     )
@@ -376,15 +365,12 @@ impl Health<'_> {
                         .is_some_and(|link| node.signal(link).is_down())
                 }));
             }
-            problem
-                .explains
-                .extend(impact::of_need(self.world.nodelist(), name, ring));
+            problem.explains.insert(ring.on(name));
             problem.lost_needs.push((name, ring));
         }
-        problem.explains.extend(impact::of_interfaces(
-            node,
-            problem.together_with.iter().copied(),
-        ));
+        problem
+            .explains
+            .extend(self.lost_with(node, problem.together_with.iter().copied()));
     }
 
     /// Adds what stops together with an interface.
@@ -396,9 +382,7 @@ impl Health<'_> {
         problem: &mut Problem<'h>,
     ) {
         let name = node.name();
-        problem
-            .explains
-            .extend(impact::of_interface(node, interface));
+        problem.explains.extend(self.lost_with(node, [interface]));
 
         // Failing a bond itself would also fail a bridge that has another way out.
         let mut failures = Failures::default();
@@ -427,9 +411,7 @@ impl Health<'_> {
                 problem.severity = Severity::Critical;
             }
             if effect.after == PathState::Down {
-                problem
-                    .explains
-                    .extend(impact::of_need(self.world.nodelist(), name, effect.need));
+                problem.explains.insert(effect.need.on(name));
                 problem.lost_needs.push((name, effect.need));
             }
         }

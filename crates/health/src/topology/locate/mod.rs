@@ -203,6 +203,10 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
         for test in all.iter().filter(|test| test.passes(loss) == Some(true)) {
             senders.insert(&test.from);
             receivers.insert(&test.to);
+            if loss == Loss::Some && test.is_round_trip {
+                senders.insert(&test.to);
+                receivers.insert(&test.from);
+            }
             partners.entry(&test.from).or_default().push(&test.to);
             partners.entry(&test.to).or_default().push(&test.from);
         }
@@ -245,6 +249,12 @@ impl<'a, P: Ord + Clone> Passed<'a, P> {
                 confirmed.extend([from, to]);
             }
         }
+
+        // A partner can have passed its other tests by chance, so a partial loss needs two.
+        confirmed.retain(|party| {
+            let own = failed.iter().filter(|test| test.parties().contains(party));
+            loss != Loss::Some || BTreeSet::from_iter(own.flat_map(|test| test.parties())).len() > 2
+        });
         &blamed & &confirmed
     }
 

@@ -32,6 +32,8 @@ pub(crate) struct Probe<P = End> {
     pub is_certain: bool,
     /// Whether enough packets have passed to rule out a partial loss.
     pub is_clean: bool,
+    /// Whether each packet is answered, so that a loss in either direction counts.
+    pub is_round_trip: bool,
     pub figures: Figures,
     pub overlay: Option<IfaceName>,
 }
@@ -62,6 +64,7 @@ impl<P> Probe<P> {
             is_recent: true,
             is_certain: true,
             is_clean: false,
+            is_round_trip: false,
             figures: Figures::default(),
             overlay: None,
         }

@@ -118,6 +118,9 @@ impl Tested {
                 fits &= there.fits;
                 self.register_exit(there)
             }
+            None if delivery == Delivery::Passed && runs_server(graph, name, echo.destination) => {
+                return None;
+            }
             None => Station::Server(echo.destination),
         };
 
@@ -146,6 +149,7 @@ impl Tested {
             // A tunnel hides the tests from the firewalls on its way.
             is_certain: echo.is_unresolved || overlay.is_some(),
             is_clean: echo.loss_permille == Some(0),
+            is_round_trip: true,
             figures,
             overlay: overlay.cloned(),
             ..Probe::new(self.register_exit(here), to, delivery)
@@ -270,14 +274,27 @@ impl Tested {
             }
         }
 
-        // One element is a smaller explanation than the ports of several nodes.
-        let is_certain = is_certain || ends.len() > 2;
+        // One element is a smaller explanation than the ports of several nodes. A single bond can
+        // reach its other partners by another member.
+        let is_certain = match Vec::from_iter(&ends)[..] {
+            [only] => is_certain && !self.spread.contains(&only.port_id()),
+            _ => is_certain || ends.len() > 2,
+        };
         self.server_faults.entry(address).or_insert(ServerFault {
             loss,
             ends,
             is_certain,
         });
     }
+}
+
+/// Whether the server is a guest of this node. Its answers then pass no port, and clear none.
+fn runs_server(graph: &Graph, name: &NodeName, server: IpAddr) -> bool {
+    let mut paths = graph.needs_of(name).iter().flat_map(|need| &need.paths);
+    paths.any(|path| {
+        let is_local = !path.hosts.is_empty() && path.hosts.iter().all(|host| host.node == *name);
+        path.destination == Some(server) && path.servers.is_empty() && is_local
+    })
 }
 
 fn ends_of(stations: &BTreeSet<Station>) -> BTreeSet<End> {

@@ -695,11 +695,7 @@ impl Tested {
 impl Graph {
     /// Returns the needs that suffer if `end` drops these frames.
     pub fn needs_at<'a>(&'a self, end: &End, loss: Loss) -> Vec<&'a Need> {
-        let Some(node) = self.nodes.get(&end.node) else {
-            return Vec::new();
-        };
-
-        node.needs
+        self.needs_of(&end.node)
             .iter()
             .filter(|need| {
                 need.stacks()
@@ -708,12 +704,22 @@ impl Graph {
             .collect()
     }
 
+    pub(crate) fn needs_through<'g>(
+        &'g self,
+        node: &NodeName,
+        interface: &'g IfaceName,
+    ) -> impl Iterator<Item = &'g Need> + use<'g> {
+        let needs = self.needs_of(node).iter();
+        needs.filter(move |need| need.stacks().any(|stack| stack.uses(interface)))
+    }
+
+    /// Whether the node's paths follow from a fresh report.
+    pub fn is_current(&self, name: &NodeName) -> bool {
+        self.nodes.get(name).is_some_and(|node| node.is_current)
+    }
+
     pub fn is_standby_port(&self, (node, port): &PortId) -> bool {
-        let needs = self
-            .nodes
-            .get(node)
-            .into_iter()
-            .flat_map(|node| &node.needs);
+        let needs = self.needs_of(node).iter();
         let mut ports = needs.flat_map(Need::stacks).flat_map(|stack| &stack.ports);
         ports.any(|own| own.name == *port && own.is_standby)
     }

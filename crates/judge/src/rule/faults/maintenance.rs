@@ -11,7 +11,6 @@ use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
 use health::delay::Delay;
 use health::element::Element;
-use health::state::impact;
 
 /// How long a lease that was ended by force is reported. The list of leases keeps the record
 /// permanently.
@@ -131,7 +130,7 @@ fn finding(scene: &Scene<'_>, lease: &Lease, fault: Fault<'_>) -> Finding {
     .remedy(fix);
     // Work that is late still explains why its nodes are away.
     if rule == LEASE_OVERDUE {
-        found.effects = impact::of_nodes(scene.world(), &lease.grant.nodes);
+        found.effects = scene.health().lost_with_nodes(&lease.grant.nodes);
     }
     of_record(rule, found)
 }
@@ -144,7 +143,7 @@ fn plans(scene: &Scene<'_>, lease: &Lease) -> Vec<Finding> {
         let plan = Finding::new(Severity::Info, Element::Node(node.clone()), text).remedy(
             "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
         );
-        let effects = impact::of_nodes(scene.world(), &[node.clone()].into());
+        let effects = scene.health().lost_with_nodes(&[node.clone()].into());
         found.push(of_record(NODE_IN_MAINTENANCE, Finding { effects, ..plan }));
     }
 
@@ -184,10 +183,11 @@ fn lost_with_switch(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Elemen
             continue;
         };
         let ports = switch.ports.iter().filter(|(owner, _)| owner == name);
-        lost.extend(impact::of_switch_ports(
-            &node,
-            ports.map(|(_, iface)| iface),
-        ));
+        lost.extend(
+            scene
+                .health()
+                .lost_with_switch_ports(&node, ports.map(|(_, iface)| iface)),
+        );
     }
     lost
 }

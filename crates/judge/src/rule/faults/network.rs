@@ -9,7 +9,6 @@ use health::fault::{Kind, KnetTrouble, LinkFault, NetworkFault, Trouble, VlanEvi
 use health::purpose::Purpose;
 use health::topology::Need;
 use health::words::{self, VlanSet};
-use health::world::knet::links_across;
 
 use crate::finding::Finding;
 use crate::rule_spec::{GatePolicy, When};
@@ -79,25 +78,17 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
-fn lost_corosync_links(scene: &Scene<'_>, impact: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
-    let Some(conf) = scene.world().nodelist() else {
-        return BTreeSet::new();
-    };
-
-    let mut left = BTreeSet::new();
-    let mut all = BTreeSet::new();
+fn lost_corosync_links(scene: &Scene<'_>, lost: &BTreeSet<Element>) -> BTreeSet<LinkNumber> {
+    let mut links = scene.health().knet_networks();
     for node in scene.nodes() {
-        for path in links_across(conf, &BTreeSet::from([node.name().clone()])) {
-            let Element::Knet { link, .. } = &path else {
-                continue;
-            };
-            all.insert(*link);
-            if !impact.contains(&path) {
-                left.insert(*link);
-            }
-        }
+        links.retain(|link| {
+            lost.contains(&Element::Need(
+                node.name().clone(),
+                Purpose::Corosync(*link),
+            ))
+        });
     }
-    &all - &left
+    links
 }
 
 /// Returns the numbers that tell two faults of one element apart.

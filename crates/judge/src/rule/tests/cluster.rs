@@ -165,8 +165,8 @@ fn dead_node_yields_one_root_cause() {
     assert_eq!(
         all,
         [
-            "corosync-node-left",
             "corosync-link-down",
+            "corosync-node-left",
             "corosync-even-votes"
         ]
     );

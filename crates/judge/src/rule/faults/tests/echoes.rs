@@ -116,12 +116,12 @@ fn bond_that_alone_loses_packets_to_servers_is_one_fault() {
         }
     });
 
-    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.40.0.200, at pve-02 bond0, or between them; it carries storage nas"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas"].assert_eq(&alarms(&fixture));
 
     fixture.edit_all(|_, report| {
         storage_config(report, "nas").server = Some(format!("{NAS} 10.10.0.252"));
     });
-    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.10.0.252 and 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.10.0.252 and 10.40.0.200, at pve-02 bond0, or between them; it carries storage nas and storage pbs"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.10.0.252 and 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.10.0.252 and 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas and storage pbs"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn loss_in_the_corosync_network_of_two_nodes_is_about_their_link() {
     let mut fixture = layout(2, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
     set_echoes(&mut fixture, STORAGE, |_, _| Passed);
     set_echoes(&mut fixture, "10.20.0", bad_end(2, Lossy));
-    expect!["warning pve-01 to pve-02 over link 0: the network between nodes loses packets: about 30 % of the test packets; the fault is at pve-01 nic1, at pve-02 nic1, or between them; it carries corosync link 0"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-01 to pve-02 over link 0: the network between nodes loses packets: about 30 % of the test packets; the fault is at pve-01 nic1, at pve-02 nic1, or between them; it carries corosync link 0"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -302,7 +302,7 @@ fn tunnel_that_fails_above_a_working_underlay_points_to_the_firewall() {
 #[test]
 fn missing_tunnel_between_two_nodes_is_reported() {
     let fixture = overlay(|from, to| from != 2 && to != 2);
-    expect!["warning the cluster: VXLAN on pve-01, pve-03 loses packets: the packets of some nodes; the fault is at pve-01 nic2, at pve-03 nic2, or between them; it carries guest network net"].assert_eq(&alarms(&fixture));
+    expect!["warning the cluster: VXLAN on pve-01, pve-03 loses packets: the packets of some nodes; the fault is at pve-01 nic2, at pve-03 nic2, or between them; switch sw-s can be the cause too; it carries guest network net"].assert_eq(&alarms(&fixture));
 }
 
 #[test]

@@ -33,7 +33,7 @@ fn reports_link_down_between_two_nodes() {
     let mut fixture = ClusterFixture::healthy();
     assert!(fixture.found(KNET_LINK_DOWN).is_empty());
     cut(&mut fixture, 2, 5);
-    expect!["warning pve-02 to pve-05 over link 1: corosync link 1 between pve-02 and pve-05 is down: the fault is at pve-02 eno3, at pve-05 eno3, or between them"]
+    expect!["warning pve-02 to pve-05 over link 1: corosync link 1 between pve-02 and pve-05 is down: the fault is at pve-02 eno3, at pve-05 eno3, or between them; switch sw-b can be the cause too"]
     .assert_eq(&fixture.sentences(KNET_LINK_DOWN));
 }
 
@@ -156,7 +156,7 @@ fn reports_link_down_on_one_side() {
     let mut fixture = ClusterFixture::healthy();
     assert!(fixture.found(KNET_ONE_WAY_LINK).is_empty());
     deafen(&mut fixture, "pve-01", 2);
-    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 is one-way: pve-02 hears pve-01, and pve-01 does not hear pve-02; the fault is at pve-01 eno3, at pve-02 eno3, or between them"].assert_eq(&fixture.sentences(KNET_ONE_WAY_LINK));
+    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 is one-way: pve-02 hears pve-01, and pve-01 does not hear pve-02; the fault is at pve-01 eno3, at pve-02 eno3, or between them; switch sw-b can be the cause too"].assert_eq(&fixture.sentences(KNET_ONE_WAY_LINK));
 }
 
 #[test]
@@ -190,7 +190,7 @@ fn reports_flapping_link_until_it_is_stable() {
         connected(&mut fixture, 2, 0);
     }
     connected(&mut fixture, 2, 1);
-    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min; the fault is at pve-01 eno3, at pve-02 eno3, or between them"].assert_eq(&fixture.sentences(KNET_LINK_FLAPPING));
+    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 flaps: it changed 6 times within 10 min; the fault is at pve-01 eno3, at pve-02 eno3, or between them; switch sw-b can be the cause too"].assert_eq(&fixture.sentences(KNET_LINK_FLAPPING));
     fixture.advance_s(700);
     assert!(fixture.found(KNET_LINK_FLAPPING).is_empty());
 }
@@ -322,7 +322,7 @@ fn of_node_3(from: u32, to: u32) -> u32 {
 fn names_the_node_the_pair_or_the_network() {
     expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets: about 5 % of the pings; it fails at sw-b port Ethernet6 (pve-03 eno3)"].assert_eq(&loses(&[1], of_node_3).sentences(KNET_PACKET_LOSS));
     expect!["warning corosync network 1: corosync link 1 loses packets between all nodes: about 5 % of the pings; it fails at switch sw-b"].assert_eq(&loses(&[1], |_, _| 50).sentences(KNET_PACKET_LOSS));
-    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 loses packets: about 5 % of the pings; the fault is at pve-01 eno3, at pve-02 eno3, or between them"].assert_eq(
+    expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 loses packets: about 5 % of the pings; the fault is at pve-01 eno3, at pve-02 eno3, or between them; switch sw-b can be the cause too"].assert_eq(
         &loses(&[1], |from, to| if from + to == 3 { 50 } else { 0 }).sentences(KNET_PACKET_LOSS),
     );
 }

@@ -50,7 +50,7 @@ fn names_the_port_on_which_no_peer_answers() {
             peer.connected = peer.connected.map(|_| false);
         }
     });
-    expect!["critical pve-03: pve-03 has no quorum: 1 vote, 2 needed; no peer answers on nic0 of pve-03; the others keep running"].assert_eq(&fixture.sentences(QUORUM_LOST));
+    expect!["critical pve-03: pve-03 has no quorum: 1 vote, 2 needed; corosync fails at the switch at pve-03 nic0; the others keep running"].assert_eq(&fixture.sentences(QUORUM_LOST));
 }
 
 #[test]
