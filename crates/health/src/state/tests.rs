@@ -217,7 +217,7 @@ fn missing_interface_is_broken_only_if_it_is_configured() {
 
 fn taken(fixture: &ClusterFixture, port: &str) -> Vec<String> {
     let node = fixture.cluster.fresh(fixture.now).next().unwrap();
-    let elements = fixture.health().lost_with(&node, [&iface(port)]);
+    let elements = health(fixture).lost_with(&node, [&iface(port)]);
     elements.iter().map(ToString::to_string).collect()
 }
 
