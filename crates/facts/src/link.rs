@@ -94,6 +94,17 @@ impl Link {
         }
     }
 
+    pub fn has_address(&self, address: IpAddr) -> bool {
+        let mut all = self.addresses.iter().flatten();
+        all.any(|own| own.address == address)
+    }
+
+    /// Returns the addresses that are valid beyond the link.
+    pub fn global_addresses(&self) -> impl Iterator<Item = &Address> {
+        let all = self.addresses.iter().flatten();
+        all.filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))
+    }
+
     /// Whether this is a VXLAN interface. Other kinds of tunnel do not count.
     pub fn is_tunnel(&self) -> bool {
         self.kind.as_deref() == Some("vxlan")

@@ -19,7 +19,7 @@ use crate::clock::Clock;
 use crate::cmap::Cmap;
 use crate::corosync::Corosync;
 use crate::corosync_conf::CorosyncConfFiles;
-use crate::guests::Guests;
+use crate::guests::{Guest, Guests};
 use crate::ha::Ha;
 use crate::host::HostLoad;
 use crate::interfaces::Interfaces;
@@ -28,14 +28,15 @@ use crate::link::Link;
 use crate::lldp::Neighbour;
 use crate::logins::Logins;
 use crate::members::Members;
-use crate::network_tests::NetworkTests;
+use crate::name::IfaceName;
+use crate::network_tests::{Echo, NetworkTests};
 use crate::ovs::Ovs;
 use crate::packages::Packages;
 use crate::power::Power;
 use crate::read_error::ReadError;
 use crate::reading::{Problem, Reading, ReadingState};
 use crate::routes::Routes;
-use crate::storage::Storage;
+use crate::storage::{Storage, StorageConfig};
 use crate::tasks::Tasks;
 
 /// A JSON error with the path of the bad value, such as
@@ -191,6 +192,30 @@ macro_rules! families {
                     _ => None,
                 }
             })+
+
+            fn link(&self, name: &IfaceName) -> Option<&Link> {
+                self.links()?.iter().find(|link| link.name == *name)
+            }
+
+            /// Returns the node's own guests, or none if they are unknown.
+            fn known_guests(&self) -> std::slice::Iter<'_, Guest> {
+                self.guests().map(|guests| guests.here.iter()).unwrap_or_default()
+            }
+
+            /// Returns the results of the echo tests, or none if they are unknown.
+            fn known_echoes(&self) -> std::slice::Iter<'_, Echo> {
+                self.tests().map(|tests| tests.echoes.iter()).unwrap_or_default()
+            }
+
+            /// Returns the configured storages, or none if they are unknown.
+            fn known_storages(&self) -> &[StorageConfig] {
+                self.storage().and_then(|all| all.configured.as_deref()).unwrap_or_default()
+            }
+
+            /// Returns the interfaces, or none if they are unknown.
+            fn known_links(&self) -> &[Link] {
+                self.links().map_or(&[], Vec::as_slice)
+            }
         }
 
         impl NodeReport {

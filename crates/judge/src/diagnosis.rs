@@ -104,12 +104,12 @@ impl Diagnosis {
         let mut found = rule::findings(scene);
         let review = Review::new(scene);
         found.retain(|finding| !finding.is_settling);
-        let nodes: Vec<FreshNode<'_>> = scene.nodes().collect();
+        let nodes = &scene.world().nodes;
         let conf = scene.world().nodelist();
 
         let mut not_checked = NEVER_CHECKED.map(str::to_owned).to_vec();
         not_checked.extend(background.not_checked);
-        not_checked.extend(describe_partly_read_sources(&nodes));
+        not_checked.extend(describe_partly_read_sources(nodes));
         not_checked.extend(NewerVersion::find(scene).map(|newer| newer.not_checked()));
         not_checked.extend(review.not_checked);
 
@@ -121,7 +121,7 @@ impl Diagnosis {
             let points = if background.is_local && conf.nodes.len() > 1 {
                 Err("only this node was read".to_owned())
             } else {
-                single_points_of_failure(scene, &nodes, &mut not_checked)
+                single_points_of_failure(scene, nodes, &mut not_checked)
             };
             match points {
                 Ok(groups) => {
@@ -137,7 +137,7 @@ impl Diagnosis {
         let read = Vec::from_iter(nodes.iter().map(|node| node.name().clone()));
         let mut asked = BTreeSet::from_iter(read.iter().cloned());
         asked.extend(background.unread.into_iter().map(|node| node.name));
-        let mut others = cluster_members(&nodes, conf);
+        let mut others = cluster_members(nodes, conf);
         others.retain(|name| !asked.contains(name));
         if !background.is_local {
             entries.extend(others.iter().map(missing_capture_entry));

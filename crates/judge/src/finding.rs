@@ -133,18 +133,6 @@ impl Finding {
         self
     }
 
-    #[must_use]
-    pub fn remedy_in_steps(mut self, steps: impl Into<Vec<String>>) -> Self {
-        self.remedy = steps.into();
-        self
-    }
-
-    #[must_use]
-    pub fn undo(mut self, how: impl Into<String>) -> Self {
-        self.undo = how.into();
-        self
-    }
-
     /// Sets the affected nodes, where [`Self::implied_nodes`] would be wrong.
     #[must_use]
     pub fn affects<'a>(mut self, nodes: impl IntoIterator<Item = &'a NodeName>) -> Self {

@@ -216,7 +216,7 @@ impl NameIndex {
         }
         for (name, node) in &topology.graph.nodes {
             for need in node.needs.iter() {
-                index.add_need(need, &Element::Need(name.clone(), need.purpose.clone()));
+                index.add_need(need, &need.on(name));
             }
         }
         index
@@ -354,7 +354,7 @@ impl NameIndex {
     }
 
     fn add_ports(&mut self, node: &Node) {
-        for link in node.seen.links().into_iter().flatten() {
+        for link in node.seen.known_links() {
             if is_guest_interface(link.name.as_str()) {
                 continue;
             }
@@ -367,11 +367,7 @@ impl NameIndex {
     }
 
     fn add_storages(&mut self, node: &Node) {
-        let storages = node
-            .seen
-            .storage()
-            .and_then(|storage| storage.configured.as_ref());
-        for storage in storages.into_iter().flatten() {
+        for storage in node.seen.known_storages() {
             let id = &storage.id;
             let need = Element::Need(node.name.clone(), Purpose::Storage(id.clone()));
             let item = self.get_or_add(Kind::Storage, id, Element::Storage(id.clone()));
@@ -380,11 +376,7 @@ impl NameIndex {
     }
 
     fn add_guests(&mut self, node: &Node) {
-        let Some(guests) = node.seen.guests() else {
-            return;
-        };
-
-        for reported in &guests.here {
+        for reported in node.seen.known_guests() {
             let guest = Guest::new(&node.name, reported);
             let item = self.get_or_add(Kind::Guest, &guest.id, Element::Guest(guest.id));
             item.label = format!("{guest} on {}", node.name);

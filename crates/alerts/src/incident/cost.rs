@@ -13,7 +13,7 @@ use facts::guests::Guest;
 use facts::ha::Armed;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::report::{Fact, Facts as _, Family};
+use facts::report::{Facts as _, Family};
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
 use health::world::membership::{agreed_membership, id_of};
@@ -367,14 +367,9 @@ impl Absence {
 
 /// Returns an ongoing downtime for each guest that runs on the node, by id and with its name.
 fn begin_downtimes(node: &FreshNode<'_>) -> BTreeMap<u32, (String, Downtime)> {
-    let Some(guests) = node.guests() else {
-        return BTreeMap::new();
-    };
-
     let mut downtimes = BTreeMap::new();
-    let running = guests
-        .here
-        .iter()
+    let running = node
+        .known_guests()
         .filter(|guest| guest.running == Some(true));
     for guest in running.take(MAX_GUESTS) {
         let name = state::Guest::new(node.name(), guest).to_string();
@@ -387,8 +382,7 @@ fn begin_downtimes(node: &FreshNode<'_>) -> BTreeMap<u32, (String, Downtime)> {
 fn guests_read_after(node: &Node, mono_ms: u64) -> &[Guest] {
     if let Some(held) = node.held(Family::Guests)
         && held.read_at_ms > mono_ms.cast_signed()
-        && let Fact::Guests(reading) = &*held.fact
-        && let Some(guests) = reading.known()
+        && let Some(guests) = node.seen.guests()
     {
         return &guests.here;
     }

@@ -234,6 +234,16 @@ impl Stack {
         self.vlans.last().copied()
     }
 
+    /// Returns the names of all its interfaces, the ports last.
+    pub fn interfaces(&self) -> impl Iterator<Item = &IfaceName> {
+        let ports = self.ports.iter().map(|port| &port.name);
+        self.through.iter().chain(ports)
+    }
+
+    pub fn failover(&self) -> Option<Failover> {
+        Some(self.bond()?.failover)
+    }
+
     pub fn has_port(&self, name: &IfaceName) -> bool {
         self.ports.iter().any(|port| port.name == *name)
     }

@@ -118,7 +118,7 @@ impl Cluster {
             connection: ConnectionState::Connected,
             heard_at_ms: Some(now.mono_ms),
             facts: Arc::new(facts),
-            ..NodeFacts::never_heard()
+            ..NodeFacts::default()
         };
 
         let mut cluster = Self::default();
@@ -204,9 +204,7 @@ impl Cluster {
     pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
         let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
         let (_, conf) = witness::nodelist(&nodes)?;
-        let mut entries = conf.nodes.iter();
-        let found = entries.find(|entry| entry.node_id == Some(id.get()))?;
-        NodeName::new(found.name.clone()?).ok()
+        crate::world::membership::name_of(conf, id.get())
     }
 }
 
@@ -261,10 +259,6 @@ impl<'a> FreshNode<'a> {
         &self.node.name
     }
 
-    pub fn link(&self, name: &IfaceName) -> Option<&Link> {
-        self.links()?.iter().find(|link| link.name == *name)
-    }
-
     pub fn is_booting(&self) -> bool {
         self.power()
             .is_some_and(|power| power.state == PowerState::Booting)
@@ -311,8 +305,7 @@ impl<'a> FreshNode<'a> {
 
     /// Whether the node reports that it could not read this kind of fact.
     pub fn has_failed(&self, family: Family) -> bool {
-        self.fact(family)
-            .is_some_and(|fact| fact.read_state().failed.is_some())
+        self.read_error(family).is_some()
     }
 }
 

@@ -87,17 +87,6 @@ impl NodeFacts {
             facts: Arc::new(Family::ALL.iter().map(held).collect()),
         }
     }
-
-    /// Creates the empty facts of a node that has not reported yet.
-    pub fn never_heard() -> Self {
-        Self {
-            connection: ConnectionState::NeverHeard,
-            heard_at_ms: None,
-            boot_id: String::new(),
-            skew_ms: None,
-            facts: Arc::default(),
-        }
-    }
 }
 
 /// How long a node can go without a message before all its facts count as stale. Agents send one
@@ -116,7 +105,7 @@ impl Node {
     pub(super) fn new(name: NodeName) -> Self {
         Self {
             name,
-            seen: NodeFacts::never_heard(),
+            seen: NodeFacts::default(),
             past: Arc::default(),
         }
     }

@@ -115,6 +115,5 @@ impl NodePast {
 
 /// Returns the echo tests whose target is a server or a gateway, not another node.
 fn server_echoes(facts: &NodeFacts) -> impl Iterator<Item = &Echo> {
-    let echoes = facts.tests().into_iter().flat_map(|tests| &tests.echoes);
-    echoes.filter(|echo| echo.peer.is_none())
+    facts.known_echoes().filter(|echo| echo.peer.is_none())
 }

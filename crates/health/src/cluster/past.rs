@@ -555,7 +555,7 @@ impl NodePast {
         if has_new_fact(Family::Links, before, seen)
             && let Some(links) = seen.links()
         {
-            let was = before.links().map_or(&[][..], Vec::as_slice);
+            let was = before.known_links();
             self.learn_links(was, links, now);
         }
         if has_new_fact(Family::Bridges, before, seen)

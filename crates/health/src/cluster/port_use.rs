@@ -25,7 +25,7 @@ impl NodePast {
             if routed.contains(name) {
                 port.routed_ms = Some(now.mono_ms);
             } else if port.routed_ms.is_some_and(is_old) && port.got_carrier_ms.is_none_or(is_old) {
-                let mut links = facts.links().into_iter().flatten();
+                let mut links = facts.known_links().iter();
                 // A daemon that still sends its hellos there, and gets no answer, has not given it up.
                 if port.unanswered_s.is_none()
                     && links.any(|link| link.name == *name && link.carrier == Some(true))

@@ -280,7 +280,7 @@ impl ClusterFixture {
     /// facts.
     fn mark_seen(&mut self, name: &NodeName) {
         let before = self.cluster.nodes.get(name);
-        let mut seen = before.map_or_else(NodeFacts::never_heard, |node| node.seen.clone());
+        let mut seen = before.map_or_else(NodeFacts::default, |node| node.seen.clone());
         seen.connection = self.connection[name];
         if seen.connection == ConnectionState::Connected {
             seen.heard_at_ms = Some(self.now.mono_ms);

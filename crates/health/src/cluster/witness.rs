@@ -15,6 +15,7 @@ use std::cmp::Reverse;
 
 use super::{Cluster, FreshNode, Node};
 use crate::cluster::ConnectionState;
+use crate::world::membership::{is_quorate, lacks_quorum};
 use facts::ceph::{Ceph, DaemonKind};
 use facts::corosync_conf::CorosyncConf;
 use facts::ha::Ha;
@@ -34,16 +35,13 @@ pub fn is_fault(reporting: usize, denying: usize) -> bool {
 /// A claim of quorum that no second node shares does not count if one of the claimed members
 /// reports that it has no quorum.
 pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
-    let claiming: Vec<&FreshNode<'a>> = nodes
-        .iter()
-        .filter(|node| reported_quorum(node) == Some(true))
-        .collect();
+    let claiming: Vec<&FreshNode<'a>> = nodes.iter().filter(|node| is_quorate(node)).collect();
 
     if let [alone] = claiming.as_slice() {
         let members = member_ids(alone).unwrap_or_default();
         let is_denied = nodes
             .iter()
-            .filter(|node| reported_quorum(node) == Some(false))
+            .filter(|node| lacks_quorum(node))
             .filter_map(|node| node.corosync()?.node_id)
             .any(|id| members.contains(&id));
         if is_denied {
@@ -51,10 +49,6 @@ pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
         }
     }
     claiming
-}
-
-fn reported_quorum(node: &FreshNode<'_>) -> Option<bool> {
-    node.corosync()?.quorate
 }
 
 /// Returns the nodes with the newest readings of the part of Ceph's state that `has_part` selects.
@@ -233,12 +227,8 @@ pub fn local_conf<'a>(node: &'a FreshNode<'_>) -> Option<&'a CorosyncConf> {
 
 /// Returns the corosync.conf of the node's last report, however old, unless the node is revoked.
 fn last_reported_conf(node: &Node) -> Option<&CorosyncConf> {
-    match &*node.held(Family::CorosyncConf)?.fact {
-        Fact::CorosyncConf(files) if node.seen.connection != ConnectionState::Revoked => {
-            files.known()?.local.as_ref()
-        }
-        _ => None,
-    }
+    let conf = node.seen.corosync_conf()?.local.as_ref()?;
+    (node.seen.connection != ConnectionState::Revoked).then_some(conf)
 }
 
 /// Counts the enrolled nodes that a nodelist lacks, and its entries that are not enrolled.
@@ -324,9 +314,7 @@ impl Topic {
             Self::Membership | Self::CephDaemons | Self::CephHealth => nodes.iter().collect(),
         };
         witnesses.retain(|node| {
-            let fact = node.fact(self.family());
-            matches!(self, Self::Membership | Self::Nodelist)
-                || fact.is_some_and(|fact| fact.read_state().problems.is_empty())
+            matches!(self, Self::Membership | Self::Nodelist) || node.is_fully_read(self.family())
         });
         match self {
             Self::Membership => {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::name::NodeName;
-use facts::report::{Fact, Facts as _, Family};
+use facts::report::{Facts as _, Family};
 
 use crate::cluster::Node;
 use crate::element::Element;
@@ -108,25 +108,13 @@ fn competing_guest(world: &World<'_>, macs: &BTreeSet<HardwareAddress>) -> Optio
     (guests.next().is_none() && macs.len() > 1).then_some(*guest)
 }
 
-/// Returns the node's last known interfaces. The conflict can have silenced its agent.
-fn last_known_links(node: &Node) -> &[Link] {
-    match node.held(Family::Links).map(|held| &*held.fact) {
-        Some(Fact::Links(links)) => links.known().map_or(&[], Vec::as_slice),
-        _ => &[],
-    }
-}
-
+/// This reads the last report, because the conflict can have silenced the node's agent.
 fn link_with_address(node: &Node, address: IpAddr) -> Option<&Link> {
-    last_known_links(node).iter().find(|link| {
-        link.addresses
-            .iter()
-            .flatten()
-            .any(|own| own.address == address)
-    })
+    let mut links = node.seen.known_links().iter();
+    links.find(|link| link.has_address(address))
 }
 
 fn has_mac(node: &Node, mac: &HardwareAddress) -> bool {
-    last_known_links(node)
-        .iter()
-        .any(|link| link.mac.as_ref() == Some(mac))
+    let mut links = node.seen.known_links().iter();
+    links.any(|link| link.mac.as_ref() == Some(mac))
 }

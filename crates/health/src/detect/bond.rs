@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::bond::{BondPort, Churn, Duplex, is_passing};
 use facts::name::IfaceName;
 use facts::network::signal::{Signal, lacp_states};
-use facts::report::Family;
+use facts::report::{Facts as _, Family};
 
 use super::port::{flaps, knows_duplex, link_fault};
 use crate::cluster::FreshNode;
@@ -96,9 +96,7 @@ fn lacking_ports(
 
     let mut fault = Fault::of_link(node.name(), &bond.name, kind, bond.family);
     if rests_on_file {
-        fault
-            .witnesses
-            .push((node.name().clone(), Family::Interfaces));
+        fault = fault.seen_by([node.name()], Family::Interfaces);
     }
     Some(fault)
 }

@@ -13,7 +13,6 @@ use crate::cluster::{FreshNode, RememberedValue};
 use crate::delay::Delay;
 use crate::element::Element;
 use crate::fault::{Fault, Kind, LinkFault, PortOutage};
-use crate::purpose::Purpose;
 use crate::topology::{FarEnd, Graph, GraphNode, PathState, is_between_nodes};
 use crate::world::membership::reforming_ms;
 use crate::world::{Bond, World, linux_bond_of};
@@ -128,10 +127,8 @@ fn delay(world: &World<'_>, port: &DownPort<'_>, has_other_end: bool) -> Delay {
         return slow.after_timer(reforming_ms(&world.nodes));
     }
 
-    let mut lost = world
-        .needs_lost_with(port.node.name(), &port.link.name)
-        .into_iter();
-    let carries_corosync = lost.any(|need| matches!(need.purpose, Purpose::Corosync(_)));
+    let lost = world.needs_lost_with(port.node.name(), &port.link.name);
+    let carries_corosync = lost.iter().any(|need| need.is_corosync());
     let has_lost_link = port.was_seen_losing_link();
     match port.peer {
         // If the other end reports too, its node has not lost power.
@@ -178,9 +175,7 @@ fn down_ports<'a>(world: &'a World<'_>, node: &'a FreshNode<'a>) -> Vec<DownPort
         let is_in_mesh =
             (was_routed(node, name) || bypassed.is_some()) && link.admin_up != Some(false);
         let is_direct_cable = peer != Peer::NotANode && carries_a_need(traced, name);
-        let is_in_bond = node
-            .links()
-            .is_some_and(|links| linux_bond_of(links, link).is_some())
+        let is_in_bond = linux_bond_of(node.known_links(), link).is_some()
             || Bond::with_port(node, name).is_some();
         if is_in_mesh || is_direct_cable || (world.needs_link(node.name(), name) && !is_in_bond) {
             ports.push(DownPort {

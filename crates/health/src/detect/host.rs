@@ -179,9 +179,8 @@ fn symptoms(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Symptom> {
 
 /// Whether a storage on the node's own disks is inactive.
 fn lacks_local_storage(node: &FreshNode<'_>) -> Option<bool> {
-    let storage = node.storage()?;
-    let inactive = storage.inactive.as_ref()?;
-    let mut configured = storage.configured.iter().flatten();
+    let inactive = node.storage()?.inactive.as_ref()?;
+    let mut configured = node.known_storages().iter();
     Some(configured.any(|config| inactive.contains(&config.id) && config.is_shared() != Some(true)))
 }
 

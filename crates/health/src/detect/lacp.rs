@@ -8,7 +8,6 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode, Node};
 use crate::delay::Delay;
-use crate::element::Element;
 use crate::fault::{Fault, Kind, LacpWait, NetworkFault};
 use crate::purpose::Purpose;
 use crate::world::World;
@@ -98,5 +97,5 @@ fn left_lacp(
 ) -> Fault {
     let mode = mode.clone();
     let kind = Kind::Network(NetworkFault::LeftLacp { mode, link });
-    Fault::new(Element::Iface(node.clone(), bond.clone()), kind).seen_by([node], Family::Bonds)
+    Fault::on_iface(node, bond, kind, Family::Bonds)
 }

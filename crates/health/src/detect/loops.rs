@@ -99,7 +99,7 @@ fn returned_frames(node: &FreshNode<'_>) -> Vec<(IfaceName, String)> {
 }
 
 fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<LoopFault> {
-    let floods = port::floods(world.cluster, world.now);
+    let floods = port::floods(world);
     let frames_per_s = *floods.values().min()?;
     let mut fault = new_fault(LoopSign::Flood { frames_per_s }, Ports::new());
     for (node, port) in floods.into_keys() {
@@ -109,11 +109,8 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
     for (name, ports) in &fault.ports {
         let tests = world.cluster.last_facts(name).tests();
         for (guest, port) in tests.into_iter().flat_map(|tests| &tests.returned_guests) {
-            let mut stacks = world
-                .needs_bridged_with(name, ports)
-                .into_iter()
-                .flat_map(Need::stacks);
-            if stacks.any(|stack| stack.uses(port)) {
+            let needs = world.needs_bridged_with(name, ports);
+            if needs.iter().any(|need| need.uses(port)) {
                 fault
                     .returned_guests
                     .push((name.clone(), *guest, port.clone()));
@@ -147,18 +144,11 @@ fn lossy_nodes<'f>(
 ) -> BTreeSet<&'f NodeName> {
     let is_flood = matches!(looped.sign, LoopSign::Flood { .. });
     let is_looped = |name: &NodeName, purpose: &Purpose| {
-        let needs = looped
-            .ports
-            .get(name)
-            .map(|ports| world.needs_bridged_with(name, ports));
+        let needs = looped_needs(world, looped, name);
         let is_running = world
             .node(name)
             .is_some_and(|node| node.node.going_down().is_none());
-        is_running
-            && needs
-                .into_iter()
-                .flatten()
-                .any(|need| need.purpose == *purpose)
+        is_running && needs.iter().any(|need| need.purpose == *purpose)
     };
 
     let mut nodes = BTreeSet::new();
@@ -199,16 +189,11 @@ fn lossy_nodes<'f>(
 /// Returns the nodes whose agents the flood has silenced. Each must have reported the flood itself, or
 /// still answer some tests. Otherwise it may have died, and the flood is the frames for it.
 fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
-    let has_collector = |name: &NodeName, ports| {
-        world
-            .needs_bridged_with(name, ports)
-            .iter()
-            .any(|need| need.purpose == Purpose::Collector)
+    let has_collector = |name: &NodeName| {
+        let needs = looped_needs(world, flood, name);
+        needs.iter().any(|need| need.purpose == Purpose::Collector)
     };
-    let floods_the_way = flood
-        .ports
-        .iter()
-        .all(|(name, ports)| has_collector(name, ports));
+    let floods_the_way = flood.ports.keys().all(has_collector);
 
     let mut cut_off = BTreeSet::new();
     for (name, node) in &world.cluster.nodes {
@@ -218,7 +203,7 @@ fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
         }
 
         let is_flooded = match flood.ports.get(name) {
-            Some(ports) => has_collector(name, ports),
+            Some(_) => has_collector(name),
             None => {
                 floods_the_way
                     && flood
@@ -237,10 +222,8 @@ fn agents_cut_off(world: &World<'_>, flood: &LoopFault) -> BTreeSet<NodeName> {
 /// Whether the echo tests of `witness` with `peer` lose some packets, but not all. A loop can block one
 /// network completely while the others work.
 fn has_partial_loss(world: &World<'_>, witness: &NodeName, peer: &NodeName) -> bool {
-    let tests = world.cluster.last_facts(witness).tests();
-
     let (mut loses, mut answers) = (false, false);
-    for echo in tests.into_iter().flat_map(|tests| &tests.echoes) {
+    for echo in world.cluster.last_facts(witness).known_echoes() {
         if echo.peer.as_ref() == Some(peer) {
             loses |= matches!(echo.delivery, Some(Delivery::Lost | Delivery::Lossy));
             answers |= echo.is_answered();
@@ -249,14 +232,14 @@ fn has_partial_loss(world: &World<'_>, witness: &NodeName, peer: &NodeName) -> b
     loses && answers
 }
 
+fn looped_needs<'w>(world: &'w World<'_>, fault: &LoopFault, name: &NodeName) -> Vec<&'w Need> {
+    let ports = fault.ports.get(name);
+    ports.map_or_else(Vec::new, |ports| world.needs_bridged_with(name, ports))
+}
+
 fn corosync_links(world: &World<'_>, fault: &LoopFault, name: &NodeName) -> BTreeSet<Element> {
     let mut links = BTreeSet::new();
-    for need in fault
-        .ports
-        .get(name)
-        .into_iter()
-        .flat_map(|ports| world.needs_bridged_with(name, ports))
-    {
+    for need in looped_needs(world, fault, name) {
         if let Purpose::Corosync(link) = need.purpose {
             links.insert(Element::Network(link));
         }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::hardware_address::HardwareAddress;
-use facts::link::{Address, Link};
+use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::{Facts as _, Family};
 use ipnet::IpNet;
@@ -100,8 +100,7 @@ fn host_endpoints<'n>(world: &'n World<'_>, node: &'n Node) -> Vec<Endpoint<'n>>
         }
 
         for stack in need.stacks().filter(|stack| !stack.ports.is_empty()) {
-            let mut links = node.seen.links().into_iter().flatten();
-            if let Some(link) = links.find(|link| Some(&link.name) == stack.top())
+            if let Some(link) = stack.top().and_then(|top| node.seen.link(top))
                 && let Some(mac) = active_mac(link)
                 && endpoints.iter().all(|known| known.link.name != link.name)
             {
@@ -124,7 +123,7 @@ fn local_interfaces_with_same_mac(world: &World<'_>, own: &Endpoint<'_>) -> Vec<
         return rivals;
     };
 
-    for link in node.links().into_iter().flatten() {
+    for link in node.known_links() {
         if active_mac(link) == Some(own.mac)
             && are_distinct_hosts_in_subnet(own.link, link)
             && let Some(stack) = world.graph.interface_stack(node, &link.name)
@@ -149,7 +148,7 @@ fn guests_with_same_mac(
     }
 
     for host in &world.nodes {
-        for guest in host.guests().into_iter().flat_map(|guests| &guests.here) {
+        for guest in host.known_guests() {
             if guest.running == Some(true)
                 && has_rival_card(world, host.name(), guest, own, endpoints)
             {
@@ -169,9 +168,8 @@ fn has_rival_card(
     own: &Endpoint<'_>,
     endpoints: &[Endpoint<'_>],
 ) -> bool {
-    for card in guest.config.iter().flat_map(|config| &config.nets) {
-        if !card.is_unplugged
-            && card.hardware_address.as_ref() == Some(own.mac)
+    for card in guest.plugged_cards() {
+        if card.hardware_address.as_ref() == Some(own.mac)
             && let Some(network) = network_of(card)
             && let Some(need) = world.graph.need(host, &network)
             && need
@@ -209,18 +207,20 @@ fn active_mac(link: &Link) -> Option<&HardwareAddress> {
 /// Whether two interfaces are different hosts of one subnet. An anycast gateway has the same hardware
 /// address and the same IP address on every node, on purpose.
 fn are_distinct_hosts_in_subnet(link: &Link, other: &Link) -> bool {
-    let is_anycast = global_addresses(link)
-        .any(|own| global_addresses(other).any(|theirs| theirs.address == own.address));
+    let is_anycast = link.global_addresses().any(|own| {
+        other
+            .global_addresses()
+            .any(|theirs| theirs.address == own.address)
+    });
     !is_anycast && share_a_subnet(link, other)
 }
 
 fn share_a_subnet(link: &Link, other: &Link) -> bool {
-    global_addresses(link)
+    link.global_addresses()
         .filter_map(|own| IpNet::new(own.address, own.prefix_len?).ok())
-        .any(|subnet| global_addresses(other).any(|theirs| subnet.contains(&theirs.address)))
-}
-
-fn global_addresses(link: &Link) -> impl Iterator<Item = &Address> {
-    let all = link.addresses.iter().flatten();
-    all.filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))
+        .any(|subnet| {
+            other
+                .global_addresses()
+                .any(|theirs| subnet.contains(&theirs.address))
+        })
 }

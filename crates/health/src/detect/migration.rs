@@ -60,10 +60,6 @@ fn rejected_moves(node: &FreshNode<'_>) -> Option<Fault> {
 
 /// Returns the guests that HA wants to move away from the node.
 fn moving_guests(node: &FreshNode<'_>, ha: &Ha) -> Vec<Guest> {
-    let Some(guests) = node.guests() else {
-        return Vec::new();
-    };
-
     let mut moving = Vec::new();
     for (id, service) in ha.services() {
         let is_moving = matches!(
@@ -72,7 +68,7 @@ fn moving_guests(node: &FreshNode<'_>, ha: &Ha) -> Vec<Guest> {
         );
         if is_moving
             && service.node.as_ref() == Some(node.name())
-            && let Some(guest) = guests.here.iter().find(|guest| guest.service_id() == *id)
+            && let Some(guest) = node.known_guests().find(|guest| guest.service_id() == *id)
         {
             moving.push(Guest::new(node.name(), guest));
         }

@@ -85,7 +85,7 @@ fn reading(node: &NodeName, name: &IfaceName, bytes: u32) -> InterfaceMtu {
 fn check_stacks(node: &FreshNode<'_>, places: &mut Places) {
     // Each interface is named once: a bond with all its ports, or under all its VLANs.
     let (mut uppers, mut lowers) = (BTreeSet::new(), BTreeSet::new());
-    for link in node.links().into_iter().flatten() {
+    for link in node.known_links() {
         for (upper, lower) in stacked_pairs(node, link) {
             if let (Some(wanted), Some(bytes)) = (upper.mtu_bytes, lower.mtu_bytes)
                 && bytes < wanted
@@ -307,8 +307,7 @@ fn first_hop(path: &Path) -> Option<IpAddr> {
 }
 
 fn last_known_mtu(world: &World<'_>, node: &NodeName, name: &IfaceName) -> Option<u32> {
-    let links = world.cluster.nodes.get(node)?.seen.links()?;
-    links.iter().find(|link| link.name == *name)?.mtu_bytes
+    world.cluster.last_facts(node).link(name)?.mtu_bytes
 }
 
 impl<'a> Members<'a> {

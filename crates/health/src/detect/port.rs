@@ -46,7 +46,7 @@ fn detect_on(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
     }
 
     // A bond can have other bonds or VLANs as its ports.
-    let links = node.links().map_or(&[][..], Vec::as_slice);
+    let links = node.known_links();
     for link in links
         .iter()
         .filter(|link| is_port(link) || linux_bond_of(links, link).is_some())

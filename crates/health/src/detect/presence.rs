@@ -112,9 +112,7 @@ fn agent_card_without_corosync(world: &World<'_>, name: &NodeName) -> Option<Ifa
     let agent = node.need(&Purpose::Collector)?.only_stack()?;
 
     for need in &node.needs {
-        if matches!(need.purpose, Purpose::Corosync(_))
-            && need.stacks().any(|stack| stack.shares_a_port_with(agent))
-        {
+        if need.is_corosync() && need.stacks().any(|stack| stack.shares_a_port_with(agent)) {
             return None;
         }
     }

@@ -248,7 +248,7 @@ fn is_network_returning(world: &World<'_>, reporters: &[&NodeName]) -> bool {
     world.cluster.nodes.values().all(|node| {
         let is_just_back = node.past.last_return.is_some_and(|back| {
             back.silent_for_ms >= ALERTED_SILENCE_MS
-                && world.now.mono_ms < back.at_ms.saturating_add(NETWORK_RETURNS_MS)
+                && world.now.is_within(Some(back.at_ms), NETWORK_RETURNS_MS)
                 && !(back.has_had_quorum && reporters.contains(&&node.name))
         });
         is_just_back || node.seen.connection != ConnectionState::Connected

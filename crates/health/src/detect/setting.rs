@@ -49,7 +49,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     let mut by_switch: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for conflict in contradictions(world.cluster, world.now, world.site) {
+    for conflict in contradictions(world) {
         by_switch
             .entry(conflict.switch.clone())
             .or_default()
@@ -90,7 +90,8 @@ fn missing_parts(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Fault> {
         for name in
             configured::missing_interfaces(node, |interface| kind_of(interface) == Some(kind))
         {
-            let fault = on_interface(node, &name, SettingFault::Missing(kind), Family::Links);
+            let missing = Kind::Setting(SettingFault::Missing(kind));
+            let fault = Fault::on_iface(node.name(), &name, missing, Family::Links);
             let mut fault = fault.seen_by([node.name()], Family::Interfaces);
             if kind != InterfaceKind::Other {
                 fault = fault.seen_by([node.name()], Family::Guests);
@@ -103,7 +104,8 @@ fn missing_parts(world: &World<'_>, node: &FreshNode<'_>) -> Vec<Fault> {
         if let Some(name) = &bridge.name
             && let Some(ports) = lacked_ports(world, node, bridge)
         {
-            let fault = on_interface(node, name, SettingFault::LacksPorts(ports), Family::Bridges)
+            let kind = Kind::Setting(SettingFault::LacksPorts(ports));
+            let fault = Fault::on_iface(node.name(), name, kind, Family::Bridges)
                 .seen_by([node.name()], Family::Links)
                 .seen_by([node.name()], Family::Interfaces);
             faults.push(fault);
@@ -167,36 +169,18 @@ fn diverted_routes(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fau
         None => Family::Links,
     };
     for (name, (links, peers)) in by_interface {
-        faults.push(on_interface(
-            node,
-            name,
-            SettingFault::Diverted { links, peers },
-            family,
-        ));
+        let kind = Kind::Setting(SettingFault::Diverted { links, peers });
+        faults.push(Fault::on_iface(node.name(), name, kind, family));
     }
 }
 
 fn stopped_tests(node: &FreshNode<'_>) -> Option<Fault> {
     let frames = node.tests()?.frames.as_ref()?;
     if let Some(port) = &frames.shut_port {
-        return Some(on_interface(
-            node,
-            port,
-            SettingFault::ShutByTest,
-            Family::Tests,
-        ));
+        let kind = Kind::Setting(SettingFault::ShutByTest);
+        return Some(Fault::on_iface(node.name(), port, kind, Family::Tests));
     }
 
     let kind = Kind::Setting(SettingFault::TestsStopped(frames.stopped.clone()?));
     Some(Fault::on_node(node.name(), kind, Family::Tests))
-}
-
-fn on_interface(
-    node: &FreshNode<'_>,
-    name: &IfaceName,
-    kind: SettingFault,
-    seen_in: Family,
-) -> Fault {
-    let at = Element::Iface(node.name().clone(), name.clone());
-    Fault::new(at, Kind::Setting(kind)).seen_by([node.name()], seen_in)
 }

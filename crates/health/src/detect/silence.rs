@@ -210,7 +210,7 @@ fn contacts<'a>(world: &World<'a>, need: &Need, id: u32) -> Vec<(&'a NodeName, F
 
         // An echo test is lost only if TCP gets no answer either, so a dead agent does not explain
         // that. Any other result proves nothing, because it can be older than the fault.
-        let mut echoes = peer.tests().into_iter().flat_map(|tests| &tests.echoes);
+        let mut echoes = peer.known_echoes();
         match echoes.find(|echo| Some(echo.destination) == need.address) {
             Some(echo) if echo.delivery == Some(Delivery::Lost) => {
                 contacts.push((peer.name(), Family::Tests, false))

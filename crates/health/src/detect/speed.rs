@@ -32,13 +32,7 @@ pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
             .is_some_and(|node| node.links().is_some());
         unknown_nodes += usize::from(node.seen.links().is_none());
 
-        for link in node
-            .seen
-            .links()
-            .into_iter()
-            .flatten()
-            .filter(|link| is_nic(link))
-        {
+        for link in node.seen.known_links().iter().filter(|link| is_nic(link)) {
             let past = node.past.ports.get(&link.name);
             let best = link
                 .speed_mbps
@@ -81,11 +75,9 @@ pub(super) fn compare_nodes(world: &World<'_>, faults: &mut Vec<Fault>) {
                 && (is_outvoted || is_fallback)
                 && let Some(kind) = LinkFault::slow(port.best_mbps, usual_mbps, Than::OtherNodes)
             {
-                let mut fault = Fault::of_link(port.node, name, kind, Family::Links);
-                for other in ports.iter().filter(|other| other.node != port.node) {
-                    fault.witnesses.push((other.node.clone(), Family::Links));
-                }
-                faults.push(fault);
+                let fault = Fault::of_link(port.node, name, kind, Family::Links);
+                let others = ports.iter().filter(|other| other.node != port.node);
+                faults.push(fault.seen_by(others.map(|other| other.node), Family::Links));
             }
         }
     }

@@ -26,8 +26,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         }
 
         for id in ids {
-            let traced = world.graph.nodes.get(node.name());
-            let need = traced.and_then(|traced| traced.storage(id));
+            let need = world.graph.storage(node.name(), id);
             let neighbour = need.and_then(|need| failed_neighbour(node, need));
 
             let fault = by_storage.entry(id).or_default();

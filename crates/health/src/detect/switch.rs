@@ -36,11 +36,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             flapping.extend(fault.at.interface());
         }
     }
-    if flapping.is_empty()
-        && world
-            .plugged_ports()
-            .all(|port| port.signal == PortSignal::Up)
-    {
+    // One port never speaks against its switch.
+    let ports = world.plugged_ports();
+    if flapping.is_empty() && ports.filter(|port| port.signal != PortSignal::Up).count() < 2 {
         return;
     }
 

@@ -96,17 +96,19 @@ impl Fault {
         Self::new(Element::Node(node.clone()), kind).seen_by([node], seen_in)
     }
 
+    /// Creates a fault of an interface, which its node has read.
+    pub(crate) fn on_iface(node: &NodeName, name: &IfaceName, kind: Kind, seen_in: Family) -> Self {
+        Self::new(Element::Iface(node.clone(), name.clone()), kind).seen_by([node], seen_in)
+    }
+
     pub(crate) fn of_link(
         node: &NodeName,
         interface: &IfaceName,
         kind: LinkFault,
         seen_in: Family,
     ) -> Self {
-        let at = Element::Iface(node.clone(), interface.clone());
         let value = kind.remembered_value(interface);
-        Self::new(at, Kind::Link(kind))
-            .seen_by([node], seen_in)
-            .recalling(node, value)
+        Self::on_iface(node, interface, Kind::Link(kind), seen_in).recalling(node, value)
     }
 
     #[must_use]

@@ -17,12 +17,7 @@ impl Health<'_> {
     pub fn guest(&self, id: u32) -> Option<Guest> {
         let reporting = self.world.nodes.iter().map(|node| node.node);
         for node in reporting.chain(self.world.enrolled()) {
-            let mut here = node
-                .seen
-                .guests()
-                .into_iter()
-                .flat_map(|guests| &guests.here);
-            if let Some(guest) = here.find(|guest| guest.id == id) {
+            if let Some(guest) = node.seen.known_guests().find(|guest| guest.id == id) {
                 return Some(Guest::new(&node.name, guest));
             }
         }
@@ -55,12 +50,11 @@ impl Health<'_> {
             Element::Need(name, purpose) => {
                 self.guests_with_need(name, |need| need.purpose == *purpose)
             }
-            Element::Iface(name, interface) => self.guests_with_need(name, |need| {
-                need.stacks().any(|stack| stack.uses(interface))
-            }),
+            Element::Iface(name, interface) => {
+                self.guests_with_need(name, |need| need.uses(interface))
+            }
             Element::Vlan(name, interface, vlan) => {
-                let needs = self.needs_in_vlan(name, interface, *vlan);
-                self.guests_with_need(name, |need| needs.contains(&need))
+                self.guests_with_need(name, |need| need.uses_vlan(interface, *vlan))
             }
             Element::SiteVlan(id) => self
                 .all_guests_with_need(|need| need.stacks().any(|stack| stack.vlans.contains(id))),
@@ -94,13 +88,8 @@ impl Health<'_> {
 
     /// Returns the guests that run on a node, or that ran there when it last reported.
     pub(super) fn guests_of(&self, name: &NodeName) -> Vec<Guest> {
-        let Some(guests) = self.world.cluster.last_facts(name).guests() else {
-            return Vec::new();
-        };
-
+        let guests = self.world.cluster.last_facts(name).known_guests();
         guests
-            .here
-            .iter()
             .filter(|guest| guest.running != Some(false))
             .map(|guest| Guest::new(name, guest))
             .collect()
@@ -153,8 +142,7 @@ impl Health<'_> {
 
     /// Judges a guest by whether it runs on `node`, and by the networks and storages that it uses.
     fn guest_status_on_node(&self, node: &FreshNode<'_>, guest: &Guest) -> Status {
-        let mut here = node.guests().into_iter().flat_map(|guests| &guests.here);
-        let Some(report) = here.find(|report| report.id == guest.id) else {
+        let Some(report) = node.known_guests().find(|report| report.id == guest.id) else {
             return Status::unread(node, Family::Guests);
         };
 

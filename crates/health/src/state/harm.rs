@@ -39,10 +39,9 @@ impl Health<'_> {
             hurt.push(HurtGuest { harm, guest });
         }
 
-        let mut seen = BTreeSet::new();
-        hurt.sort();
-        hurt.retain(|hurt| seen.insert(hurt.guest.id));
-        hurt
+        let mut worst = Vec::new();
+        HurtGuest::add_to(&mut worst, &hurt);
+        worst
     }
 
     /// Returns those of `guests` that are stopped because their HA service is broken, or that may
@@ -89,10 +88,8 @@ impl Health<'_> {
     }
 
     fn reported_guest(&self, id: u32) -> Option<&facts::guests::Guest> {
-        let reports = self.world.nodes.iter().filter_map(|node| node.guests());
-        reports
-            .flat_map(|guests| &guests.here)
-            .find(|guest| guest.id == id)
+        let mut guests = self.world.nodes.iter().flat_map(|node| node.known_guests());
+        guests.find(|guest| guest.id == id)
     }
 
     /// Classifies what a guest suffers when it loses these storages and networks.

@@ -18,18 +18,15 @@ impl Health<'_> {
     /// link. A spare card without a cable is no element.
     pub fn interfaces_of(&self, name: &NodeName) -> BTreeSet<IfaceName> {
         let mut interfaces = BTreeSet::new();
-        let (Some(traced), Some(node)) = (
-            self.world.graph.nodes.get(name),
-            self.world.cluster.nodes.get(name),
-        ) else {
+        let Some(traced) = self.world.graph.nodes.get(name) else {
             return interfaces;
         };
 
         for stack in traced.needs.iter().flat_map(Need::stacks) {
-            interfaces.extend(stack.through.iter().cloned());
-            interfaces.extend(stack.ports.iter().map(|port| port.name.clone()));
+            interfaces.extend(stack.interfaces().cloned());
         }
-        for bond in node.seen.bonds().into_iter().flatten() {
+        let last = self.world.cluster.last_facts(name);
+        for bond in last.bonds().into_iter().flatten() {
             interfaces.insert(bond.name.clone());
             interfaces.extend(bond.slaves.iter().map(|port| port.name.clone()));
         }
@@ -76,15 +73,9 @@ impl Health<'_> {
             return Status::unread(node, Family::Links);
         }
 
-        let needs = self.needs_in_vlan(node.name(), name, vlan);
-        Status::worst(needs.into_iter().map(|need| self.need_status(node, need)))
-    }
-
-    /// Returns the node's needs whose traffic passes the interface `name` in this VLAN.
-    pub(super) fn needs_in_vlan(&self, node: &NodeName, name: &IfaceName, vlan: u16) -> Vec<&Need> {
-        self.needs_of(node)
-            .filter(|need| need.uses_vlan(name, vlan))
-            .collect()
+        let needs = self.needs_of(node.name());
+        let in_vlan = needs.filter(|need| need.uses_vlan(name, vlan));
+        Status::worst(in_vlan.map(|need| self.need_status(node, need)))
     }
 
     /// Judges the part of a path that lies inside the node.

@@ -111,7 +111,7 @@ impl Health<'_> {
             return false;
         };
 
-        let ports = need.stacks().flat_map(|stack| &stack.ports);
+        let ports = need.ports();
         ports.map(|port| port.state).max() == Some(PathState::Down)
     }
 

@@ -179,7 +179,7 @@ impl<'a> Health<'a> {
             elements.insert(Element::Iface(name.clone(), interface));
         }
         for need in self.needs_of(name) {
-            elements.insert(Element::Need(name.clone(), need.purpose.clone()));
+            elements.insert(need.on(name));
         }
         for guest in self.guests_of(name) {
             elements.insert(Element::Guest(guest.id));

@@ -206,22 +206,11 @@ impl Health<'_> {
 
     /// Judges a storage by the answers that the reporting nodes get from it.
     pub(super) fn storage_status(&self, id: &str) -> Status {
+        let graph = &self.world.graph;
         let mut answers = Vec::new();
         for node in &self.world.nodes {
-            match self
-                .world
-                .graph
-                .nodes
-                .get(node.name())
-                .and_then(|node| node.storage(id))
-            {
-                Some(need)
-                    if self
-                        .world
-                        .graph
-                        .tested
-                        .has_server_problem(node.name(), need) =>
-                {
+            match graph.storage(node.name(), id) {
+                Some(need) if graph.tested.has_server_problem(node.name(), need) => {
                     answers.push(self.need_status(node, need));
                 }
                 Some(need) => answers.extend(self.far_end_status(node, need)),

@@ -6,7 +6,7 @@ use std::fmt;
 use facts::bridge::{Bridge, Silence};
 use facts::name::{IfaceName, VlanId};
 use facts::network::endpoints;
-use facts::network_tests::{Delivery, Echo};
+use facts::network_tests::Delivery;
 use facts::proof::{Readings, Traffic};
 use facts::report::{Facts as _, Family};
 use jiff::{SignedDuration, Timestamp};
@@ -243,7 +243,7 @@ impl Health<'_> {
     /// neighbours that answer, or traffic.
     fn peer_network_proof(&self, node: &FreshNode<'_>, need: &Need) -> Proof {
         let mut is_unanswered = false;
-        for echo in echoes(node) {
+        for echo in node.known_echoes() {
             if echo.peer.is_none() || Some(echo.source) != need.address {
                 continue;
             }
@@ -297,7 +297,7 @@ impl Health<'_> {
         // The server's port is the same for all nodes, so a test with another node is enough.
         let addresses = node.link(stack.top()?)?.addresses.as_ref()?;
         let mut is_unanswered = false;
-        for echo in echoes(node) {
+        for echo in node.known_echoes() {
             if addresses.iter().all(|own| own.address != echo.source) {
                 continue;
             }
@@ -341,11 +341,7 @@ impl Health<'_> {
     /// Returns the traffic that the node's bridges have seen, by port and VLAN. It is computed on
     /// first use.
     fn traffic_of(&self, node: &FreshNode<'_>) -> Option<&NodeTraffic> {
-        let index = self
-            .world
-            .nodes
-            .iter()
-            .position(|own| own.name() == node.name())?;
+        let index = self.world.index_of(node.name())?;
         Some(self.traffic.get(index)?.get_or_init(|| {
             let traffic = Readings::of(node).traffic().into_iter();
             traffic
@@ -392,7 +388,10 @@ fn tunnel_proof(node: &FreshNode<'_>, stack: &Stack) -> Option<Proof> {
 
     let links = node.links()?;
     let mut proof = None;
-    for echo in echoes(node).filter(|echo| echo.overlay(links).is_some()) {
+    for echo in node
+        .known_echoes()
+        .filter(|echo| echo.overlay(links).is_some())
+    {
         if echo.bridge.as_ref() == stack.top() || stack.is_evpn {
             if echo.is_answered() {
                 return Some(Proof::Test);
@@ -414,10 +413,6 @@ fn server_proof(node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
         true => Proof::Answer,
         false => Proof::Unanswered,
     })
-}
-
-fn echoes<'n>(node: &'n FreshNode<'_>) -> impl Iterator<Item = &'n Echo> {
-    node.tests().into_iter().flat_map(|tests| &tests.echoes)
 }
 
 /// Returns when the agent last saw any active port of the stack carry its VLAN.

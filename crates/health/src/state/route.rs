@@ -21,7 +21,7 @@ impl Health<'_> {
             Some(node) if is_current && (is_needed || !lacks_bridge(need)) => {
                 self.need_status(node, need)
             }
-            _ => self.status(&Element::Need(name.clone(), need.purpose.clone())),
+            _ => self.status(&need.on(name)),
         }
     }
 

@@ -38,7 +38,7 @@ impl Health<'_> {
             Element::Clock(name.clone()),
             Element::Need(name.clone(), Purpose::Qdevice),
         ]);
-        for link in node.links().into_iter().flatten() {
+        for link in node.known_links() {
             if is_host_interface(link) {
                 elements.insert(Element::Iface(name.clone(), link.name.clone()));
             }
@@ -86,7 +86,10 @@ impl Health<'_> {
         match element {
             Element::Lrm(_) => self.state(element) == State::Working,
             // Its networks and storages are elements of their own.
-            Element::Guest(id) => self.world.nodes.iter().any(|node| runs_guest(node, *id)),
+            Element::Guest(id) => {
+                let mut running = self.world.nodes.iter().flat_map(running_guests);
+                running.any(|guest| guest.id == *id)
+            }
             Element::Need(name, Purpose::Qdevice) => {
                 self.world.node(name).and_then(qdevice::votes) > Some(0)
             }
@@ -177,12 +180,8 @@ fn count_unclean_pgs(pgs: &PgMap) -> Option<u64> {
 }
 
 fn running_guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a facts::guests::Guest> {
-    let here = node.guests().into_iter().flat_map(|guests| &guests.here);
+    let here = node.known_guests();
     here.filter(|guest| guest.running == Some(true))
-}
-
-fn runs_guest(node: &FreshNode<'_>, id: u32) -> bool {
-    running_guests(node).any(|guest| guest.id == id)
 }
 
 /// Whether the storage is active on the node. In the first minutes of a boot pvestatd says nothing,

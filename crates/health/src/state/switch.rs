@@ -46,12 +46,9 @@ impl<'a> Health<'a> {
         }
 
         if statuses.is_empty() {
-            return match self
-                .faults_on(&Element::Switch(switch.to_owned()))
-                .find(|(_, state)| *state == State::Broken)
-            {
-                Some(_) => Status::without_evidence(),
-                None => Status::new(State::Unknown, "no node reports a link to it"),
+            return match self.has_breaking_fault(&Element::Switch(switch.to_owned())) {
+                true => Status::without_evidence(),
+                false => Status::new(State::Unknown, "no node reports a link to it"),
             };
         }
 

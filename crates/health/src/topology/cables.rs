@@ -74,8 +74,7 @@ fn set_peers(node: &mut GraphNode) {
 fn has_direct_cables(graph: &Graph, network: &Network) -> bool {
     graph
         .members(network)
-        .flat_map(|(_, _, need)| need.stacks())
-        .flat_map(|stack| &stack.ports)
+        .flat_map(|(_, _, need)| need.ports())
         .any(|port| port.peer.is_some())
 }
 
@@ -205,8 +204,9 @@ fn can_end_at(need: &Need, port: &IfaceName, peer: &NodeName) -> bool {
     let mut paths = need.paths.iter().filter(|path| path.stack.has_port(port));
     paths.all(|path| {
         let is_only_peer = path.next_nodes.len() == 1 && path.next_nodes.contains(peer);
+        let is_broadcast = path.stack.failover() == Some(Failover::Broadcast);
         let is_hosted = path.hosts.iter().any(|host| host.node == *peer);
-        is_only_peer || is_hosted || path.stack.is_bridged() || is_broadcast(&path.stack)
+        is_only_peer || is_hosted || path.stack.is_bridged() || is_broadcast
     })
 }
 
@@ -214,12 +214,6 @@ fn can_end_at(need: &Need, port: &IfaceName, peer: &NodeName) -> bool {
 fn is_bridging(node: &GraphNode, purpose: &Purpose) -> bool {
     node.need(purpose)
         .is_some_and(|need| need.stacks().any(Stack::is_bridged))
-}
-
-fn is_broadcast(stack: &Stack) -> bool {
-    stack
-        .bond()
-        .is_some_and(|bond| bond.failover == Failover::Broadcast)
 }
 
 /// Whether the port carries only traffic between nodes.
@@ -350,7 +344,8 @@ fn assumed_ring(graph: &Graph, network: &Network) -> Option<Ends> {
         let [first, second] = stack.ports.as_slice() else {
             return None;
         };
-        let is_ring = stack.grouping == PortGrouping::SpanningTree || is_broadcast(stack);
+        let is_ring = stack.grouping == PortGrouping::SpanningTree
+            || stack.failover() == Some(Failover::Broadcast);
         if !is_ring || leads_outside(node, &first.name) {
             return None;
         }

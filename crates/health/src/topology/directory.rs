@@ -93,7 +93,7 @@ impl GuestIndex {
         let rules = node.ha().map(HaRules::new).unwrap_or_default();
         let started = started_services(node);
 
-        for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+        for guest in node.known_guests() {
             if guest.running != Some(false) {
                 self.add_cards(node.name(), guest);
             }

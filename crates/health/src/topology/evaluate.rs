@@ -248,10 +248,7 @@ impl Graph {
     fn purposes_on(&self, ports: &BTreeSet<PortId>) -> BTreeSet<&Purpose> {
         let mut purposes = BTreeSet::new();
         for (name, port) in ports {
-            let Some(node) = self.nodes.get(name) else {
-                continue;
-            };
-            for need in &node.needs {
+            for need in self.needs_of(name) {
                 if need.paths.iter().any(|path| path.stack.has_port(port)) {
                     purposes.insert(&need.purpose);
                 }

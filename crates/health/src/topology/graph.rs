@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use super::change::{self, Change};
 use super::directory::{Directory, GuestIndex, PeerNetwork, uses};
 use super::tested::Tested;
-use super::trace::{Tracer, guest_network, storage_users};
+use super::trace::{Tracer, guest_network, running_guests, storage_users};
 use super::{Need, PathState, Stack, cables};
 use crate::cluster::ConnectionState;
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
@@ -194,15 +194,8 @@ impl<'a> Reporter<'a> {
     }
 
     fn knows_all_running_guests(&self) -> bool {
-        let Some(guests) = self.guests() else {
-            return false;
-        };
-
-        let mut running = guests
-            .here
-            .iter()
-            .filter(|guest| guest.running != Some(false));
-        guests.left_out == 0 && running.all(|guest| guest.config.is_some())
+        self.guests().is_some_and(|guests| guests.left_out == 0)
+            && running_guests(self).all(|guest| guest.config.is_some())
     }
 
     fn running_network(&self) -> Option<Running<'_>> {
@@ -532,6 +525,10 @@ impl Graph {
 
     pub fn need(&self, node: &NodeName, purpose: &Purpose) -> Option<&Need> {
         self.nodes.get(node)?.need(purpose)
+    }
+
+    pub fn storage(&self, node: &NodeName, id: &str) -> Option<&Need> {
+        self.nodes.get(node)?.storage(id)
     }
 
     /// Returns the needs of a node. Empty if the graph lacks the node.

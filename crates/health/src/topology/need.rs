@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use super::Stack;
+use super::{Stack, StackPort};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use facts::name::{IfaceName, NodeName};
@@ -99,6 +99,20 @@ impl Need {
     pub fn stacks(&self) -> impl Iterator<Item = &Stack> {
         let paths = self.paths.iter().filter(|_| self.basis == Basis::Traced);
         paths.map(|path| &path.stack)
+    }
+
+    /// The ports of all stacks.
+    pub fn ports(&self) -> impl Iterator<Item = &StackPort> {
+        self.stacks().flat_map(|stack| &stack.ports)
+    }
+
+    /// Whether a traced path passes this interface.
+    pub fn uses(&self, name: &IfaceName) -> bool {
+        self.stacks().any(|stack| stack.uses(name))
+    }
+
+    pub fn is_corosync(&self) -> bool {
+        matches!(self.purpose, Purpose::Corosync(_))
     }
 
     /// The stack, if there is exactly one.

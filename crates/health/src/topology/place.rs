@@ -10,6 +10,7 @@
 use core::net::IpAddr;
 
 use super::directory::cards;
+use super::trace::running_guests;
 use super::{CollectorMachine, Graph, GraphNode, Need, Path, ServicePlace, SharedService, Site};
 use crate::cluster::witness::{nodelist, running_conf};
 use crate::cluster::{Cluster, FreshNode, Now};
@@ -47,7 +48,7 @@ pub fn claims(cluster: &Cluster, now: Now, site: &Site, service: SharedService) 
         (Some(ServicePlace::External), _) => Vec::new(),
         (Some(ServicePlace::Node(node)), _) => vec![node.clone()],
         (Some(ServicePlace::Guest(id)), _) => nodes_where(cluster, now, |node| {
-            guests_on(node).iter().any(|guest| guest.id == *id)
+            node.known_guests().any(|guest| guest.id == *id)
         }),
         (None, SharedService::Qdevice) => hosts_of_qnetd(cluster, now),
         (None, SharedService::Collector) => hosts_of_collector(cluster, now, &site.machine),
@@ -63,16 +64,6 @@ fn nodes_where(
     nodes.map(|node| node.name().clone()).collect()
 }
 
-fn guests_on<'a>(node: &'a FreshNode<'_>) -> &'a [Guest] {
-    node.guests().map_or(&[], |guests| guests.here.as_slice())
-}
-
-fn running_guests_on<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Guest> {
-    guests_on(node)
-        .iter()
-        .filter(|guest| guest.running != Some(false))
-}
-
 /// Returns the nodes that are the collector's `machine` or run it as a guest.
 fn hosts_of_collector(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
     if *machine == CollectorMachine::default() {
@@ -82,7 +73,7 @@ fn hosts_of_collector(cluster: &Cluster, now: Now, machine: &CollectorMachine) -
     nodes_where(cluster, now, |node| {
         let boot_id = node.power().and_then(|power| power.boot_id.as_ref());
         let is_itself = boot_id.is_some() && boot_id == machine.boot_id.as_ref();
-        let mut cards = guests_on(node).iter().flat_map(Guest::hardware_addresses);
+        let mut cards = node.known_guests().flat_map(Guest::hardware_addresses);
         is_itself || cards.any(|card| machine.hardware_addresses.contains(card))
     })
 }
@@ -105,9 +96,10 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
         .partition(|path| path.gateway.is_some());
 
     nodes_where(cluster, now, |node| {
+        let mut links = node.known_links().iter();
         let mut traced_hosts = direct.iter().flat_map(|path| &path.hosts);
         node.name().as_str() == host.as_str()
-            || address.is_some_and(|address| has_address(node, address))
+            || address.is_some_and(|address| links.any(|link| link.has_address(address)))
             || node
                 .guests()
                 .is_some_and(|guests| guests.with_qnetd.is_some())
@@ -116,17 +108,10 @@ fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
     })
 }
 
-fn has_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
-    let links = node.links().into_iter().flatten();
-    links
-        .flat_map(|link| link.addresses.iter().flatten())
-        .any(|own| own.address == address)
-}
-
 /// Whether a running guest of the node is configured with the destination address of one of these
 /// paths. Behind a router, no hardware address can show that.
 fn has_guest_at_destination(node: &FreshNode<'_>, paths: &[&Path]) -> bool {
-    running_guests_on(node)
+    running_guests(node)
         .flat_map(cards)
         .flat_map(|(card, _)| &card.addresses)
         .any(|address| paths.iter().any(|path| path.destination == Some(*address)))
@@ -171,7 +156,7 @@ fn sees_qnetd_outside(graph: &Graph, nodes: &[FreshNode<'_>], name: &NodeName) -
 fn is_mac_of_node(nodes: &[FreshNode<'_>], mac: &HardwareAddress) -> bool {
     nodes
         .iter()
-        .flat_map(|node| node.links().into_iter().flatten())
+        .flat_map(|node| node.known_links())
         .any(|link| link.mac.as_ref() == Some(mac))
 }
 
@@ -180,7 +165,7 @@ fn can_route_to_guest(graph: &Graph, nodes: &[FreshNode<'_>], qnetd: Option<IpAd
     graph.nodes.values().any(has_guests_behind_router)
         || nodes
             .iter()
-            .any(|node| running_guests_on(node).any(|guest| hints_at_qnetd(guest, qnetd)))
+            .any(|node| running_guests(node).any(|guest| hints_at_qnetd(guest, qnetd)))
 }
 
 /// Returns whether a running guest is in a network that the node itself is not in, such as another

@@ -211,12 +211,8 @@ impl<'a> SwitchOutage<'a> {
 
     /// Whether one of the node's ports towards the server has kept its link since before the tests.
     fn had_other_port(&self, topology: &Topology, name: &NodeName, address: IpAddr) -> bool {
-        let Some(node) = topology.graph.nodes.get(name) else {
-            return false;
-        };
-
-        node.needs
-            .iter()
+        let needs = topology.graph.needs_of(name).iter();
+        needs
             .flat_map(|need| &need.paths)
             .filter(|path| path.servers.contains(&address))
             .flat_map(|path| &path.stack.ports)

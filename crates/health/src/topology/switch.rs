@@ -10,6 +10,7 @@ use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
 use facts::lldp::chassis_on;
 use facts::name::IfaceName;
+use facts::network::signal::bond_of;
 use facts::report::Facts as _;
 
 /// The identity of a switch: its declared name, LLDP chassis id or LACP system id.
@@ -25,8 +26,8 @@ impl fmt::Display for SwitchId {
 /// How a switch was identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SwitchBasis {
-    Declared,
-    Lldp,
+    /// By a declaration, or by LLDP.
+    Named,
     /// An LACP system, which can be one switch or an MLAG pair.
     Lacp,
 }
@@ -65,14 +66,6 @@ impl SwitchNames {
     fn certain_id(&self) -> Option<SwitchId> {
         let chassis = self.chassis.as_ref().map(|(id, _)| id);
         self.declared.as_ref().or(chassis).cloned().map(SwitchId)
-    }
-
-    fn basis(&self) -> SwitchBasis {
-        match (&self.declared, &self.chassis) {
-            (Some(_), _) => SwitchBasis::Declared,
-            (None, Some(_)) => SwitchBasis::Lldp,
-            (None, None) => SwitchBasis::Lacp,
-        }
     }
 }
 
@@ -141,7 +134,9 @@ fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNam
                 .entry(id.clone())
                 .or_insert_with(|| Switch {
                     label: labels.get(&id.0).unwrap_or(&id.0).clone(),
-                    basis: names.basis(),
+                    basis: names
+                        .certain_id()
+                        .map_or(SwitchBasis::Lacp, |_| SwitchBasis::Named),
                     ports: BTreeSet::new(),
                 });
             entry.ports.insert(port.clone());
@@ -193,12 +188,7 @@ fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Opt
 
 /// Returns the port's LACP partner, or the last one seen.
 fn lacp_system_id(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<String> {
-    let mut slaves = fresh
-        .bonds()
-        .into_iter()
-        .flatten()
-        .flat_map(|bond| &bond.slaves);
-    let port = slaves.find(|port| port.name == *iface)?;
+    let (_, port) = bond_of(fresh.bonds()?, iface)?;
 
     if let Some(partner) = &port.partner_mac
         && !partner.is_zero()

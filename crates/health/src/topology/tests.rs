@@ -133,7 +133,9 @@ fn declaration_takes_precedence_over_lldp() {
 }
 
 fn contradicted(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
-    let found = contradictions(&fixture.cluster, fixture.now, site).into_iter();
+    let thresholds = crate::thresholds::Thresholds::default();
+    let world = crate::world::World::new(&fixture.cluster, fixture.now, &thresholds, site);
+    let found = contradictions(&world).into_iter();
     found.map(|found| found.sentence).collect()
 }
 

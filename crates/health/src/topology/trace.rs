@@ -11,7 +11,7 @@ use facts::guests::{Guest, GuestNet};
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network::stack::{is_loopback, is_vlan_unaware_bridge};
 use facts::network::view::{NodeView, RouteChoice, covers};
-use facts::report::Facts as _;
+use facts::report::Facts;
 use facts::routes::{NextHop, RoutedZone};
 use facts::storage::{StorageConfig, StorageKind};
 use facts::tasks::Tasks;
@@ -98,11 +98,7 @@ impl Tracer<'_, '_> {
 
     /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
     fn onboot_guests(&self) -> impl Iterator<Item = &Guest> {
-        let guests = self
-            .node
-            .guests()
-            .into_iter()
-            .flat_map(|guests| &guests.here);
+        let guests = self.node.known_guests();
         guests.filter(move |guest| {
             let config = guest.config.as_ref();
             let starts = config.is_some_and(|config| config.onboot && !config.template);
@@ -227,11 +223,7 @@ impl Tracer<'_, '_> {
 
     /// Whether the server answers echo tests from an address that the node still has.
     fn is_answered_by(&self, server: IpAddr) -> bool {
-        let mut echoes = self
-            .node
-            .tests()
-            .into_iter()
-            .flat_map(|tests| &tests.echoes);
+        let mut echoes = self.node.known_echoes();
         echoes.any(|echo| {
             echo.destination == server
                 && echo.is_answered()
@@ -575,15 +567,14 @@ fn add_ceph_clients(needs: &mut [Need], guests: &[u32]) {
     }
 }
 
-fn running_guests<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r Guest> {
-    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+pub(super) fn running_guests(node: &impl Facts) -> impl Iterator<Item = &Guest> {
+    let guests = node.known_guests();
     guests.filter(|guest| guest.running != Some(false))
 }
 
 fn own_storages<'r>(node: &'r Reporter<'_>) -> impl Iterator<Item = &'r StorageConfig> {
     let name: &'r NodeName = node.name();
-    let configured = node.storage().and_then(|report| report.configured.as_ref());
-    let all = configured.into_iter().flatten().take(MAX_NEEDS);
+    let all = node.known_storages().iter().take(MAX_NEEDS);
     all.filter(move |storage| storage.is_for(name))
 }
 

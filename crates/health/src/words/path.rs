@@ -9,13 +9,14 @@ use facts::shell;
 use super::{VlanSet, Words};
 use crate::element::Element;
 use crate::fault::{LoopFault, LoopSign, PathFault, Trouble};
+use crate::guest::Guest;
 use crate::purpose;
 use crate::topology::PortId;
 use crate::topology::tested::Detour;
 use crate::world::place::{Extent, Place, Plug};
 use facts::report::Family;
 
-/// The maximum number of ports in a list, and of VLANs in a headline.
+/// The maximum number of VLANs in a headline.
 const MAX_NAMED: usize = 3;
 
 const VXLAN_FIX: &str = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's peers on all nodes.";
@@ -326,13 +327,10 @@ fn nodes(place: &Place) -> String {
 
 /// Names the VLANs in which tests fail, and counts them.
 fn traffic(place: &Place) -> (String, usize) {
-    let mut tagged = VlanSet::EMPTY;
+    let tagged = VlanSet::from_iter(place.ends.keys().filter_map(|end| end.vlan));
     let mut words = Vec::new();
-    for end in place.ends.keys() {
-        match end.vlan {
-            Some(vlan) => tagged.insert(vlan),
-            None => words = vec!["untagged traffic".to_owned()],
-        }
+    if place.ends.keys().any(|end| end.vlan.is_none()) {
+        words.push("untagged traffic".to_owned());
     }
 
     let count = words.len() + tagged.len();
@@ -344,16 +342,8 @@ fn traffic(place: &Place) -> (String, usize) {
 
 /// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
 fn list_ports(ports: &BTreeSet<PortId>) -> String {
-    let mut names = Vec::from_iter(
-        ports
-            .iter()
-            .take(MAX_NAMED)
-            .map(|(node, port)| format!("{node} {port}")),
-    );
-    if ports.len() > MAX_NAMED {
-        names.push(format!("{} more", ports.len() - MAX_NAMED));
-    }
-    enumerated(names)
+    let names = ports.iter().map(|(node, port)| format!("{node} {port}"));
+    Guest::name_some(names, ports.len())
 }
 
 pub(super) fn describe_loop(at: &Element, fault: &LoopFault) -> Words {

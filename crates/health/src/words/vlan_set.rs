@@ -12,12 +12,6 @@ const MAX_NAMED: usize = 8;
 pub struct VlanSet(BTreeSet<u16>);
 
 impl VlanSet {
-    pub const EMPTY: Self = Self(BTreeSet::new());
-
-    pub fn insert(&mut self, vlan: VlanId) {
-        self.0.insert(vlan.get());
-    }
-
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

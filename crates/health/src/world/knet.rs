@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::corosync::{Corosync, LinkPeer};
 use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
-use facts::report::Facts;
+use facts::report::{Facts, Family};
 
 use crate::cluster::{FreshNode, TransitionTimes, witness};
 use crate::element::Element;
+use crate::world::World;
 use crate::world::membership::names;
 
 /// The start of the keys of knet's statistics, such as `stats.knet.node2.link0.connected`.
@@ -179,12 +180,16 @@ pub fn statistics<'a>(
 }
 
 /// Whether some node reports `limit` or more in this field of knet's statistics.
-pub(crate) fn has_statistic_from(nodes: &[FreshNode<'_>], field: &str, limit: u64) -> bool {
-    let mut entries = nodes
-        .iter()
-        .filter_map(|node| node.cmap())
-        .flat_map(|cmap| cmap.below(STATISTICS));
-    entries.any(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field))
+pub(crate) fn has_statistic_from(world: &World<'_>, field: &'static str, limit: u64) -> bool {
+    let (nodes, cache) = (&world.nodes, &world.cluster.cache);
+    let found = cache.search(field, nodes, &[Family::Cmap], limit, || {
+        let maps = nodes.iter().filter_map(|node| node.cmap());
+        let mut entries = maps.flat_map(|cmap| cmap.below(STATISTICS));
+        let high =
+            entries.find(|(key, value)| value.as_count() >= Some(limit) && key.ends_with(field));
+        Vec::from_iter(high)
+    });
+    !found.is_empty()
 }
 
 /// Returns the times at which the link to the node with this id went down or came up.

@@ -29,10 +29,15 @@ pub fn names(conf: &CorosyncConf) -> impl Iterator<Item = (u32, NodeName)> {
         .filter_map(|entry| Some((entry.node_id?, NodeName::new(entry.name.clone()?).ok()?)))
 }
 
+/// Returns the node's table of members, or nothing if it is unknown.
+pub fn members<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Member> {
+    let corosync = node.corosync().into_iter();
+    corosync.flat_map(|corosync| corosync.members.iter().flatten())
+}
+
 /// Returns the entry of this id in the node's table of members.
 pub fn member<'a>(node: &'a FreshNode<'_>, id: u32) -> Option<&'a Member> {
-    let members = node.corosync()?.members.as_ref()?;
-    members.iter().find(|member| member.node_id == id)
+    members(node).find(|member| member.node_id == id)
 }
 
 /// Returns whether `node` reports this id as a member.

@@ -33,6 +33,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
+use crate::element::Element;
 use crate::thresholds::Thresholds;
 use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink, place};
 
@@ -75,7 +76,16 @@ impl<'a> World<'a> {
 
     /// Returns the node with this name, if it reports.
     pub fn node(&self, name: &NodeName) -> Option<&FreshNode<'a>> {
-        self.nodes.iter().find(|node| node.name() == name)
+        self.nodes.get(self.index_of(name)?)
+    }
+
+    pub(crate) fn index_of(&self, name: &NodeName) -> Option<usize> {
+        self.nodes.binary_search_by_key(&name, FreshNode::name).ok()
+    }
+
+    /// Returns the node that an element belongs to, if it reports.
+    pub(crate) fn owner(&self, element: &Element) -> Option<&FreshNode<'a>> {
+        self.node(element.node()?)
     }
 
     pub(crate) fn runs_corosync(&self, name: &NodeName) -> bool {
@@ -102,18 +112,16 @@ impl<'a> World<'a> {
     pub fn nodelist(&self) -> Option<&CorosyncConf> {
         let index = self.nodelist.get_or_init(|| {
             let (name, _) = witness::nodelist(&self.nodes)?;
-            self.nodes.iter().position(|node| node.name() == name)
+            self.index_of(name)
         });
         witness::local_conf(self.nodes.get((*index)?)?)
     }
 
     /// Returns the names of the nodes that are enrolled or in the nodelist.
     pub fn node_names(&self) -> BTreeSet<NodeName> {
-        let mut all = BTreeSet::from_iter(self.enrolled().map(|node| node.name.clone()));
-        if let Some(conf) = self.nodelist() {
-            all.extend(membership::names(conf).map(|(_, name)| name));
-        }
-        all
+        let enrolled = self.enrolled().map(|node| node.name.clone());
+        let listed = self.nodelist().into_iter().flat_map(membership::names);
+        enrolled.chain(listed.map(|(_, name)| name)).collect()
     }
 
     /// Returns the node on which the QDevice's server or the collector runs, if it is one of ours.

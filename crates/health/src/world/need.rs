@@ -18,7 +18,7 @@ impl World<'_> {
         let mut hosts = need.paths.iter().flat_map(|path| &path.hosts);
         match hosts.find(|host| self.node(&host.node).is_none()) {
             Some(host) => Element::Node(host.node.clone()),
-            None => Element::Need(name.clone(), need.purpose.clone()),
+            None => need.on(name),
         }
     }
 
@@ -110,21 +110,14 @@ impl World<'_> {
         name: &NodeName,
         interfaces: &BTreeSet<IfaceName>,
     ) -> Vec<&Need> {
-        let links = self.cluster.last_facts(name).links();
+        let links = self.cluster.last_facts(name).known_links();
         let mut shared = BTreeSet::from_iter(interfaces);
-        for link in links
-            .into_iter()
-            .flatten()
-            .filter(|link| interfaces.contains(&link.name))
-        {
+        for link in links.iter().filter(|link| interfaces.contains(&link.name)) {
             shared.extend(&link.master);
         }
 
         let mut needs = Vec::from_iter(self.graph.needs_of(name));
-        needs.retain(|need| {
-            need.stacks()
-                .any(|stack| shared.iter().any(|interface| stack.uses(interface)))
-        });
+        needs.retain(|need| shared.iter().any(|interface| need.uses(interface)));
         needs
     }
 

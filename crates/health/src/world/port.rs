@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::IfaceName;
+use facts::report::Facts as _;
 
-use crate::cluster::{Cluster, FreshNode, Node, Now};
+use super::World;
+use crate::cluster::{FreshNode, Node, Now};
 use crate::purpose::Purpose;
 use crate::topology::{Need, PortId};
 
@@ -29,20 +31,20 @@ fn flooded_ports(node: &Node, now: Now) -> BTreeMap<&IfaceName, u64> {
 ///
 /// A flood can cut agents off. A silent node counts if its last report showed the flood, and is left
 /// out otherwise. If several are left out, one flooded node is enough.
-pub fn floods(cluster: &Cluster, now: Now) -> BTreeMap<PortId, u64> {
+pub fn floods(world: &World<'_>) -> BTreeMap<PortId, u64> {
+    let (cluster, now, graph) = (world.cluster, world.now, &world.graph);
     let mut floods = BTreeMap::new();
     let mut nodes = cluster.nodes.values();
     if nodes.all(|node| flooded_ports(node, now).is_empty()) {
         return floods;
     }
 
-    let graph = cluster.graph(now);
     let mut networks: BTreeMap<&Purpose, FloodWitnesses> = BTreeMap::new();
     for (name, node) in &cluster.nodes {
         let sudden = flooded_ports(node, now);
         for need in graph.needs_of(name) {
             let witnesses = networks.entry(&need.purpose).or_default();
-            let mut ports = need.stacks().flat_map(|stack| &stack.ports);
+            let mut ports = need.ports();
 
             if let Some((port, rate)) = ports.find_map(|port| sudden.get_key_value(&port.name)) {
                 witnesses
@@ -85,7 +87,7 @@ impl FloodWitnesses {
 }
 
 fn port_with_high_surplus<'a>(node: &Node, need: &'a Need) -> Option<(&'a IfaceName, u64)> {
-    let mut ports = need.stacks().flat_map(|stack| &stack.ports);
+    let mut ports = need.ports();
     ports.find_map(|port| Some((&port.name, node.past.ports.get(&port.name)?.surplus.high?)))
 }
 

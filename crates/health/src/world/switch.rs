@@ -103,7 +103,7 @@ impl<'a> World<'a> {
     pub(crate) fn plugged_ports(&self) -> impl Iterator<Item = SwitchPort<'a>> {
         self.enrolled().flat_map(move |node| {
             let fresh = self.node(&node.name).copied();
-            let links = node.seen.links().into_iter().flatten();
+            let links = node.seen.known_links().iter();
             links.filter_map(move |link| self.plugged_port(node, fresh, link))
         })
     }
@@ -160,9 +160,7 @@ impl<'a> World<'a> {
 /// Whether the port had an LACP partner and lost it. A port that has just come back gets time to
 /// negotiate.
 fn has_lost_partner(node: &FreshNode<'_>, name: &IfaceName, past: &PortPast) -> bool {
-    let is_new = past
-        .got_carrier_ms
-        .is_some_and(|at_ms| node.now.mono_ms < at_ms.saturating_add(NEGOTIATES_MS));
+    let is_new = node.now.is_within(past.got_carrier_ms, NEGOTIATES_MS);
     if is_new || past.lacp_partner.is_none() {
         return false;
     }

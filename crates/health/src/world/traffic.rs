@@ -20,13 +20,6 @@ pub(crate) fn carried_at(
     Readings::of(node).confirms(proof).then_some(at)
 }
 
-/// Returns the age of a time on the node's own clock.
-pub(crate) fn age(node: &FreshNode<'_>, at: Timestamp) -> SignedDuration {
-    let skew_ms = node.node.seen.skew_ms.unwrap_or_default();
-    let now_ms = node.now.unix_ms.saturating_add(skew_ms);
-    SignedDuration::from_millis(now_ms.saturating_sub(at.as_millisecond()))
-}
-
 /// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of
 /// traffic mean anything.
 pub(crate) fn has_listened_for(
@@ -38,7 +31,9 @@ pub(crate) fn has_listened_for(
     let time_ms = u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
 
     let booted_at = node.power().and_then(|power| power.booted_at);
-    if past.boots.within(time_ms, now) > 0 || booted_at.is_some_and(|at| age(node, at) < time) {
+    if past.boots.within(time_ms, now) > 0
+        || booted_at.is_some_and(|at| i128::from(node.age_ms(at)) < time.as_millis())
+    {
         return false;
     }
 

@@ -4,8 +4,7 @@ use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
 use facts::tasks::{RunningTask, TaskKind};
 
-use super::port;
-use crate::cluster::FreshNode;
+use super::{World, port};
 use crate::purpose::Purpose;
 use crate::topology::PortId;
 use crate::topology::{GraphNode, Need};
@@ -21,19 +20,13 @@ pub struct Transfer {
     pub fills_port: bool,
 }
 
-/// Returns a running backup or migration that shares a port with this corosync link of `node`. One
-/// that fills the port comes first.
-pub fn on_link(
-    nodes: &[FreshNode<'_>],
-    node: &FreshNode<'_>,
-    link: LinkNumber,
-) -> Option<Transfer> {
-    let graph = node.cluster.graph(node.now);
-    let traced = graph.nodes.get(node.name())?;
+/// Returns the running backups and migrations that share a port with this corosync link of a node.
+pub fn on_link(world: &World<'_>, name: &NodeName, link: LinkNumber) -> Option<Vec<Transfer>> {
+    let (node, traced) = (world.node(name)?, world.graph.nodes.get(name)?);
     let corosync = traced.need(&Purpose::Corosync(link))?;
 
     let mut transfers = Vec::new();
-    for source in nodes {
+    for source in &world.nodes {
         for task in source.tasks().into_iter().flat_map(|tasks| &tasks.running) {
             let Some(need) = need_used_by_task(task, source.name(), node.name(), traced) else {
                 continue;
@@ -51,9 +44,7 @@ pub fn on_link(
             }
         }
     }
-    transfers
-        .into_iter()
-        .min_by_key(|transfer| !transfer.fills_port)
+    Some(transfers)
 }
 
 /// Returns the need of the node `name` that carries the data of a task on `source`.
@@ -81,6 +72,6 @@ fn need_used_by_task<'a>(
 }
 
 fn active_ports(need: &Need) -> impl Iterator<Item = &IfaceName> {
-    let ports = need.stacks().flat_map(|stack| &stack.ports);
+    let ports = need.ports();
     ports.filter(|port| !port.is_standby).map(|port| &port.name)
 }

@@ -14,7 +14,7 @@ impl World<'_> {
     /// Whether anything rests on a port or bond, by the node's last report: a need, a bridge, a
     /// VLAN or an address. An interface that the kernel does not list counts as used.
     pub fn is_in_use(&self, node: &Node, name: &IfaceName) -> bool {
-        let links = node.seen.links().map_or(&[][..], Vec::as_slice);
+        let links = node.seen.known_links();
         let Some(link) = configured::find_link(links, name.as_str()) else {
             return true;
         };
@@ -28,14 +28,9 @@ impl World<'_> {
             .ports
             .get(&top.name)
             .is_some_and(|past| past.routed_ms.is_some());
-        let mut stacks = self
-            .graph
-            .needs_of(&node.name)
-            .iter()
-            .flat_map(|need| need.stacks());
         has_user(top, links)
             || was_routed
-            || stacks.any(|stack| stack.uses(name))
+            || self.graph.needs_through(&node.name, name).next().is_some()
             || configured::has_user(&node.seen, top.name.as_str())
     }
 
@@ -51,11 +46,7 @@ impl World<'_> {
         // An interface that is gone can still be needed.
         let is_needed = match node.link(interface) {
             Some(_) => self.is_in_use(node.node, interface),
-            None => traced
-                .needs
-                .iter()
-                .flat_map(Need::stacks)
-                .any(|stack| stack.uses(interface)),
+            None => traced.needs.iter().any(|need| need.uses(interface)),
         };
         traced.is_current && traced.is_complete && !is_needed
     }

@@ -11,7 +11,7 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::{Cluster, FreshNode, Now, witness};
 use crate::world::ha::pmxcfs_hangs;
-use crate::world::membership::is_quorate;
+use crate::world::membership::{is_quorate, members};
 
 /// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;
@@ -247,7 +247,7 @@ pub fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
     let (mut has_heavy_member, mut is_pmxcfs_hanging) = (false, false);
     let mut reporters: BTreeMap<PartitionVotes, Vec<NodeName>> = BTreeMap::new();
     for node in cluster.fresh(now) {
-        has_heavy_member |= has_multi_vote_member(&node);
+        has_heavy_member |= members(&node).any(|member| member.votes > Some(1));
         is_pmxcfs_hanging |= pmxcfs_hangs(&node);
         if let Some(votes) = PartitionVotes::from_node(&node) {
             reporters
@@ -267,16 +267,6 @@ pub fn partitions(cluster: &Cluster, now: Now) -> Vec<PartitionVotes> {
         });
     }
     partitions
-}
-
-fn has_multi_vote_member(node: &FreshNode<'_>) -> bool {
-    let members = node
-        .corosync()
-        .and_then(|corosync| corosync.members.as_ref());
-    members
-        .into_iter()
-        .flatten()
-        .any(|member| member.votes > Some(1))
 }
 
 #[cfg(test)]

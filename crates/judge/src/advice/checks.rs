@@ -104,7 +104,7 @@ impl<'a> Setup<'a> {
             let link = self
                 .complete_graph_node(node)?
                 .need(&Purpose::Corosync(*number))?;
-            if !link.is_traced() || link.stacks().all(|stack| stack.ports.is_empty()) {
+            if !link.is_traced() || link.ports().next().is_none() {
                 return None;
             }
             links.push(link);
@@ -277,10 +277,7 @@ pub(super) fn links_are_independent(setup: &Setup<'_>) -> Option<Outcome> {
 
     let failing = setup.nodes_failing(|node| {
         let links = setup.corosync_links(node)?;
-        let ports = links
-            .iter()
-            .flat_map(|link| link.stacks())
-            .flat_map(|stack| &stack.ports);
+        let ports = links.iter().flat_map(|link| link.ports());
         let switches =
             BTreeSet::from_iter(ports.map(|port| setup.world.last_switch(node.name(), &port.name)));
         if switches.len() == 1 && !switches.contains(&None) {
@@ -363,15 +360,9 @@ pub(super) fn has_link_without_active_backup(setup: &Setup<'_>) -> Option<Outcom
     let failing = setup.nodes_failing(|node| {
         let links = setup.corosync_links(node)?;
         let mut stacks = links.iter().flat_map(|link| link.stacks());
-        Some(stacks.any(|stack| !has_active_backup_bond(stack)))
+        Some(stacks.any(|stack| stack.failover() != Some(Failover::ActiveBackup)))
     })?;
     Some(Outcome::on_nodes(failing))
-}
-
-fn has_active_backup_bond(stack: &Stack) -> bool {
-    stack
-        .bond()
-        .is_some_and(|bond| bond.failover == Failover::ActiveBackup)
 }
 
 pub(super) fn regroups_fast(setup: &Setup<'_>) -> Option<Outcome> {
@@ -402,9 +393,8 @@ pub(super) fn avoids_hanging_cards(setup: &Setup<'_>) -> Option<Outcome> {
     let (mut nodes, mut cards) = (Vec::new(), BTreeSet::new());
     for node in setup.nodes.iter().filter(|_| setup.conf.nodes.len() > 1) {
         let needs = setup.world.graph.needs_of(node.name()).iter();
-        let rings =
-            Vec::from_iter(needs.filter(|need| matches!(need.purpose, Purpose::Corosync(_))));
-        for card in node.links().into_iter().flatten() {
+        let rings = Vec::from_iter(needs.filter(|need| need.is_corosync()));
+        for card in node.known_links() {
             if card.can_hang_with_tso()
                 && card.tso == Some(true)
                 && !rings.is_empty()
@@ -437,9 +427,7 @@ fn fails_if_card_hangs(node: &FreshNode<'_>, stack: &Stack, card: &Link) -> bool
         .into_iter()
         .flatten()
         .any(|bond| Some(&bond.name) == card.master.as_ref() && bond.arp_polling_ms > Some(0));
-    let is_broadcast = stack
-        .bond()
-        .is_some_and(|bond| bond.failover == Failover::Broadcast);
+    let is_broadcast = stack.failover() == Some(Failover::Broadcast);
     let has_spare = stack.ports.len() > 1 && (is_probed || is_broadcast || stack.speaks_lacp());
 
     !has_spare
@@ -464,10 +452,10 @@ fn has_static_address(node: &FreshNode<'_>) -> Option<bool> {
         return Some(true);
     }
 
-    let link = node.links()?.iter().find(|link| {
-        let mut addresses = link.addresses.iter().flatten();
-        addresses.any(|own| own.address == address)
-    })?;
+    let link = node
+        .links()?
+        .iter()
+        .find(|link| link.has_address(address))?;
     let details = files.interface(link.name.as_str())?.details.as_ref()?;
     let is_dynamic = match address {
         IpAddr::V4(_) => details.is_dynamic_v4,
@@ -545,7 +533,7 @@ pub(super) fn ceph_network_is_fast(setup: &Setup<'_>) -> Option<Outcome> {
 }
 
 fn has_port_fast_enough_for_ceph(node: &FreshNode<'_>, need: &Need) -> Option<bool> {
-    let ports = Vec::from_iter(need.stacks().flat_map(|stack| &stack.ports));
+    let ports = Vec::from_iter(need.ports());
     if ports.is_empty() {
         return None;
     }

@@ -204,7 +204,7 @@ impl<'a> Forecaster<'a> {
                 .fencing
                 .iter()
                 .any(|reset| reset.node == *node.name());
-            for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+            for guest in node.known_guests() {
                 let effect = match losses.get(&guest.id) {
                     Some(&is_certain) => Effect::CutOff { is_certain },
                     None if might_reset && guest.running != Some(false) => Effect::MightStop,

@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use ipnet::IpNet;
 
 use super::measured::subnet_of;
-use super::port::{Port, link};
+use super::port::Port;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -95,13 +95,11 @@ impl<'a> Survey<'a> {
     }
 
     pub(super) fn needs(&self, name: &NodeName) -> &[Need] {
-        let node = self.topology.graph.nodes.get(name);
-        node.map(|node| node.needs.as_slice()).unwrap_or_default()
+        self.topology.graph.needs_of(name)
     }
 
     pub(super) fn is_current(&self, name: &NodeName) -> bool {
-        let node = self.topology.graph.nodes.get(name);
-        node.is_some_and(|node| node.is_current)
+        self.topology.graph.is_current(name)
     }
 
     /// Describes a need of the node. With a `peer`, the direct paths to other nodes are left out.
@@ -161,7 +159,7 @@ impl<'a> Survey<'a> {
     fn add_path(&self, attachment: &mut Attachment, node: &Reporter<'_>, path: &Path) {
         for name in &path.stack.through {
             if !attachment.uses(name) {
-                let mtu = link(node, name).and_then(|link| link.mtu_bytes);
+                let mtu = node.link(name).and_then(|link| link.mtu_bytes);
                 attachment.interfaces.push((name.clone(), mtu));
             }
         }
@@ -197,9 +195,7 @@ fn shown_paths<'a>(need: &'a Need, peer: Option<&NodeName>) -> Vec<&'a Path> {
 }
 
 fn global_address(node: &Reporter<'_>, interface: &IfaceName) -> Option<IpAddr> {
-    let mut all = link(node, interface)?.addresses.iter().flatten();
-    let global = all.find(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))?;
-    Some(global.address)
+    Some(node.link(interface)?.global_addresses().next()?.address)
 }
 
 /// Returns the VLANs of the first uplink that is limited to a list of them.

@@ -7,7 +7,6 @@ use ipnet::IpNet;
 
 use super::attachment::{Survey, add_once};
 use super::overview::{display_rank, network_name};
-use super::port::link;
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::Echo;
@@ -129,7 +128,6 @@ fn sends_from(node: &Reporter<'_>, need: &Need, source: IpAddr) -> bool {
     }
 
     need.stacks()
-        .filter_map(|stack| link(node, stack.top()?))
-        .flat_map(|top| top.addresses.iter().flatten())
-        .any(|address| address.address == source)
+        .filter_map(|stack| node.link(stack.top()?))
+        .any(|top| top.has_address(source))
 }

@@ -248,11 +248,9 @@ fn worst_state<'a>(
 /// Returns the networks of all guests, also of stopped ones.
 fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
     let mut purposes: BTreeSet<Purpose> = BTreeSet::new();
-    for guests in survey.nodes.iter().filter_map(|node| node.guests()) {
-        for config in guests.here.iter().filter_map(|guest| guest.config.as_ref()) {
-            if !config.template {
-                purposes.extend(config.nets.iter().filter_map(network_of));
-            }
+    for guest in survey.nodes.iter().flat_map(|node| node.known_guests()) {
+        if let Some(config) = guest.config.as_ref().filter(|config| !config.template) {
+            purposes.extend(config.nets.iter().filter_map(network_of));
         }
     }
 
@@ -271,7 +269,7 @@ fn guest_purposes(survey: &Survey<'_>) -> BTreeSet<Purpose> {
 fn untagged_networks(survey: &Survey<'_>, used: &[Purpose]) -> Vec<Purpose> {
     let mut names: BTreeSet<&IfaceName> = BTreeSet::new();
     for node in &survey.nodes {
-        for link in node.links().into_iter().flatten() {
+        for link in node.known_links() {
             if is_numbered_bridge(&link.name) {
                 names.insert(&link.name);
             }
@@ -354,10 +352,8 @@ fn trace_guest_vlans(
 fn guests_of_reporting_nodes(survey: &Survey<'_>) -> BTreeSet<u32> {
     let mut ids = BTreeSet::new();
     for node in &survey.nodes {
-        if survey.is_current(node.name())
-            && let Some(guests) = node.guests()
-        {
-            ids.extend(guests.here.iter().map(|guest| guest.id));
+        if survey.is_current(node.name()) {
+            ids.extend(node.known_guests().map(|guest| guest.id));
         }
     }
     ids

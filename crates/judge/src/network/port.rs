@@ -1,6 +1,6 @@
 //! A port, with the details that the graph does not need.
 
-use facts::link::{Link, Statistics};
+use facts::link::Statistics;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::element::Element;
@@ -34,7 +34,7 @@ impl Port {
         node: &Reporter<'_>,
         name: &IfaceName,
     ) -> Self {
-        let link = link(node, name);
+        let link = node.link(name);
         let traced = topology.graph.nodes.get(node.name());
         let far_end = traced.and_then(|traced| Some(&traced.ports.get(name)?.far_end));
 
@@ -96,8 +96,4 @@ fn switch_label(topology: &Topology, id: SwitchId) -> String {
         Some(switch) => switch.label.clone(),
         None => id.0,
     }
-}
-
-pub(super) fn link<'a>(node: &'a Reporter<'_>, name: &IfaceName) -> Option<&'a Link> {
-    node.links()?.iter().find(|link| link.name == *name)
 }

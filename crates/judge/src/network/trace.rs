@@ -69,10 +69,7 @@ impl Trace {
         }
 
         let to = to.map(|typed| Kind::Storage.strip(typed));
-        let configured = node
-            .storage()
-            .and_then(|storage| storage.configured.as_deref());
-        let configured = configured.unwrap_or_default();
+        let configured = node.known_storages();
         let ids: BTreeSet<&str> = match (to, guest) {
             (Some(id), _) if configured.iter().any(|storage| storage.id == id) => {
                 BTreeSet::from([id])
@@ -173,7 +170,7 @@ fn find_source<'s, 'a>(
 
     let mut found = None;
     for node in &survey.nodes {
-        let mut guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+        let mut guests = node.known_guests();
         // A silent node's guests may run elsewhere by now.
         if let Some(guest) = guests.find(|guest| guest.id == id)
             && (found.is_none() || survey.is_current(node.name()))
@@ -264,12 +261,8 @@ fn route_of_need(survey: &Survey<'_>, node: &Reporter<'_>, need: &Need) -> Optio
 /// Traces the network of each card that is plugged in, whether or not the guest runs.
 fn guest_network_routes(survey: &Survey<'_>, node: &Reporter<'_>, guest: &Guest) -> Vec<Route> {
     let mut purposes = Vec::new();
-    for card in guest.config.iter().flat_map(|config| &config.nets) {
-        if !card.is_unplugged
-            && let Some(purpose) = network_of(card)
-        {
-            add_once(&mut purposes, purpose);
-        }
+    for purpose in guest.plugged_cards().filter_map(network_of) {
+        add_once(&mut purposes, purpose);
     }
 
     let traced = node.guest_needs(&purposes);

@@ -463,7 +463,7 @@ pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
 }
 
 fn runs_guest_with_passthrough(node: &FreshNode<'_>) -> bool {
-    for guest in node.guests().into_iter().flat_map(|guests| &guests.here) {
+    for guest in node.known_guests() {
         if guest.running != Some(false)
             && let Some(config) = &guest.config
             && !config.passthrough.is_empty()

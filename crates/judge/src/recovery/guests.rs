@@ -10,17 +10,8 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::topology::storages;
 
-fn guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a Guest> {
-    node.guests().into_iter().flat_map(|guests| &guests.here)
-}
-
 fn ha_service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
-    node.ha()?
-        .manager
-        .as_ref()?
-        .service_status
-        .as_ref()?
-        .get(id)
+    node.ha()?.service(id)
 }
 
 /// Whether HA keeps the service running. One that it has given up on is an element of its own.
@@ -39,7 +30,8 @@ fn is_meant_to_run(node: &FreshNode<'_>, guest: &Guest) -> bool {
 
 /// Whether a guest of this node is expected to run again after a reboot.
 pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
-    guests(node).any(|guest| guest.id == id && is_meant_to_run(node, guest))
+    node.known_guests()
+        .any(|guest| guest.id == id && is_meant_to_run(node, guest))
 }
 
 /// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
@@ -47,7 +39,7 @@ pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
 fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> {
     let mut wanted: BTreeSet<String> = BTreeSet::new();
     for other in scene.nodes() {
-        for guest in guests(&other) {
+        for guest in other.known_guests() {
             if guest.running == Some(true) || is_meant_to_run(&other, guest) {
                 wanted.extend(storages(guest).map(str::to_owned));
             }
@@ -89,7 +81,7 @@ pub(super) fn should_be_running(scene: &Scene<'_>, name: &NodeName, id: u32) -> 
             is_kept_running(service) && !(is_unseen && service.running == Some(true))
         }
         // A guest that was removed or moved away by hand is no longer expected.
-        None => guests(&home).any(|guest| {
+        None => home.known_guests().any(|guest| {
             guest.id == id && guest.config.as_ref().is_none_or(|config| config.onboot)
         }),
     }

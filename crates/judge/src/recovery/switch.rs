@@ -2,6 +2,7 @@
 
 use crate::lease::LeasedSwitch;
 use crate::scene::Scene;
+use facts::report::Facts as _;
 use health::world::port::Signal;
 
 impl LeasedSwitch {

@@ -205,7 +205,7 @@ fn is_ha_master(node: &FreshNode<'_>) -> bool {
 }
 
 fn count_running_guests(node: &FreshNode<'_>) -> usize {
-    let guests = node.guests().into_iter().flat_map(|guests| &guests.here);
+    let guests = node.known_guests();
     guests.filter(|guest| guest.running != Some(false)).count()
 }
 

@@ -265,7 +265,7 @@ fn uplink_name(node: &Reporter<'_>, stack: &Stack, port: &IfaceName) -> Option<S
         return Some(bond.bond.to_string());
     }
 
-    let mut links = node.links().into_iter().flatten();
+    let mut links = node.known_links().iter();
     let link = links.find(|link| link.name == *port)?;
     link.master.as_ref().map(ToString::to_string)
 }

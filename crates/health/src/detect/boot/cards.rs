@@ -66,7 +66,7 @@ fn is_card_in_use(node: &FreshNode<'_>, own: Option<&GraphNode>, name: &IfaceNam
 fn is_cut_off_without(node: &GraphNode, lost: &[&IfaceName]) -> bool {
     let mut rings = Vec::new();
     for need in &node.needs {
-        if matches!(need.purpose, Purpose::Corosync(_)) {
+        if need.is_corosync() {
             rings.push(need);
         }
 
@@ -79,7 +79,7 @@ fn is_cut_off_without(node: &GraphNode, lost: &[&IfaceName]) -> bool {
 }
 
 fn loses_all_ports(need: &Need, lost: &[&IfaceName]) -> bool {
-    let mut ports = need.stacks().flat_map(|stack| &stack.ports).peekable();
+    let mut ports = need.ports().peekable();
     ports.peek().is_some() && ports.all(|port| lost.contains(&&port.name))
 }
 

@@ -62,13 +62,13 @@ pub(super) fn disconnections<'a>(world: &World<'a>) -> Measures<'a> {
 
 /// Returns how often a connection has changed its state, or 0 if that is not too often.
 pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
-    let (Some(conf), true) = (
-        world.nodelist(),
-        world
-            .nodes
-            .iter()
-            .any(|node| !node.node.past.knet.is_empty()),
-    ) else {
+    let may_flap = world.nodes.iter().any(|node| {
+        let thresholds = world.thresholds.for_node(node.name());
+        let window_ms = u64::from(thresholds.flap_window_s()) * 1_000;
+        let mut links = node.node.past.knet.values();
+        links.any(|past| past.within(window_ms, node.now) >= thresholds.flaps() as usize)
+    });
+    let (Some(conf), true) = (world.nodelist(), may_flap) else {
         return Measures::new();
     };
 
@@ -92,8 +92,8 @@ pub(super) fn flaps<'a>(world: &World<'a>) -> Measures<'a> {
 }
 
 /// Returns one of knet's statistics for the connections that are up, if some value reaches `limit`.
-pub(super) fn statistic<'a>(world: &World<'a>, field: &str, limit: u64) -> Measures<'a> {
-    if !knet::has_statistic_from(&world.nodes, field, limit) {
+pub(super) fn statistic<'a>(world: &World<'a>, field: &'static str, limit: u64) -> Measures<'a> {
+    if !knet::has_statistic_from(world, field, limit) {
         return Measures::new();
     }
     collect(world, |node| {

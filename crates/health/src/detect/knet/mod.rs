@@ -462,18 +462,13 @@ impl<'s> Survey<'s, '_> {
     }
 }
 
-/// Returns a backup or migration that shares a port with one of these links.
+/// Returns a backup or migration that shares a port with one of these links. One that fills the port
+/// comes first.
 fn competing_transfer(world: &World<'_>, parties: BTreeSet<Party<'_>>) -> Option<Transfer> {
-    let mut transfers = Vec::new();
-    for (name, link) in parties {
-        transfers.extend(
-            world
-                .node(name)
-                .and_then(|node| transfer::on_link(&world.nodes, node, link)),
-        );
-    }
-    transfers
+    parties
         .into_iter()
+        .filter_map(|(name, link)| transfer::on_link(world, name, link))
+        .flatten()
         .min_by_key(|transfer| !transfer.fills_port)
 }
 

@@ -80,7 +80,7 @@ fn vlans_in_use(node: &FreshNode<'_>, port: &IfaceName, tags: &GuestTags<'_>) ->
     let mut vlans = BTreeSet::new();
     for layer in layers.take(MAX_STACKED) {
         vlans.extend(tags.get(layer.as_str()).into_iter().flatten());
-        for link in node.links().into_iter().flatten() {
+        for link in node.known_links() {
             if link.link.as_ref() == Some(layer) {
                 vlans.extend(link.vlan);
             }

@@ -13,7 +13,7 @@ use super::{MissingVlan, is_carried, uplinks};
 use crate::cluster::FreshNode;
 use crate::fault::VlanEvidence;
 use crate::world::World;
-use crate::world::traffic::{age, carried_at, has_listened_for};
+use crate::world::traffic::{carried_at, has_listened_for};
 
 /// The number of other nodes that must have traffic in a VLAN that this node has never used.
 const MIN_PEERS: usize = 3;
@@ -196,7 +196,7 @@ impl<'a> Listener<'a> {
         let ports = stack.ports.iter().filter(|port| !port.is_standby);
         let times =
             ports.filter_map(|port| carried_at(self.node, &port.name, self.wire_tag(segment)));
-        Some(age(self.node, times.max()?))
+        Some(SignedDuration::from_millis(self.node.age_ms(times.max()?)))
     }
 
     /// Whether the node has no station in the segment, so that it hears only what all ports get. A
@@ -213,12 +213,10 @@ impl<'a> Listener<'a> {
 
     /// Returns the plugged-in network cards of the node's running guests.
     fn running_cards(&self) -> impl Iterator<Item = &'a GuestNet> + use<'a> {
-        let guests = self.node.guests().into_iter().flat_map(|all| &all.here);
+        let guests = self.node.known_guests();
         guests
             .filter(|guest| guest.running == Some(true))
-            .flat_map(|guest| &guest.config)
-            .flat_map(|config| &config.nets)
-            .filter(|card| !card.is_unplugged)
+            .flat_map(|guest| guest.plugged_cards())
     }
 
     fn count_guest_cards(&self, segment: Segment) -> usize {

@@ -45,9 +45,11 @@ impl Effect {
                 SettingFault::ShutByTest => Self::Interrupts,
             },
             Kind::Network(fault) => network::effect(fault),
-            Kind::Path(fault) => Self::of_path(fault),
-            Kind::Knet(_) => Self::Impairs,
-            Kind::Loop(fault) => Self::of_loop(fault),
+            Kind::Path(fault) if !fault.is_needed => Self::Harmless,
+            Kind::Loop(fault) if !fault.does_harm() => Self::Harmless,
+            // A failed probe shows that a place loses something, not that all of it is broken. The
+            // needs that it breaks have their own evidence.
+            Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_) => Self::Impairs,
             Kind::Storage(_) => Self::Breaks,
 
             Kind::Ceph(fault) if fault.stops_io() => Self::Breaks,
@@ -122,6 +124,14 @@ impl Effect {
     }
 }
 
+/// Returns each reporting node's needs for storages on the cluster's own Ceph.
+pub(super) fn ceph_storages(world: &World<'_>) -> impl Iterator<Item = Element> {
+    world.nodes.iter().flat_map(|node| {
+        let storages = ceph::storages(node).cloned().map(Purpose::Storage);
+        storages.map(|storage| Element::Need(node.name().clone(), storage))
+    })
+}
+
 /// Returns the elements whose state a fault lowers, and to which. Whatever rests on them follows.
 pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
     let state = Effect::of(&fault.kind).state();
@@ -144,10 +154,8 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
             }
         }
         (Kind::Setting(SettingFault::LacksPorts(_)), Element::Iface(node, bridge)) => {
-            for need in world.graph.needs_of(node) {
-                if need.stacks().any(|stack| stack.uses(bridge)) {
-                    marks.push((need.on(node), state));
-                }
+            for need in world.graph.needs_through(node, bridge) {
+                marks.push((need.on(node), state));
             }
         }
         (Kind::Network(kind), at) => marks.extend(network::marks(world, at, kind, state)),
@@ -190,12 +198,7 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
             marks = vec![(Element::CephCluster, state)]
         }
         (Kind::Ceph(fault), _) if fault.stops_io() => {
-            for node in &world.nodes {
-                for id in ceph::storages(node) {
-                    let storage = Purpose::Storage(id.clone());
-                    marks.push((Element::Need(node.name().clone(), storage), state));
-                }
-            }
+            marks.extend(ceph_storages(world).map(|storage| (storage, state)));
         }
         _ => {}
     }

@@ -122,7 +122,7 @@ impl Health<'_> {
                 stranded,
                 emptied,
             } => {
-                if let Some(node) = at.node().and_then(|name| self.world.node(name)) {
+                if let Some(node) = self.world.owner(at) {
                     self.spread_cards(node, cards, stranded, problem);
                 }
                 if emptied.is_some() {
@@ -235,12 +235,7 @@ impl Health<'_> {
     }
 
     fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Problem<'h>) {
-        let Some(node) = problem
-            .fault
-            .at
-            .node()
-            .and_then(|name| self.world.node(name))
-        else {
+        let Some(node) = self.world.owner(&problem.fault.at) else {
             return;
         };
         let name = node.name();
@@ -401,8 +396,7 @@ fn disturbed_elements(graph: &Graph, name: &NodeName, interface: &IfaceName) -> 
             continue;
         };
 
-        let ports = stack.ports.iter().map(|port| &port.name);
-        for below in stack.through.iter().chain(ports) {
+        for below in stack.interfaces() {
             elements.push(Element::Iface(name.clone(), below.clone()));
         }
         for node in graph.nodes.keys() {

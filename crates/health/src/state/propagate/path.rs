@@ -5,7 +5,6 @@ use std::mem::discriminant;
 
 use facts::name::NodeName;
 
-use super::effect::Effect;
 use super::{Problem, Severity};
 use crate::element::Element;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
@@ -21,26 +20,6 @@ use crate::world::presence::Standing;
 
 /// Corosync loses its token from this share of lost packets, if it has no other link.
 const CRITICAL_PERMILLE: u64 = 20;
-
-impl Effect {
-    /// A failed probe shows that a place loses something, not that all of it is broken. The needs that
-    /// it breaks have their own evidence.
-    pub(super) fn of_path(fault: &PathFault) -> Self {
-        if fault.is_needed {
-            Self::Impairs
-        } else {
-            Self::Harmless
-        }
-    }
-
-    pub(super) fn of_loop(fault: &LoopFault) -> Self {
-        if fault.does_harm() {
-            Self::Impairs
-        } else {
-            Self::Harmless
-        }
-    }
-}
 
 /// Whether no probe gets through the fault's place.
 pub(super) fn passes_nothing(kind: &Kind) -> bool {
@@ -125,15 +104,8 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
         if let Purpose::Corosync(link) = need.purpose {
             elements.insert(Element::Network(link));
         }
-        for stack in need.stacks() {
-            let interfaces = stack
-                .ports
-                .iter()
-                .map(|port| &port.name)
-                .chain(&stack.through);
-            elements.extend(
-                interfaces.map(|interface| Element::Iface(name.clone(), interface.clone())),
-            );
+        for interface in need.stacks().flat_map(|stack| stack.interfaces()) {
+            elements.insert(Element::Iface(name.clone(), interface.clone()));
         }
     }
     elements
@@ -305,14 +277,10 @@ impl Health<'_> {
                 continue;
             }
 
-            for need in graph.needs_of(&end.node) {
-                for stack in need.stacks().filter(|stack| stack.uses(&end.port)) {
-                    troubled.extend(
-                        stack
-                            .ports
-                            .iter()
-                            .map(|port| Element::Iface(end.node.clone(), port.name.clone())),
-                    );
+            let stacks = graph.needs_of(&end.node).iter().flat_map(Need::stacks);
+            for stack in stacks.filter(|stack| stack.uses(&end.port)) {
+                for port in &stack.ports {
+                    troubled.insert(Element::Iface(end.node.clone(), port.name.clone()));
                 }
             }
         }
@@ -355,10 +323,7 @@ impl Health<'_> {
                 .needs
                 .iter()
                 .filter(|need| matches!(need.purpose, Purpose::Corosync(_)));
-            let ports = links
-                .flat_map(Need::stacks)
-                .flat_map(|stack| &stack.ports)
-                .filter(|port| !port.is_standby);
+            let ports = links.flat_map(Need::ports).filter(|port| !port.is_standby);
             let switches =
                 BTreeSet::from_iter(ports.map(|port| self.world.last_switch(name, &port.name)));
             if switch.is_some() && switches == BTreeSet::from([switch]) {

@@ -3,7 +3,7 @@
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
-use super::effect::Effect;
+use super::effect::{Effect, ceph_storages};
 use super::{Problem, Severity, host};
 use crate::cluster::FreshNode;
 use crate::element::Element;
@@ -107,7 +107,7 @@ impl Health<'_> {
         problem: &mut Problem<'h>,
     ) {
         let at = &problem.fault.at;
-        let Some(node) = at.node().and_then(|name| self.world.node(name)) else {
+        let Some(node) = self.world.owner(at) else {
             return;
         };
         let name = node.name();
@@ -290,14 +290,7 @@ impl Health<'_> {
         } else if fault.stops_io() {
             // Ceph can have clients that no node reports.
             problem.severity = Severity::Critical;
-            for node in &world.nodes {
-                for id in ceph::storages(node) {
-                    problem.explains.insert(Element::Need(
-                        node.name().clone(),
-                        Purpose::Storage(id.clone()),
-                    ));
-                }
-            }
+            problem.explains.extend(ceph_storages(world));
         }
     }
 
@@ -330,7 +323,7 @@ impl Health<'_> {
             return;
         };
 
-        let rings = self.needs_of(name).filter(|need| is_ring(need));
+        let rings = self.needs_of(name).filter(|need| need.is_corosync());
         let (own, others): (Vec<_>, Vec<_>) =
             rings.partition(|ring| problem.lost_needs.contains(&(name, ring)));
         let is_cut = |ring: &&Need| self.world.graph.state(name, ring) == PathState::Down;
@@ -358,13 +351,11 @@ impl Health<'_> {
         }
 
         for ring in others {
-            for stack in ring.stacks() {
-                let ports = stack.ports.iter().map(|port| &port.name);
-                problem.together_with.extend(ports.filter(|port| {
-                    node.link(port)
-                        .is_some_and(|link| node.signal(link).is_down())
-                }));
-            }
+            let ports = ring.ports().map(|port| &port.name);
+            problem.together_with.extend(ports.filter(|port| {
+                node.link(port)
+                    .is_some_and(|link| node.signal(link).is_down())
+            }));
             problem.explains.insert(ring.on(name));
             problem.lost_needs.push((name, ring));
         }
@@ -397,7 +388,7 @@ impl Health<'_> {
         }
 
         let graph = &self.world.graph;
-        let mut rings = self.needs_of(name).filter(|need| is_ring(need));
+        let mut rings = self.needs_of(name).filter(|need| need.is_corosync());
         let keeps_a_ring =
             rings.any(|ring| graph.state_after(name, ring, &failures) == PathState::Up);
         for effect in graph.evaluate(&failures) {
@@ -407,7 +398,7 @@ impl Health<'_> {
             }
 
             // A need whose state is unknown raises the severity too.
-            if effect.need.is_vital() || (is_ring(effect.need) && !keeps_a_ring) {
+            if effect.need.is_vital() || (effect.need.is_corosync() && !keeps_a_ring) {
                 problem.severity = Severity::Critical;
             }
             if effect.after == PathState::Down {
@@ -421,8 +412,4 @@ impl Health<'_> {
             problem.severity = Severity::Critical;
         }
     }
-}
-
-fn is_ring(need: &Need) -> bool {
-    matches!(need.purpose, Purpose::Corosync(_))
 }

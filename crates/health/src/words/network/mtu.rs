@@ -10,9 +10,7 @@ use facts::shell;
 use crate::fault::{InterfaceMtu, MtuMismatch, Segment};
 use crate::words::PING_HEADERS_BYTES;
 use crate::words::Words;
-
-/// The MTU of Ethernet without jumbo frames.
-const STANDARD_BYTES: u32 = 1_500;
+use crate::words::path::drops_frames;
 
 const APPLY: &str = "Check the file with `ifreload -a -s`, then run `ifreload -a`.";
 
@@ -96,14 +94,11 @@ fn describe_one(mismatch: &MtuMismatch) -> Words {
 
 /// Returns the headline for an interface that should have an MTU of `wanted` bytes.
 fn headline(mtu: &InterfaceMtu, wanted: u32) -> String {
-    let predicate = if mtu.bytes > wanted {
-        "sends frames that the others drop"
-    } else if wanted > STANDARD_BYTES {
-        "drops jumbo frames"
-    } else {
-        "drops large frames"
-    };
-    format!("{} {} {predicate}", mtu.node, mtu.name)
+    let place = format!("{} {}", mtu.node, mtu.name);
+    if mtu.bytes > wanted {
+        return format!("{place} sends frames that the others drop");
+    }
+    drops_frames(&place, wanted)
 }
 
 fn tie(segment: &Segment) -> Words {

@@ -129,9 +129,9 @@ fn finding(problem: Problem<'_>) -> Finding {
     let mut found = Finding::new(problem.severity, fault.at.clone(), text)
         .affects(problem.nodes)
         .identified_by(extent(&fault.kind))
-        .delay(fault.delay())
-        .remedy_in_steps(words.fix)
-        .undo(words.undo);
+        .delay(fault.delay());
+    found.remedy = words.fix;
+    found.undo = words.undo;
     found.prediction = prediction;
     found.last_event_ms = fault.last_event_ms;
     found.is_settling = matches!(

@@ -29,9 +29,12 @@ pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
     let words = words::describe(&fault);
 
     let text = Text::new(words.headline, words.detail);
-    let found = Finding::new(Severity::Critical, fault.at, text)
-        .with_evidence(node, Family::Members, words.evidence.concat())
-        .remedy_in_steps(words.fix);
+    let mut found = Finding::new(Severity::Critical, fault.at, text).with_evidence(
+        node,
+        Family::Members,
+        words.evidence.concat(),
+    );
+    found.remedy = words.fix;
     with_rule_defaults(PMXCFS_SILENT, found)
 }
 

@@ -110,7 +110,7 @@ fn names_declared_switch_that_failed_before_the_start() {
     let delay = |fixture: &ClusterFixture| findings_of(SWITCH_DOWN, &fixture.scene())[0].delay;
     assert_eq!(delay(&fixture), Delay::AT_ONCE);
     let (late, now) = (name("pve-04"), fixture.now);
-    fixture.cluster.apply(&late, NodeFacts::never_heard(), now);
+    fixture.cluster.apply(&late, NodeFacts::default(), now);
     assert_eq!(delay(&fixture), Delay::timer(10_000));
 }
 
