@@ -366,34 +366,6 @@ fn resolved_message_is_delayed_for_a_reopened_incident() {
 }
 
 #[test]
-fn fault_that_changes_its_subject_does_not_wait_again() {
-    let pair = Element::Knet {
-        from: node("pve-01"),
-        to: node("pve-02"),
-        link: 0,
-    };
-    let sent = [(MessageKind::Opened, 2)];
-    for (next, is_seamless, expected) in [
-        (Element::Network(0), true, &sent[..]),
-        (bond("pve-02"), true, &sent),
-        (bond("pve-03"), true, &[]),
-        (Element::Network(0), false, &[]),
-    ] {
-        let mut harness = AlertHarness::one();
-        let opened = |subject| incident::IncidentStep::Opened {
-            rule: judge::rule::named("corosync-link-flapping").unwrap(),
-            subject,
-            said: new_details(Severity::Warning, "it flaps"),
-        };
-        harness.step_at(BEGIN, 1, opened(pair.clone()));
-        harness.after(MIN * 3 / 4).closes(1);
-        let begin = if is_seamless { MIN / 2 } else { MIN };
-        harness.step_at(BEGIN + begin, 2, opened(next));
-        harness.after(MIN / 3).check(expected);
-    }
-}
-
-#[test]
 fn cause_found_later_takes_over_the_message_thread() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");

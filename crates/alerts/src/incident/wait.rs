@@ -279,3 +279,50 @@ mod tests {
         assert!(!opens(false));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use judge::rule::faults::KNET_LINK_FLAPPING;
+    use judge::testing::{ClusterFixture, finding_of, iface, name};
+
+    use super::*;
+    use crate::incident::IncidentWatch;
+
+    #[test]
+    fn fault_that_changes_its_subject_does_not_wait_again() {
+        let link = |to| Element::knet(&name("pve-01"), &name(to), 0);
+        let bond = |node| Element::Iface(name(node), iface("bond0"));
+        let flapping = |subject, peer| {
+            vec![
+                finding_of(KNET_LINK_FLAPPING, Severity::Warning, subject, "it flaps")
+                    .showing_at([link(peer)]),
+            ]
+        };
+
+        for (next, gap_s, is_due) in [
+            (flapping(Element::Network(0), "pve-02"), 0, true),
+            (flapping(bond("pve-02"), "pve-02"), 0, true),
+            (flapping(bond("pve-03"), "pve-03"), 0, false),
+            (flapping(Element::Network(0), "pve-02"), 15, false),
+        ] {
+            let mut fixture = ClusterFixture::healthy();
+            let (mut watch, mut incidents) = (IncidentWatch::default(), Incidents::default());
+            let first = flapping(link("pve-02"), "pve-02");
+            for (found, seconds) in [(&first, 45), (&Vec::new(), gap_s), (&next, 25)] {
+                for _ in 0..seconds / 5 {
+                    for step in watch.update(&incidents, found, &fixture.scene()) {
+                        incidents.apply(&step);
+                    }
+                    fixture.advance_s(5);
+                }
+            }
+
+            let fault = incidents.open_fault_for(&next[0]).unwrap();
+            assert_eq!(
+                has_outlasted_delay(fault, next.first(), fixture.now.unix_ms),
+                is_due,
+                "{next:?}"
+            );
+        }
+    }
+}

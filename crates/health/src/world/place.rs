@@ -173,7 +173,7 @@ impl World<'_> {
     }
 
     /// Returns the switch of a blamed end, and its links to the switches of the end's partners, if no
-    /// other port is in use there. Their faults look like that of the port.
+    /// other port is used or tested there. Their faults look like that of the port.
     fn behind_only_port(&self, end: &End, blame: &Blame) -> BTreeSet<Element> {
         let (port, mut elements) = (end.port_id(), BTreeSet::new());
         let Some(switch) = self.switch_name(&port) else {
@@ -181,7 +181,10 @@ impl World<'_> {
         };
 
         let mut others = self.switch_ports(switch);
-        others.retain(|other| other.id() != port && !self.graph.is_standby_port(&other.id()));
+        others.retain(|other| {
+            let is_tested = self.graph.tested.works(&other.id());
+            other.id() != port && (is_tested || !self.graph.is_standby_port(&other.id()))
+        });
         if !others.is_empty() || blame.faulty.contains(&port) || end.scope != Scope::All {
             return elements;
         }

@@ -33,7 +33,7 @@ fn names_the_unpinned_cards_in_use() {
     let fixture = updated(|report| {
         next(report).version = "6.14.8-2-pve".to_owned();
     });
-    expect!["warning pve-03: pve-03 might fail at its next boot: the next kernel, 6.14.8-2-pve, is of another series and can rename eno1..4"].assert_eq(&fixture.sentences(BOOT_AT_RISK));
+    expect!["warning pve-03: pve-03 might fail at its next boot: the next kernel, 6.14.8-2-pve, is of another series and can rename eno1..3"].assert_eq(&fixture.sentences(BOOT_AT_RISK));
 }
 
 #[test]

@@ -23,9 +23,9 @@ fn port_that_loses_more_than_vlans_is_reported_here() {
     assert!(fixture.found(PATH_TEST_FAILED).is_empty());
 
     test_frames(&mut fixture, None, bad_port((2, 1), Some(0), Lost));
-    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) does not carry untagged traffic: switch sw-b or switch link sw-a/sw-b can be the cause too; a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) does not carry untagged traffic: a failover would break that traffic"].assert_eq(&alarms(&fixture));
     test_frames(&mut fixture, None, bad_port((2, 1), None, Lost));
-    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) passes no test packets: switch sw-b or switch link sw-a/sw-b can be the cause too; a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) passes no test packets: a failover would break that traffic"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn names_the_switch_port_of_a_standby_that_lacks_a_vlan() {
         value(&mut report.lldp)[1].port = Some("7".to_owned())
     });
     test_frames(&mut fixture, None, bad_port((3, 1), Some(30), Lost));
-    expect!["warning pve-03/nic1: VLAN 30 is missing on sw-b port 7 (pve-03 nic1, standby): switch sw-b or switch link sw-a/sw-b can be the cause too; a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-03/nic1: VLAN 30 is missing on sw-b port 7 (pve-03 nic1, standby): a failover would break that traffic"].assert_eq(&alarms(&fixture));
     pull(&mut fixture, "pve-03", "nic1");
     assert!(fixture.found(VLAN_MISSING).is_empty());
 }
@@ -353,7 +353,7 @@ fn echoes_find_the_switch_port() {
 fn frames_find_a_standby_port_or_a_switch() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     test_frames(&mut fixture, None, bad_port((2, 1), Some(40), SmallOnly));
-    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) drops jumbo frames: switch sw-b or switch link sw-a/sw-b can be the cause too; small frames pass in VLAN 40, but not 9000 bytes; a failover would break that traffic"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic1: sw-b port Ethernet2 (pve-02 nic1, standby) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes; a failover would break that traffic"].assert_eq(&alarms(&fixture));
 
     test_frames(&mut fixture, None, |from, to, tag| {
         if tag == 40 && from.1 + to.1 > 0 {
