@@ -41,12 +41,6 @@ impl HasOutcome for v1::LeaseResponse {
     }
 }
 
-impl HasOutcome for v1::AcceptanceResponse {
-    fn into_outcome(self) -> Option<v1::Outcome> {
-        self.outcome
-    }
-}
-
 impl HasOutcome for v1::ChangeRolloutResponse {
     fn into_outcome(self) -> Option<v1::Outcome> {
         self.outcome

@@ -88,24 +88,6 @@ impl Client {
         self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
     }
 
-    pub(crate) fn accept_warning(
-        &self,
-        request: &v1::AcceptRequest,
-    ) -> Result<v1::AcceptanceResponse, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).accept(request.clone()).await)
-    }
-
-    pub(crate) fn revoke_acceptance(
-        &self,
-        request: &v1::RevokeAcceptanceRequest,
-    ) -> Result<v1::AcceptanceResponse, ClientError> {
-        self.call(&async |channel| {
-            GateClient::new(channel)
-                .revoke_acceptance(request.clone())
-                .await
-        })
-    }
-
     pub(crate) fn test_network(
         &self,
         request: &v1::TestNetworkRequest,

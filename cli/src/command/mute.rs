@@ -24,10 +24,7 @@ Examples:
   quorate mute 12 --end
   quorate mute
 
-Some warnings of `check` have no incident. Name their node, guest or Ceph check, and the `kind` from `quorate check --json`:
-  quorate mute 104 --accept=no-backup-seen --for 90d
-  quorate mute 104 --accept=no-backup-seen --end
-  quorate mute POOL_NO_REDUNDANCY --accept=ceph-health --for 30d
+`quorate check` prints the number of each warning that can be accepted.
 
 Exit codes:
    0  DONE, or listed
@@ -35,15 +32,15 @@ Exit codes:
    3  UNKNOWN: no collector answers, it cannot save, or a name is unknown
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The incident's number. With --accept=KIND, a node, guest or Ceph health check
+    /// The incident's number
     #[arg(requires = "what")]
     incident: Option<String>,
     /// How long: 90m, 2h, 30d, 2w; at most 366d
     #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = parse_expiry)]
     until: Option<Timestamp>,
     /// Also turn its warnings into notes, so that `check` can say GO
-    #[arg(long, value_name = "KIND", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "incident")]
-    accept: Option<String>,
+    #[arg(long, requires = "until", conflicts_with = "end")]
+    accept: bool,
     /// A note for your colleagues
     #[arg(long, value_name = "TEXT", requires = "until", conflicts_with = "end")]
     reason: Option<String>,
@@ -76,9 +73,6 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let Some(name) = &args.incident else {
         return answer::print(list_mutes(args), args.output.json);
     };
-    if let Some(kind) = args.accept.as_ref().filter(|kind| !kind.is_empty()) {
-        return outcome::print(accept_or_revoke(args, kind, name), args.output.json);
-    }
 
     let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
         let command = facts::shell!("quorate status {}", terminal::escape(name));
@@ -101,70 +95,8 @@ fn mute_or_unmute(args: &Args, incident: u64) -> Result<v1::MuteResponse, Client
         incident,
         until_unix_ms: until.as_millisecond(),
         reason: args.reason.clone().unwrap_or_default(),
-        accept: args.accept.is_some(),
+        accept: args.accept,
     })
-}
-
-/// Accepts the warning of this `kind` about `name` until `--for` has passed, or revokes that with
-/// `--end`.
-fn accept_or_revoke(
-    args: &Args,
-    kind: &str,
-    name: &str,
-) -> Result<v1::AcceptanceResponse, ClientError> {
-    let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
-    let (subject, kind) = (
-        resolve_subject_label(&client, &cluster, kind, name)?,
-        kind.to_owned(),
-    );
-    let Some(until) = args.until else {
-        return client.revoke_acceptance(&v1::RevokeAcceptanceRequest {
-            cluster,
-            kind,
-            subject,
-        });
-    };
-
-    client.accept_warning(&v1::AcceptRequest {
-        cluster,
-        kind,
-        subject,
-        until_unix_ms: until.as_millisecond(),
-        reason: args.reason.clone().unwrap_or_default(),
-    })
-}
-
-/// Returns the label of the subject that a name means.
-fn resolve_subject_label(
-    client: &Client,
-    cluster: &str,
-    kind: &str,
-    name: &str,
-) -> Result<String, ClientError> {
-    // The collector compares this name with the checks that Ceph raises.
-    if kind == ReasonKind::CephHealth.name() {
-        return Ok(name.to_owned());
-    }
-
-    // An acceptance can outlive its subject, so the label from the list always works.
-    for acceptance in client.list_mutes(cluster)?.acceptances {
-        if acceptance.kind == kind
-            && acceptance
-                .subject
-                .is_some_and(|subject| subject.label == name)
-        {
-            return Ok(name.to_owned());
-        }
-    }
-
-    let kinds = [
-        ThingKind::Node,
-        ThingKind::Guest,
-        ThingKind::Switch,
-        ThingKind::Port,
-    ];
-    let target = client.resolve(cluster, name, &kinds)?;
-    Ok(target.subject.unwrap_or_default().label)
 }
 
 fn list_mutes(args: &Args) -> Result<String, ClientError> {
@@ -178,9 +110,6 @@ fn list_mutes(args: &Args) -> Result<String, ClientError> {
         lines.push(format!("#{} {}", mute.incident, mute.headline));
         lines.push(format!("  {}", describe(mute)));
     }
-    for acceptance in list.acceptances {
-        lines.push(acceptance.sentence);
-    }
     if lines.is_empty() {
         lines.push("nothing is muted or accepted".to_owned());
     }
@@ -190,8 +119,9 @@ fn list_mutes(args: &Args) -> Result<String, ClientError> {
 
 /// Describes a mute: `muted until 2026-11-21 16:00:00 by anna: new cables`.
 pub(super) fn describe(mute: &v1::Mute) -> String {
+    let accepted = if mute.accepts { " and accepted" } else { "" };
     let line = format!(
-        "muted until {} by {}",
+        "muted{accepted} until {} by {}",
         terminal::format_local_time(mute.until_unix_ms),
         short_name(&mute.by)
     );

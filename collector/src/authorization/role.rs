@@ -99,8 +99,6 @@ pub const MATRIX: &[Row] = &[
         "quorate.v1.Gate/TestNetwork",
         [No, OwnCluster, OwnCluster, No],
     ),
-    ("quorate.v1.Gate/Accept", [No, No, OwnCluster, No]),
-    ("quorate.v1.Gate/RevokeAcceptance", [No, No, OwnCluster, No]),
     (
         "quorate.v1.Gate/GetRollout",
         [No, OwnCluster, OwnCluster, OwnCluster],

@@ -1,8 +1,6 @@
 //! The Alerts service: mutes.
 //!
 //! The Gate service authorizes each request, and the task that owns the cluster stores the result.
-//! A mute is stored before its acceptances and ended or replaced after them, so that a failure in
-//! between never leaves a verdict milder than the operator believes.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -48,14 +46,15 @@ impl AlertsService {
     async fn apply_mute_request(
         &self,
         caller: &AuthorizedCaller,
-        cluster: &KnownCluster,
-        keeper: &Keeper,
+        cluster: &str,
         request: MuteRequest,
-    ) -> v1::Outcome {
+    ) -> Result<Response<v1::MuteResponse>, Status> {
+        let cluster = &self.gate.authorize(caller, cluster, &[])?;
         let (verb, number, state) = match &request {
             MuteRequest::Begin(new) => {
+                let accepted = if new.accepts { " and accepted" } else { "" };
                 let mut state = format!(
-                    "muted until {}, unless it gets worse",
+                    "muted{accepted} until {}, unless it gets worse",
                     format_time(new.until_unix_ms)
                 );
                 if !new.reason.is_empty() {
@@ -66,7 +65,11 @@ impl AlertsService {
             MuteRequest::End { incident } => ("unmute", *incident, "not muted any more".to_owned()),
         };
 
-        let outcome = match keeper.change_mute(request).await {
+        let answer = match self.gate.serving_keeper(cluster).await {
+            Ok(keeper) => keeper.change_mute(request).await,
+            Err(why) => Some(AlertAnswer::NotNow(why.to_string())),
+        };
+        let outcome = match answer {
             Some(AlertAnswer::Done) => RequestOutcome::done(format!("#{number} is {state}")),
             Some(AlertAnswer::Refused(refusal)) => RequestOutcome::refused(refusal.to_string()),
             Some(AlertAnswer::NotNow(why)) => RequestOutcome::unknown(why),
@@ -76,155 +79,9 @@ impl AlertsService {
 
         let named = [format!("incident #{number}")];
         log_request(caller, verb, cluster, &named, &LoggedResult::from(&outcome));
-        outcome
-    }
-
-    /// Revokes acceptances. Stops at the first failure, and returns its outcome.
-    async fn revoke_acceptances(
-        &self,
-        caller: &AuthorizedCaller,
-        cluster: &KnownCluster,
-        acceptances: &BTreeSet<(ReasonKind, Element)>,
-    ) -> Result<Option<v1::Outcome>, Status> {
-        for (kind, subject) in acceptances {
-            let named = [format!("{} of {subject}", kind.name())];
-            let revoke = LeaseRequest::RevokeAcceptance {
-                kind: kind.name().to_owned(),
-                subject: subject.to_string(),
-                by: caller.name(),
-            };
-            let response = self
-                .gate
-                .change_lease(caller, cluster, ("revoke", &named), revoke)
-                .await?;
-
-            // A refusal means that the acceptance has already ended.
-            let outcome = response.outcome.unwrap_or_default();
-            if !outcome.is_done() && outcome.status() != v1::OutcomeStatus::Refused {
-                return Ok(Some(outcome));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Mutes an incident. If requested, also accepts its warnings, so that they no longer affect
-    /// verdicts.
-    async fn begin_mute(
-        &self,
-        caller: &AuthorizedCaller,
-        request: v1::MuteRequest,
-    ) -> Result<v1::Outcome, Status> {
-        let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
-        let reason = parse_single_line("reason", &request.reason)?;
-        let keeper = match self.gate.serving_keeper(&cluster).await {
-            Ok(keeper) => keeper,
-            Err(why) => return Ok(RequestOutcome::from(why).into_message()),
-        };
-
-        let (incident, until_unix_ms) = (request.incident, request.until_unix_ms);
-        let mut warnings = BTreeSet::new();
-        if request.accept {
-            let found = self.gate.with_lease_view(keeper.clone(), move |known| {
-                Ok(acceptable_warnings(known, incident))
-            });
-            match found.await? {
-                Ok(found) => warnings = found,
-                Err(why) => return Ok(RequestOutcome::refused(why).into_message()),
-            }
-        }
-
-        let new = NewMute {
-            incident,
-            until_unix_ms,
-            by: caller.name(),
-            reason,
-            accepted: warnings.clone(),
-        };
-        let begin = MuteRequest::Begin(new);
-        let dropped = dropped_acceptances(&keeper, &begin);
-        if let Some(failure) = self.revoke_acceptances(caller, &cluster, &dropped).await? {
-            return Ok(failure);
-        }
-        let mut outcome = self
-            .apply_mute_request(caller, &cluster, &keeper, begin)
-            .await;
-
-        for warning in warnings {
-            if !outcome.is_done() {
-                break;
-            }
-            outcome = self
-                .accept_warning(caller, &cluster, &request, warning, &outcome)
-                .await?;
-        }
-        Ok(outcome)
-    }
-
-    /// Accepts one warning for as long as the mute lasts. The summary of the returned outcome
-    /// continues that of `previous`.
-    async fn accept_warning(
-        &self,
-        caller: &AuthorizedCaller,
-        cluster: &KnownCluster,
-        mute: &v1::MuteRequest,
-        (kind, subject): (ReasonKind, Element),
-        previous: &v1::Outcome,
-    ) -> Result<v1::Outcome, Status> {
-        let warning = format!("{} of {subject}", kind.name());
-        let accept = v1::AcceptRequest {
-            cluster: String::new(),
-            kind: kind.name().to_owned(),
-            subject: subject.to_string(),
-            until_unix_ms: mute.until_unix_ms,
-            reason: mute.reason.clone(),
-        };
-        let accept = accepted::parse_accept_request(&accept, caller.name())?;
-        let named = std::slice::from_ref(&warning);
-        let response = self
-            .gate
-            .change_lease(caller, cluster, ("accept", named), accept)
-            .await?;
-
-        let mut outcome = response.outcome.unwrap_or_default();
-        outcome.summary = if outcome.is_done() {
-            format!("{}; verdicts accept {warning}", previous.summary)
-        } else {
-            format!(
-                "{}; but {warning} is not accepted: {}",
-                previous.summary, outcome.summary
-            )
-        };
-        Ok(outcome)
-    }
-
-    /// Revokes the acceptances that came with an incident's mute, and then ends the mute.
-    async fn end_mute(
-        &self,
-        caller: &AuthorizedCaller,
-        request: v1::UnmuteRequest,
-    ) -> Result<v1::Outcome, Status> {
-        let cluster = self.gate.authorize(caller, &request.cluster, &[])?;
-        let keeper = match self.gate.serving_keeper(&cluster).await {
-            Ok(keeper) => keeper,
-            Err(why) => return Ok(RequestOutcome::from(why).into_message()),
-        };
-
-        let (view, incident) = (keeper.view(), request.incident);
-        for mute in view
-            .alerts
-            .mutes_about(incident, &view.incidents, keeper.now().unix_ms)
-        {
-            if let Some(failure) = self
-                .revoke_acceptances(caller, &cluster, &mute.accepted)
-                .await?
-            {
-                return Ok(failure);
-            }
-        }
-
-        Ok(self
-            .apply_mute_request(caller, &cluster, &keeper, MuteRequest::End { incident })
-            .await)
+        Ok(Response::new(v1::MuteResponse {
+            outcome: Some(outcome),
+        }))
     }
 }
 
@@ -234,25 +91,31 @@ impl Alerts for AlertsService {
         &self,
         request: Request<v1::MuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(
-            self.begin_mute(&authorized_caller(&request)?, request.into_inner())
-                .await?,
-        );
-        Ok(Response::new(v1::MuteResponse { outcome }))
+        let (caller, request) = (authorized_caller(&request)?, request.into_inner());
+        let begin = MuteRequest::Begin(NewMute {
+            incident: request.incident,
+            until_unix_ms: request.until_unix_ms,
+            by: caller.name(),
+            reason: parse_single_line("reason", &request.reason)?,
+            accepts: request.accept,
+        });
+        self.apply_mute_request(&caller, &request.cluster, begin)
+            .await
     }
 
     async fn unmute(
         &self,
         request: Request<v1::UnmuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let outcome = Some(
-            self.end_mute(&authorized_caller(&request)?, request.into_inner())
-                .await?,
-        );
-        Ok(Response::new(v1::MuteResponse { outcome }))
+        let (caller, request) = (authorized_caller(&request)?, request.into_inner());
+        let end = MuteRequest::End {
+            incident: request.incident,
+        };
+        self.apply_mute_request(&caller, &request.cluster, end)
+            .await
     }
 
-    /// Lists the current mutes and accepted warnings. Fails if this collector does not serve the
+    /// Lists the current mutes. Fails if this collector does not serve the
     /// cluster, because an empty list would mislead.
     async fn list_mutes(
         &self,
@@ -268,71 +131,15 @@ impl Alerts for AlertsService {
 
         // Missing leases mean that the ledger could not be read, so the mutes are unknown too.
         let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
-        let Some(leases) = &view.leases else {
+        if view.leases.is_none() {
             return Err(Status::failed_precondition(
                 "cannot read the mutes; the collector's log says why",
             ));
-        };
+        }
         Ok(Response::new(v1::ListMutesResponse {
             mutes: view.alerts.mutes(now_unix_ms).map(mute_message).collect(),
-            acceptances: leases
-                .accepted()
-                .at(now_unix_ms)
-                .map(accepted::acceptance_message)
-                .collect(),
         }))
     }
-}
-
-/// Returns what the replaced mutes accept and the new one does not. An invalid request drops nothing.
-fn dropped_acceptances(keeper: &Keeper, request: &MuteRequest) -> BTreeSet<(ReasonKind, Element)> {
-    let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
-    let step = request.step(&view.alerts, &view.incidents, &view.found, now_unix_ms);
-    let Ok(AlertStep::Muted(new)) = step else {
-        return BTreeSet::new();
-    };
-
-    let mut dropped = BTreeSet::new();
-    for old in view.alerts.mutes(now_unix_ms) {
-        if old.is_replaced_by(&new) {
-            dropped.extend(old.accepted.difference(&new.accepted).cloned());
-        }
-    }
-    dropped
-}
-
-/// Returns the warnings of an incident that can be accepted, or why there are none.
-fn acceptable_warnings(
-    known: &LeaseView<'_>,
-    number: u64,
-) -> Result<BTreeSet<(ReasonKind, Element)>, String> {
-    let incidents = &known.view.incidents;
-    let incident = NewMute::target(incidents, number).map_err(|why| why.to_string())?;
-
-    let found = &known.view.found;
-    let faults = [incident.cause].into_iter().chain(incident.open_faults());
-    let own = Vec::from_iter(faults.filter_map(|fault| fault.finding(found)));
-
-    let warnings = gate::acceptable(&known.scene(), found, &own);
-    if warnings.is_empty() {
-        return Err(format!(
-            "#{number} has no warning that verdicts can accept now: mute it without accepting"
-        ));
-    }
-
-    let covered = gate::covered_by(&known.scene(), found, &warnings);
-    for fault in incidents.open() {
-        if let Some(other) = fault.finding(found)
-            && !own.contains(&other)
-            && covered.iter().any(|finding| finding.covers(other))
-        {
-            return Err(format!(
-                "accepting #{number} would also accept {} of {}, which is not part of it: mute it without accepting",
-                other.rule, other.subject
-            ));
-        }
-    }
-    Ok(warnings)
 }
 
 pub(super) fn mute_message(mute: &Mute) -> v1::Mute {
@@ -342,5 +149,6 @@ pub(super) fn mute_message(mute: &Mute) -> v1::Mute {
         until_unix_ms: mute.until_unix_ms,
         by: mute.by.clone(),
         reason: mute.reason.clone(),
+        accepts: mute.accepts,
     }
 }

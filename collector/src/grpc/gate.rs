@@ -19,7 +19,6 @@ use crate::authorization::quota::permit_of;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::clusters::keepers::Keepers;
-use crate::grpc::accepted;
 use crate::grpc::ceph::Reuse;
 use crate::grpc::enrol::{check_name_length, parse_node_name};
 use crate::grpc::export::verdict_id;
@@ -472,34 +471,6 @@ impl Gate for GateService {
         };
         let response = self.change_lease(&caller, &cluster, ("add a note to", &nodes), ask);
         response.await.map(Response::new)
-    }
-
-    async fn accept(
-        &self,
-        request: Request<v1::AcceptRequest>,
-    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
-        let caller = authorized_caller(&request)?;
-        let request = request.into_inner();
-        let cluster = self.authorize(&caller, &request.cluster, &[])?;
-        let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::parse_accept_request(&request, caller.name())?;
-        let response = self.change_lease(&caller, &cluster, ("accept", &named), ask);
-        let outcome = response.await?.outcome;
-        Ok(Response::new(v1::AcceptanceResponse { outcome }))
-    }
-
-    async fn revoke_acceptance(
-        &self,
-        request: Request<v1::RevokeAcceptanceRequest>,
-    ) -> Result<Response<v1::AcceptanceResponse>, Status> {
-        let caller = authorized_caller(&request)?;
-        let request = request.into_inner();
-        let cluster = self.authorize(&caller, &request.cluster, &[])?;
-        let named = [format!("{} of {}", request.kind, request.subject)];
-        let ask = accepted::parse_revoke_request(&request, caller.name())?;
-        let response = self.change_lease(&caller, &cluster, ("revoke", &named), ask);
-        let outcome = response.await?.outcome;
-        Ok(Response::new(v1::AcceptanceResponse { outcome }))
     }
 
     /// Lists a cluster's leases. Fails if another collector grants them, because an empty list

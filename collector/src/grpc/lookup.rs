@@ -56,8 +56,6 @@ pub(crate) async fn check_lease_request(
         // A node that has left the cluster can still be skipped.
         LeaseRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
         LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Element::Node).collect(),
-        // Only a current problem can be accepted, and it can outlive its node.
-        LeaseRequest::Accept(_) | LeaseRequest::RevokeAcceptance { .. } => return Ok(()),
     };
     check_elements_exist(keeper, declared, parts).await
 }

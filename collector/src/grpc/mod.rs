@@ -1,7 +1,6 @@
 //! The gRPC services (`enrol`, `fleet`, `gate`, `alerts`, `query`) and their helpers, one file
 //! each.
 
-pub(crate) mod accepted;
 pub mod alerts;
 pub(crate) mod ceph;
 pub mod enrol;

@@ -137,7 +137,7 @@ pub(crate) fn rollout_message(
     }
 
     let mut commands = Vec::new();
-    for step in rollout::commands(&scene, &progress) {
+    for step in rollout::commands(&scene, &known.view.found, &progress) {
         commands.push(v1::RolloutCommand {
             purpose: step.purpose,
             node: step.node.map(|node| node.to_string()),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use alerts::alert::Alerts;
 use alerts::incident::{FaultId, IncidentTransition, IncidentWatch, Incidents};
 use facts::name::NodeName;
 use facts::report::Family;
@@ -135,6 +136,7 @@ impl RuleEngine {
     pub(super) fn evaluate(
         &mut self,
         incidents: Option<&Incidents>,
+        alerts: Option<&Alerts>,
         leases: Option<&Leases>,
         now: Now,
     ) -> RuleDecisions {
@@ -149,10 +151,13 @@ impl RuleEngine {
 
         let scene = self.declared.scene(&self.cluster, now).with_leases(leases);
         if runs_rules {
-            let found = match incidents {
+            let mut found = match incidents {
                 Some(incidents) => self.watch.findings(incidents, &scene),
                 None => rule::findings(&scene),
             };
+            if let (Some(alerts), Some(incidents)) = (alerts, incidents) {
+                alerts.annotate(&mut found, incidents, now.unix_ms);
+            }
             if found != *self.found {
                 self.found = Arc::new(found);
                 self.schedule.stay_awake(now.mono_ms);

@@ -12,16 +12,16 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
+use health::state::Stake;
 use jiff::Timestamp;
 
 use crate::advice::{self, Review};
 use crate::cause::Causes;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
-use crate::kind::Scope;
 use crate::merge;
 use crate::network::Overview;
-use crate::rule::{self, GateEffect, Urgency};
+use crate::rule::{self, Urgency};
 use crate::scene::Scene;
 use crate::text::Text;
 use crate::version::NewerVersion;
@@ -293,9 +293,9 @@ fn merge_across_nodes(entries: Vec<Entry>) -> Vec<Entry> {
 
 /// Returns the section of the diagnosis in which a finding is listed.
 fn section_of(finding: &Finding) -> Section {
-    match finding.rule.gate {
+    match finding.stakes.keys().next() {
         _ if finding.rule.urgency == Urgency::WeakPoint => Section::WeakPoint,
-        GateEffect::Counts { kind, .. } if kind.scope() == Scope::Return => Section::NextBoot,
+        Some(Stake::Files(_) | Stake::Boot(_) | Stake::Rejoin(_)) => Section::NextBoot,
         _ if finding.severity == Severity::Info && !finding.is_plan() => Section::WeakPoint,
         _ => Section::Broken,
     }

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use health::state::Stakes;
 use serde::{Deserialize, Serialize};
 
 use crate::merge::OtherNodes;
 use crate::prediction::Prediction;
-use crate::rule_spec::{GatePolicy, InMaintenance, RuleId, Urgency};
+use crate::rule_spec::{InMaintenance, RuleId, Urgency};
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
@@ -23,6 +24,14 @@ pub struct Evidence {
     pub family: Family,
     /// A short form of the reading, such as `eno2: MII status down`. Journal lines are verbatim.
     pub words: String,
+}
+
+/// An operator's decision to live with a problem, as it is now, until a date.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Acceptance {
+    pub by: String,
+    pub reason: String,
+    pub until_unix_ms: i64,
 }
 
 /// A problem that a rule currently detects on one subject.
@@ -63,8 +72,12 @@ pub struct Finding {
     /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     pub is_settling: bool,
-    /// Replaces the rule's policy for actions on other nodes, if its kinds of evidence differ in weight.
-    pub policy_elsewhere: Option<GatePolicy>,
+    /// Whether it says nothing while it is settling.
+    pub can_be_spike: bool,
+    pub stakes: Stakes,
+    /// The number of its incident, once it has one.
+    pub incident: Option<u64>,
+    pub acceptance: Option<Acceptance>,
     /// The monotonic time of the latest event, if the finding is a count of past events.
     pub last_event_ms: Option<u64>,
     /// The element that must work before the problem is over, if the subject is too coarse for that.
@@ -84,7 +97,10 @@ impl Finding {
             nodes: BTreeSet::new(),
             values: Vec::new(),
             is_settling: false,
-            policy_elsewhere: None,
+            can_be_spike: false,
+            stakes: Stakes::new(),
+            incident: None,
+            acceptance: None,
             severity,
             shows_at: BTreeSet::from([subject.clone()]),
             subject,
@@ -194,6 +210,11 @@ impl Finding {
         self.rule == earlier.rule
             && self.rule.urgency < Urgency::AtOnce
             && !self.suspects.is_disjoint(&earlier.suspects)
+    }
+
+    pub fn accepted_at(&self, unix_ms: i64) -> Option<&Acceptance> {
+        let acceptance = self.acceptance.as_ref()?;
+        (self.rule.acceptable && unix_ms < acceptance.until_unix_ms).then_some(acceptance)
     }
 
     /// Whether something is wrong now, as opposed to a weak point, a note or a plan.

@@ -1,5 +1,4 @@
-//! The kinds of reasons that a maintenance verdict can give. Accepted warnings and leases store
-//! reasons by these names.
+//! The kinds of reasons that a maintenance verdict can give. Leases store reasons by these names.
 
 use serde::{Deserialize, Serialize};
 
@@ -120,12 +119,10 @@ kinds! {
     WouldNotReturn = "would-not-return" => Return,
     /// pmxcfs or corosync would not start, or not reach the other nodes, after a boot.
     WouldNotRejoin = "would-not-rejoin" => Return,
-    /// Corosync would start with other settings than the cluster has.
-    ConfigDiffers = "config-differs" => Return,
     ReturnUnknown = "return-unknown" => Return,
     /// The kernel, boot loader or units of a node might keep it from coming back.
     BootRisk = "boot-risk" => Return,
-    /// The same update has damaged a node with the same hardware.
+    /// Another node did not recover after the same update.
     CanaryFailed = "canary-failed" => Return,
     NetworkWaits = "network-waits" => Return,
     /// Where to read how a network change is undone.
@@ -175,9 +172,13 @@ kinds! {
     GuestsRestart = "guests-restart" => Guests as Line,
     /// Guests that stop, and do not start again by themselves.
     GuestsStop = "guests-stop" => Guests as Line,
+    /// The target has lost its quorum, or a service that moves and starts its guests.
+    GuestsStay = "guests-stay" => Guests,
     /// Guests without HA that cannot be migrated to any other node.
     GuestsTied = "guests-tied" => Guests,
     NoBackupSeen = "no-backup-seen" => Guests,
-    /// Something that no node can read.
+    /// What no verdict about such an action can check.
+    NeverChecked = "never-checked" => NoPromise as Detail,
+    /// Something that no node can read here.
     NotChecked = "not-checked" => NoPromise as NotChecked,
 }

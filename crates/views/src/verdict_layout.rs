@@ -27,7 +27,6 @@ pub struct Row<'a> {
 
 impl<'a> Row<'a> {
     fn of_reason(reason: &'a Reason) -> Self {
-        let reason = reason.merged.as_deref().unwrap_or(reason);
         Self {
             answer: Some(reason.answer()).filter(|answer| *answer != Answer::Go),
             text: &reason.headline,
@@ -157,8 +156,7 @@ fn belongs_to_any_promise(reason: &Reason, verdict: &Verdict) -> bool {
 }
 
 fn is_hidden(reason: &Reason) -> bool {
-    reason.visibility() == Visibility::Merged
-        || is_note_with_visibility(reason, Visibility::Detail)
+    is_note_with_visibility(reason, Visibility::Detail)
         || is_note_with_visibility(reason, Visibility::Covered)
 }
 

@@ -10,8 +10,8 @@ use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::element::Element;
 use judge::gate::{
-    self, AcceptRequest, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome,
-    Unavailable, Verdict,
+    self, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome, Unavailable,
+    Verdict,
 };
 use judge::lease::{
     Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
@@ -66,12 +66,6 @@ pub enum LeaseRequest {
         node: NodeName,
         by: String,
         text: String,
-    },
-    Accept(AcceptRequest),
-    RevokeAcceptance {
-        kind: String,
-        subject: String,
-        by: String,
     },
     Rollout(RolloutRequest),
 }
@@ -166,9 +160,7 @@ impl KeeperState {
 
         let number = match &step {
             LeaseStep::Granted(_) => Some(leases.next_number()),
-            LeaseStep::Accepted(_)
-            | LeaseStep::AcceptanceRevoked { .. }
-            | LeaseStep::Rollout(_) => None,
+            LeaseStep::Rollout(_) => None,
             _ => leases.current().map(|lease| lease.number),
         };
         let step = LeaseTransition {
@@ -272,19 +264,6 @@ impl KeeperState {
             LeaseRequest::AddNote { node, by, text } => {
                 let step = LeaseStep::NoteAdded { text: text.clone() };
                 (gate::add_note(&scene, leases, node, by), Some(step))
-            }
-            LeaseRequest::Accept(asked) => {
-                let found = self.rules.findings();
-                match gate::accept(&scene, &found, leases, asked) {
-                    Ok(acceptance) => {
-                        let outcome = RequestOutcome::done(acceptance.sentence());
-                        (outcome, Some(LeaseStep::Accepted(Box::new(acceptance))))
-                    }
-                    Err(refused) => (refused, None),
-                }
-            }
-            LeaseRequest::RevokeAcceptance { kind, subject, by } => {
-                revoke_acceptance(leases, kind, subject, by, now.unix_ms)
             }
             LeaseRequest::Rollout(asked) => {
                 let (outcome, step) =
@@ -400,25 +379,6 @@ fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Optio
         request_id: begin.request_id.clone(),
         before: health_before,
     })))
-}
-
-fn revoke_acceptance(
-    leases: &Leases,
-    kind: &str,
-    subject: &str,
-    by: &str,
-    now_unix_ms: i64,
-) -> (RequestOutcome, Option<LeaseStep>) {
-    match gate::revoke_acceptance(leases, kind, subject, now_unix_ms) {
-        Ok(acceptance) => {
-            let (kind, subject) = (acceptance.kind, acceptance.subject.clone());
-            let by = Some(by.to_owned());
-            let sentence = format!("{} of {subject} is not accepted any more", kind.name());
-            let step = LeaseStep::AcceptanceRevoked { kind, subject, by };
-            (RequestOutcome::done(sentence), Some(step))
-        }
-        Err(refused) => (refused, None),
-    }
 }
 
 /// Returns the verdict's objections about other nodes, which the owner accepted by taking the

@@ -1,4 +1,5 @@
-//! Mutes: a person knows of an incident, and wants no messages about it for a time.
+//! Mutes: a person knows of an incident, and wants no messages about it for a time. Verdicts can
+//! accept it too.
 //!
 //! A mute remembers faults by rule and subject, so it follows them into another incident, and when they
 //! return under a new number. It also remembers how bad they were, and does not hold while they are worse.
@@ -12,7 +13,7 @@ use crate::incident::{Fault, FaultId, Incident, Incidents, Number};
 use facts::name::NodeName;
 use health::element::Element;
 use health::state::Harm;
-use judge::finding::{Finding, Severity};
+use judge::finding::{Acceptance, Finding, Severity};
 use judge::kind::ReasonKind;
 use judge::rule::{RuleId, Urgency};
 
@@ -27,8 +28,9 @@ pub struct Mute {
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
-    /// The acceptances to revoke if somebody ends or replaces the mute.
-    pub accepted: BTreeSet<(ReasonKind, Element)>,
+    /// Whether verdicts accept its faults too.
+    #[serde(default)]
+    pub accepts: bool,
     faults: Vec<FaultExtent>,
 }
 
@@ -42,6 +44,8 @@ struct FaultExtent {
     hurt: BTreeSet<(u32, Harm)>,
     symptoms: BTreeSet<Element>,
     values: Vec<u32>,
+    #[serde(default)]
+    since_unix_ms: i64,
 }
 
 impl FaultExtent {
@@ -55,6 +59,7 @@ impl FaultExtent {
             hurt: BTreeSet::new(),
             symptoms: BTreeSet::new(),
             values: Vec::new(),
+            since_unix_ms: fault.since_unix_ms(),
         };
 
         if let Some(found) = fault.finding(findings) {
@@ -133,6 +138,17 @@ impl Mute {
             && now.symptoms.is_subset(&known.symptoms)
     }
 
+    /// Whether verdicts accept this fault. One that comes back after its repair is news to them, while a
+    /// weak point is the same as before.
+    fn accepts(&self, fault: &Fault, incident: &Incident<'_>, findings: &[Finding]) -> bool {
+        let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
+            return false;
+        };
+        let is_same = known.since_unix_ms == fault.since_unix_ms()
+            || fault.rule.urgency == Urgency::WeakPoint;
+        self.accepts && is_same && self.covers(fault, incident, findings)
+    }
+
     /// Whether a fault that came later is only a mild effect or cause of a muted one.
     fn covers_new_fault(&self, fault: &Fault, now: &FaultExtent, incident: &Incident<'_>) -> bool {
         if fault.rule.urgency == Urgency::AtOnce {
@@ -208,6 +224,29 @@ impl Alerts {
         mutes
     }
 
+    /// Gives each finding the number of its incident, and the acceptance that holds for it.
+    pub fn annotate(&self, findings: &mut [Finding], incidents: &Incidents, now_unix_ms: i64) {
+        for finding in findings {
+            let fault = incidents.about(finding.rule, &finding.subject);
+            let Some(fault) = fault.filter(|fault| fault.is_open()) else {
+                continue;
+            };
+            finding.incident = Some(fault.place.incident);
+
+            for mute in self.mutes(now_unix_ms).filter(|mute| mute.has_fault(fault)) {
+                if let Some(incident) = incidents.incident(fault.place.incident)
+                    && mute.accepts(fault, &incident, std::slice::from_ref(finding))
+                {
+                    finding.acceptance = Some(Acceptance {
+                        by: mute.by.clone(),
+                        reason: mute.reason.clone(),
+                        until_unix_ms: mute.until_unix_ms,
+                    });
+                }
+            }
+        }
+    }
+
     /// Returns the open faults of all muted incidents.
     pub(super) fn muted_faults(
         &self,
@@ -244,7 +283,8 @@ pub struct NewMute {
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
-    pub accepted: BTreeSet<(ReasonKind, Element)>,
+    #[serde(default)]
+    pub accepts: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -261,6 +301,8 @@ pub enum MuteRefusal {
     Merged { old: Number, current: Number },
     #[error("cannot mute #{0}: a node is about to reset itself")]
     ResetPending(Number),
+    #[error("#{0} has no warning that verdicts can accept: mute it without accepting")]
+    NotAcceptable(Number),
     #[error("#{0} is not muted: `quorate mute` lists what is")]
     NotMuted(Number),
 }
@@ -319,13 +361,17 @@ impl NewMute {
             return Err(MuteRefusal::BadEnd(self.until_unix_ms));
         }
 
+        if self.accepts && incident.open_faults().all(|fault| !fault.rule.acceptable) {
+            return Err(MuteRefusal::NotAcceptable(self.incident));
+        }
+
         let mut mute = Mute {
             incident: incident.number,
             headline: incident.line_of(incident.lead).text(findings).title(),
             until_unix_ms: self.until_unix_ms,
             by: self.by.clone(),
             reason: self.reason.clone(),
-            accepted: self.accepted.clone(),
+            accepts: self.accepts,
             faults: Vec::new(),
         };
         for fault in incident.open_faults() {

@@ -1,15 +1,20 @@
 //! The daemons that HA rests on: corosync, pmxcfs and the local resource manager (LRM).
 
+use std::collections::BTreeMap;
+
+use facts::ha::LrmState;
 use facts::journal::{Daemon, Meaning};
 use facts::report::Family;
 
 use crate::cluster::FreshNode;
 use crate::delay::Delay;
-use crate::fault::{COROSYNC_RESTARTS_MS, ExitReason, Fault, Kind, Stall, WatchdogFault};
+use crate::element::Element;
+use crate::fault::{COROSYNC_RESTARTS_MS, ExitReason, Fault, HaFault, Kind, Stall, WatchdogFault};
 use crate::world::World;
 use crate::world::configured;
+use crate::world::ha::witnesses;
 use crate::world::ha::{pmxcfs_failure, pmxcfs_hangs};
-use crate::world::membership::corosync_failure;
+use crate::world::membership::{corosync_failure, id_of};
 use crate::world::reset::{self, ResetCause};
 
 /// Finds the nodes that have lost their corosync while their watchdog is armed. The reset silences
@@ -58,6 +63,37 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         if reset::has_old_lrm_status(node) {
             let is_expected = !reset::can_lrm_write(node);
             add(Stall::Lrm { is_expected });
+        }
+    }
+    seen_stalled(world, faults);
+}
+
+/// Finds the HA managers that only other nodes see stalled. One witness is enough, because this sends
+/// no alert.
+fn seen_stalled(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut stalled: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (witness, ha) in witnesses(&world.nodes) {
+        for (name, lrm) in &ha.lrm {
+            let has_lost_lock = lrm.state == Some(LrmState::LostAgentLock);
+            if has_lost_lock || (lrm.is_old == Some(true) && ha.has_services()) {
+                stalled
+                    .entry((name, has_lost_lock))
+                    .or_default()
+                    .push(witness.name());
+            }
+        }
+    }
+
+    for ((name, has_lost_lock), seen_by) in stalled {
+        let says_so = world
+            .node(name)
+            .is_some_and(|node| seen_by.contains(&name) && reset::can_lrm_write(node));
+        let is_listed = world
+            .nodelist()
+            .is_some_and(|conf| id_of(conf, name).is_some());
+        if is_listed && !says_so {
+            let kind = Kind::Ha(HaFault::SeenStalled { has_lost_lock });
+            faults.push(Fault::new(Element::Node(name.clone()), kind).seen_by(seen_by, Family::Ha));
         }
     }
 }

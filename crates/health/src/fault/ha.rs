@@ -19,6 +19,10 @@ pub enum HaFault {
         minutes: u64,
     },
     Migration(MigrationFault),
+    /// The witnesses see a node's HA manager stopped or without its lock, and the node does not say so.
+    SeenStalled {
+        has_lost_lock: bool,
+    },
     Service {
         state: Stuck,
         node: Option<NodeName>,

@@ -129,6 +129,20 @@ impl Fault {
         self
     }
 
+    /// Whether a healthy cluster shows it for a while, so that it says nothing before its delay is over.
+    pub fn can_be_spike(&self) -> bool {
+        match &self.kind {
+            Kind::Knet(fault) => matches!(
+                fault.trouble,
+                KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. }
+            ),
+            Kind::Network(NetworkFault::Vlans(vlans)) => {
+                matches!(vlans.evidence, VlanEvidence::Silent { .. })
+            }
+            _ => false,
+        }
+    }
+
     /// Returns how long the fault must last before it counts.
     pub fn delay(&self) -> Delay {
         match &self.kind {

@@ -41,7 +41,7 @@ use crate::world::World;
 
 pub use crate::guest::{Guest, Harm, HurtGuest};
 pub use measures::Measures;
-pub use propagate::{Problem, Severity};
+pub use propagate::{Problem, Severity, Stake, Stakes};
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 

@@ -70,7 +70,7 @@ impl Health<'_> {
     /// the need's status.
     pub(super) fn can_be_broken(&self, node: &FreshNode<'_>, need: &Need) -> bool {
         let graph = &self.world.graph;
-        graph.state_after(node.name(), need, &self.found().mute_ports) != PathState::Up
+        graph.state_after(node.name(), need, self.mute_ports()) != PathState::Up
             || graph.tested.breaks_all(node.name(), need, &need.paths)
             || failed_neighbour(node, need).is_some()
             || !self.world.deaf_uplinks(node, need).is_empty()
@@ -106,7 +106,7 @@ impl Health<'_> {
             && self
                 .world
                 .graph
-                .state_after(node.name(), need, &self.found().mute_ports)
+                .state_after(node.name(), need, self.mute_ports())
                 == PathState::Down
         {
             status.add(State::Broken, "no working path is left");

@@ -18,6 +18,8 @@ pub struct Failures {
     /// The nodes that are down already.
     pub absent: BTreeSet<NodeName>,
     pub interfaces: BTreeMap<NodeName, BTreeMap<IfaceName, PortFailure>>,
+    /// Those of the interfaces that had failed before.
+    pub earlier: BTreeMap<NodeName, BTreeMap<IfaceName, PortFailure>>,
     pub vlans: BTreeSet<VlanId>,
     /// Corosync networks. Other traffic in the same network fails with them.
     pub networks: BTreeSet<LinkNumber>,
@@ -128,6 +130,7 @@ impl Graph {
     pub fn evaluate<'a>(&'a self, failures: &Failures) -> Vec<Effect<'a>> {
         let present = Failures {
             absent: failures.absent.clone(),
+            interfaces: failures.earlier.clone(),
             ..Failures::default()
         };
         let divided = self.divided_purposes(failures);

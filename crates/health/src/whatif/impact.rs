@@ -135,6 +135,14 @@ impl WhatIf {
         let mut failures = self.catalog.failures(&self.topology, failed);
         failures.nodes.retain(|node| !self.absent.contains(node));
         failures.absent.clone_from(&self.absent);
+        for (node, mute) in &self.mute.interfaces {
+            if let Some(failing) = failures.interfaces.get_mut(node) {
+                for (port, how) in mute {
+                    failing.entry(port.clone()).or_insert(*how);
+                }
+                failures.earlier.insert(node.clone(), mute.clone());
+            }
+        }
         failures.is_fast_lacp_in_time = self
             .present
             .token_ms

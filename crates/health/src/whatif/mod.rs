@@ -29,7 +29,8 @@ use std::sync::Arc;
 
 use crate::cluster::{Cluster, Node, Now};
 use crate::purpose::Purpose;
-use crate::topology::{PathState, ServicePlace, SharedService, Site, Topology, place};
+use crate::state::Health;
+use crate::topology::{Failures, PathState, ServicePlace, SharedService, Site, Topology, place};
 use crate::unknown_name::UnknownName;
 use facts::name::NodeName;
 
@@ -63,6 +64,8 @@ pub struct WhatIf {
     nodes: BTreeMap<NodeName, Arc<Node>>,
     /// The nodes that neither report nor are in a membership.
     absent: BTreeSet<NodeName>,
+    /// The ports that keep their link and pass nothing now.
+    mute: Failures,
     ballot: ballot::Ballot,
     qdevice: Option<ServicePlace>,
     collector: Option<ServicePlace>,
@@ -114,10 +117,21 @@ impl WhatIf {
             absent,
             present,
             topology,
+            mute: Failures::default(),
             ballot: ballot::Ballot::default(),
             qdevice: place(cluster, now, site, SharedService::Qdevice),
             collector: place(cluster, now, site, SharedService::Collector),
             reforming_warning_ms: reforming_warning_ms.into(),
+        })
+    }
+
+    /// Creates a simulator that also starts from the faults which the graph alone does not show.
+    pub fn of(health: &Health<'_>) -> Result<Self, NotKnown> {
+        let world = &health.world;
+        let warning_ms = world.thresholds.reforming_warning_ms;
+        Ok(Self {
+            mute: health.mute_ports().clone(),
+            ..Self::new(world.cluster, world.now, world.site, warning_ms)?
         })
     }
 

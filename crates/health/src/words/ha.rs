@@ -22,6 +22,12 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
             .seen("manager_status: disarm")
             .fix("`ha-manager crm-command arm-ha`")
             .undo("`ha-manager crm-command disarm-ha freeze`"),
+        HaFault::SeenStalled { has_lost_lock } => {
+            let what = if *has_lost_lock { "has lost its lock" } else { "has stopped, or its clock is wrong" };
+            Words::new(format!("the HA manager on {at} {what}"), "")
+                .seen(format!("lrm_status of {at}"))
+                .fix(format!("Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {at}."))
+        }
         HaFault::LongMaintenance { minutes } => {
             let disable = shell!("ha-manager crm-command node-maintenance disable {}", at);
             let enable = shell!("ha-manager crm-command node-maintenance enable {}", at);

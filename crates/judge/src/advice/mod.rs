@@ -19,7 +19,7 @@ use checks::{Outcome, Setup};
 use health::element::Element;
 use table::{ROWS, Row};
 
-pub use table::{MARGIN, SINGLE_LINK};
+pub use table::{COLLECTOR_INSIDE, MARGIN, SINGLE_LINK};
 
 /// The address of the manual. Each node serves the same pages under `/pve-docs/`.
 pub const MANUAL: &str = "https://pve.proxmox.com/pve-docs/";

@@ -26,17 +26,17 @@ const ADVICE: Rule = Rule {
     recovery: "",
     urgency: Urgency::WeakPoint,
     maintenance: InMaintenance::Expected,
-    gate: GateEffect::Note(ReasonKind::WeakPoint),
     acceptable: false,
 };
 
 /// Declares a name, and the statement that is true of a cluster which follows the advice.
 macro_rules! rule {
-    ($name:literal, $followed:literal) => {
+    ($name:literal, $followed:literal $(, $field:ident: $value:expr)?) => {
         RuleId::new(&Rule {
             name: $name,
             page: include_str!(concat!("../../../../docs/rules/", $name, ".md")),
             recovery: $followed,
+            $($field: $value,)?
             ..ADVICE
         })
     };
@@ -63,6 +63,8 @@ const QDEVICE: &str = "chapter-pvecm.html#_corosync_external_vote_support";
 
 pub(super) const HA_CANNOT_RECOVER: RuleId =
     rule!("ha-cannot-recover", "HA can recover every guest");
+pub const COLLECTOR_INSIDE: RuleId =
+    rule!("collector-inside", "the collector runs outside the cluster", acceptable: true);
 pub const SINGLE_LINK: RuleId = rule!("corosync-single-link", "corosync has a second link");
 pub const MARGIN: RuleId = rule!("corosync-margin", "the cluster has at least three votes");
 
@@ -321,7 +323,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::pool_min_size_is_safe,
     },
     Row {
-        rule: rule!("collector-inside", "the collector runs outside the cluster"),
+        rule: COLLECTOR_INSIDE,
         headline: "the collector runs on a node of this cluster",
         why: "if that node fails, monitoring stops",
         fix: "Move the collector to a machine outside the cluster, by backup and restore. Or set `heartbeat_url` \

@@ -7,19 +7,23 @@ use std::sync::Arc;
 
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
+use crate::answer::Answer;
+use crate::cause::Causes;
 use crate::finding::Finding;
-use crate::kind::ReasonKind;
-use crate::lease::accepted::Acceptance;
-use crate::placement::{Fate, Placement};
-use crate::rule::findings_of;
+use crate::placement::{Fate, GuestOutcome, Placement};
+use crate::rule::{RuleId, faults};
 use crate::scene::Scene;
-use crate::text::Text;
+use crate::text::{Attribution, PersonAction, Text};
 use facts::name::NodeName;
-use facts::report::Family;
+use facts::report::{Facts as _, Family};
+use facts::shell;
 use health::cluster::FreshNode;
 use health::cluster::witness::{self};
 use health::element::Element;
 use health::state::Health;
+use health::state::{Stake, State};
+use health::whatif::{NotKnown, WhatIf};
+use health::words::clock;
 use health::world::input::{Gap, Input};
 use health::world::membership::{agreed_membership, names};
 
@@ -33,11 +37,25 @@ pub(super) struct Case<'a> {
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
-    destinations: OnceCell<BTreeSet<NodeName>>,
+    found: &'a [Finding],
+    unreported: Vec<Finding>,
+    what_if: OnceCell<Result<WhatIf, NotKnown>>,
+    evacuations: OnceCell<Vec<Evacuation>>,
+}
+
+/// What happens to the targets' guests, by a report of HA and storages that these witnesses share.
+pub(super) struct Evacuation {
+    pub(super) witnesses: Vec<NodeName>,
+    pub(super) outcomes: Vec<GuestOutcome>,
 }
 
 impl<'a> Case<'a> {
-    pub(super) fn new(scene: &'a Scene<'a>, request: &'a Request, is_holder: bool) -> Self {
+    pub(super) fn new(
+        scene: &'a Scene<'a>,
+        found: &'a [Finding],
+        request: &'a Request,
+        is_holder: bool,
+    ) -> Self {
         let fresh_nodes: Vec<FreshNode<'a>> = scene.nodes().collect();
         let agreed = scene.world().nodelist().map(|conf| names(conf).collect());
         Self {
@@ -47,7 +65,10 @@ impl<'a> Case<'a> {
             health: Arc::clone(scene.health()),
             names: agreed.unwrap_or_default(),
             fresh_nodes,
-            destinations: OnceCell::new(),
+            found,
+            unreported: faults::unreported(scene),
+            what_if: OnceCell::new(),
+            evacuations: OnceCell::new(),
         }
     }
 
@@ -83,28 +104,52 @@ impl<'a> Case<'a> {
         names.filter(move |name| !self.is_target(name) && !self.is_out(name))
     }
 
-    /// The nodes to which HA moves guests. Where its choice is unknown, all candidates count.
-    pub(super) fn guest_destinations(&self) -> &BTreeSet<NodeName> {
-        self.destinations.get_or_init(|| self.find_destinations())
+    /// Returns a simulator of failures that starts from the present.
+    pub(super) fn what_if(&self) -> Result<WhatIf, NotKnown> {
+        self.what_if.get_or_init(|| self.scene.what_if()).clone()
     }
 
-    fn find_destinations(&self) -> BTreeSet<NodeName> {
-        let mut destinations = BTreeSet::new();
-        let quorate = witness::quorate(&self.fresh_nodes).into_iter();
-        let witness = quorate.min_by_key(|node| !node.is_fully_read(Family::Ha));
-        let Some(witness) = witness.filter(|_| self.request.action.stops_guests()) else {
-            return destinations;
+    /// Returns one evacuation for each different report, that of most witnesses first.
+    pub(super) fn evacuations(&self) -> &[Evacuation] {
+        self.evacuations.get_or_init(|| self.evacuate())
+    }
+
+    /// Returns the guests that HA moves to a node. Where its choice is unknown, all candidates count.
+    pub(super) fn guests_moving_to(&self, name: &NodeName) -> impl Iterator<Item = &GuestOutcome> {
+        let all = self.evacuations().iter().flat_map(|own| &own.outcomes);
+        all.filter(move |outcome| match (outcome.fate, &outcome.destination) {
+            (Fate::Moves(_), Some(destination)) => destination == name,
+            (Fate::Moves(_), None) => outcome.candidates.contains(name),
+            _ => false,
+        })
+    }
+
+    fn evacuate(&self) -> Vec<Evacuation> {
+        let (Some(target), true) = (self.targets().next(), self.request.action.stops_guests())
+        else {
+            return Vec::new();
         };
 
-        let mut placement = Placement::new(self.scene, &self.fresh_nodes, witness);
-        for outcome in placement.evacuate(self.request, |node| self.is_out(node)) {
-            match (outcome.fate, outcome.destination) {
-                (Fate::Moves(_), Some(destination)) => destinations.extend([destination]),
-                (Fate::Moves(_), None) => destinations.extend(outcome.candidates),
-                _ => {}
-            }
+        let accounts = witness::accounts(witness::quorate(&self.fresh_nodes), |node| {
+            let storages = node.storage().map(|storage| &storage.configured);
+            let is_whole = [Family::Ha, Family::Storage].map(|family| node.is_fully_read(family));
+            Some((witness::ha_content(node.ha()?), storages, is_whole))
+        });
+        let mut groups = Vec::from_iter(accounts.into_iter().map(|account| account.witnesses));
+        if groups.is_empty() {
+            groups.push(vec![target]);
         }
-        destinations
+
+        let mut evacuations = Vec::new();
+        for group in groups {
+            let witness = group.first().unwrap_or(&target);
+            let mut placement = Placement::new(self.scene, &self.fresh_nodes, witness);
+            evacuations.push(Evacuation {
+                outcomes: placement.evacuate(self.request, |node| self.is_out(node)),
+                witnesses: group.iter().map(|node| node.name().clone()).collect(),
+            });
+        }
+        evacuations
     }
 
     /// The subject of a reason about all targets: the only target node, or else the cluster.
@@ -133,19 +178,86 @@ impl<'a> Case<'a> {
         id.is_some_and(|(id, _)| self.is_member(*id) == Some(false))
     }
 
-    /// Returns an operator's current acceptance of this problem, if any. For problems that the gate
-    /// detects itself, without a rule.
-    pub(super) fn accepted(&self, key: &(ReasonKind, Element)) -> Option<&'a Acceptance> {
-        let accepted = self.scene.leases?.accepted();
-        accepted.covering(key, self.scene.now.unix_ms)
+    /// Returns all that the diagnosis has found, except measurements that may still pass.
+    pub(super) fn problems(&self) -> impl Iterator<Item = &Finding> {
+        let all = self.found.iter().chain(&self.unreported);
+        all.filter(|found| !(found.can_be_spike && found.is_settling))
+    }
+
+    pub(super) fn finding(&self, rule: RuleId, subject: &Element) -> Option<&'a Finding> {
+        self.found
+            .iter()
+            .find(|found| found.key() == (rule, subject))
+    }
+
+    /// Whether a target cannot be expected to move or start a guest, as without quorum.
+    pub(super) fn has_stranded_target(&self) -> bool {
+        let mut stakes = self.problems().flat_map(|found| &found.stakes);
+        stakes.any(|stake| match stake {
+            (Stake::Vote(name), _) | (Stake::Services(name), State::Broken) => self.is_target(name),
+            _ => false,
+        })
+    }
+
+    /// Gives a reason the number of the problem that it is about. It becomes a note if an operator has
+    /// accepted that problem, and otherwise says how to.
+    pub(super) fn unless_accepted(&self, mut reason: Reason, found: Option<&Finding>) -> Reason {
+        let Some(found) = found else {
+            return reason;
+        };
+        reason.incident = found.incident;
+
+        if let Some(acceptance) = found.accepted_at(self.scene.now.unix_ms) {
+            let until = format!("accepted until {}", clock(acceptance.until_unix_ms));
+            reason.answer = Answer::Go;
+            reason.text = reason.text.and(&until).by([Attribution {
+                action: PersonAction::Accepted,
+                name: acceptance.by.clone(),
+                reason: acceptance.reason.clone(),
+            }]);
+        } else if let Some(number) = found.incident.filter(|_| found.rule.acceptable) {
+            let accept = shell!("quorate mute {} --accept --for 30d", number);
+            reason
+                .remedy
+                .push(format!("Or accept #{number}: `{accept}`."));
+        }
+        reason
+    }
+
+    /// Makes the root of a problem the fix of a reason, if one puts at stake what `is_needed` selects.
+    pub(super) fn with_cause(
+        &self,
+        reason: Reason,
+        is_needed: impl Fn(&Finding, &Stake) -> bool,
+    ) -> Reason {
+        let mut problems = self
+            .problems()
+            .filter(|found| !self.request.elements.contains(&found.subject));
+        let Some(found) =
+            problems.find(|found| found.stakes.keys().any(|stake| is_needed(found, stake)))
+        else {
+            return reason;
+        };
+
+        let causes = Causes::among(self.problems().filter(|found| !found.is_plan()));
+        let cause = causes.cause_of(found).unwrap_or(found);
+        let name = cause
+            .incident
+            .map_or("this".to_owned(), |number| format!("#{number}"));
+        let mut remedy = vec![format!("Repair {name} first: {}.", cause.text.headline)];
+        remedy.extend_from_slice(&cause.remedy);
+        Reason {
+            incident: cause.incident,
+            remedy,
+            undo: cause.undo.clone(),
+            ..reason
+        }
     }
 
     /// Returns the finding about the failed port that explains why this node's agent is silent.
-    pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<Finding> {
-        let found = findings_of(crate::rule::faults::PORT_UNREACHABLE, self.scene);
-        found
-            .into_iter()
-            .find(|finding| finding.nodes.contains(name))
+    pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<&Finding> {
+        self.problems()
+            .find(|found| found.rule == faults::PORT_UNREACHABLE && found.nodes.contains(name))
     }
 
     /// Builds evidence from a node's fact of this family, with its age. `None` if there is no such

@@ -198,6 +198,10 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
         return Claim::Checked(Some("no node restarts".to_owned()));
     }
 
+    if case.has_stranded_target() {
+        return Claim::Unchecked("the problem that it has now can outlast the work".to_owned());
+    }
+
     let (mut read, mut unread) = (Vec::new(), Vec::new());
     for node in case.targets() {
         for (part, is_read) in inputs::next_boot_inputs(case, node) {

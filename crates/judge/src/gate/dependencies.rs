@@ -2,10 +2,10 @@
 
 use super::case::Case;
 use super::verdict::Reason;
+use crate::advice::COLLECTOR_INSIDE;
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::NodeName;
-use facts::shell;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::topology::{ServicePlace, SharedService, claims, place};
@@ -60,11 +60,8 @@ fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
                 "Quorate would go down with it",
             );
             let subject = Element::Node(name.clone());
-            Some(Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!(
-                "Move the collector or its guest off {name}, ideally to a machine outside the cluster. \
-                 If it has to stay, do without alerts and verdicts while {name} is down: `{}`.",
-                shell!("quorate mute {} --accept=collector-here --for 365d --reason TEXT", name)
-            )))
+            let reason = Reason::blocker(ReasonKind::CollectorHere, subject, text).remedy(format!("Move the collector or its guest off {name}, ideally to a machine outside the cluster."));
+            Some(case.unless_accepted(reason, case.finding(COLLECTOR_INSIDE, &Element::Cluster)))
         }
         (Some(name), None) => {
             let text = Text::new(

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use super::case::Case;
+use super::case::{Case, Evacuation};
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
@@ -17,7 +17,7 @@ use facts::guests::Guest;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::shell;
-use health::cluster::{FreshNode, witness};
+use health::cluster::FreshNode;
 use health::element::Element;
 
 /// The maximum number of guests that a headline names.
@@ -26,51 +26,33 @@ const MAX_IN_HEADLINE: usize = 3;
 const MAX_LISTED: usize = 20;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    if !case.request.action.stops_guests() {
-        return;
-    }
-    let Some(target) = case.targets().next() else {
-        return;
-    };
-
-    // Witnesses with the same report give the same result, so each report is simulated once.
-    let mut groups = witnesses_by_report(case);
-    if groups.is_empty() {
-        groups.push(vec![target]);
-    }
-
     let mut results = Vec::new();
-    for (rank, group) in groups.iter().enumerate() {
-        let Some(witness) = group.first() else {
+    for (
+        rank,
+        Evacuation {
+            witnesses,
+            outcomes,
+        },
+    ) in case.evacuations().iter().enumerate()
+    {
+        let Some(witness) = witnesses.first().and_then(|name| case.node(name)) else {
             continue;
         };
-        let mut placement = Placement::new(case.scene, &case.fresh_nodes, witness);
-        let outcomes = placement.evacuate(case.request, |node| case.is_out(node));
-        if rank == 0 {
-            reasons.extend(fate_notes(case, &outcomes));
-            reasons.extend(unmovable_guests_note(case, &placement));
+        if rank == 0 && !case.has_stranded_target() {
+            reasons.extend(fate_notes(case, outcomes));
+            reasons.extend(unmovable_guests_note(case, witness));
         }
 
-        let mut found = obstacle_reasons(case, &outcomes);
-        found.extend(super::unproven::unproven_path_reasons(case, &outcomes));
+        let mut found = obstacle_reasons(case, outcomes);
+        found.extend(super::unproven::unproven_path_reasons(case, outcomes));
         found.extend(unknown_ha_settings_warning(case, witness));
         // The gaps in an incomplete report are no cause for a warning.
         if witness.ha().is_some() && !witness.is_fully_read(Family::Ha) {
             found.retain(|reason| reason.answer == Answer::NoGo);
         }
-        results.extend(group.iter().map(|node| (node.name(), found.clone())));
+        results.extend(witnesses.iter().map(|name| (name, found.clone())));
     }
     reasons.extend(merge_witness_reasons(results));
-}
-
-/// Groups the quorate nodes that report the same about HA and storages.
-fn witnesses_by_report<'a>(case: &'a Case<'_>) -> Vec<Vec<&'a FreshNode<'a>>> {
-    let accounts = witness::accounts(witness::quorate(&case.fresh_nodes), |node| {
-        let storages = node.storage().map(|storage| &storage.configured);
-        let is_whole = [Family::Ha, Family::Storage].map(|family| node.is_fully_read(family));
-        Some((witness::ha_content(node.ha()?), storages, is_whole))
-    });
-    Vec::from_iter(accounts.into_iter().map(|account| account.witnesses))
 }
 
 /// Warns if HA's configuration for a target's guest has a setting that the simulation ignores.
@@ -209,11 +191,12 @@ fn fate_note(
 }
 
 /// Before a node is switched off, names the guests without HA that no migration can move.
-fn unmovable_guests_note<'a>(case: &'a Case<'_>, placement: &Placement<'a>) -> Option<Reason> {
+fn unmovable_guests_note(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Reason> {
     if case.request.action != Action::Shutdown {
         return None;
     }
 
+    let placement = &Placement::new(case.scene, &case.fresh_nodes, witness);
     let mut tied = Vec::new();
     for from in case.targets() {
         for guest in placement.unmanaged(from) {
@@ -276,7 +259,10 @@ fn obstacle_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for (_, mut reason, others) in groups {
         reason.text = append_other_guests(reason.text, others.iter().map(String::as_str));
-        reasons.push(reason);
+        let subject = reason.subject.clone();
+        reasons.push(case.with_cause(reason, |found, _| {
+            matches!(subject, Element::Need(..)) && found.elements().any(|own| *own == subject)
+        }));
     }
     reasons
 }

@@ -5,12 +5,11 @@ use super::case::Case;
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
 use crate::answer::Answer;
-use crate::finding::{Finding, Severity};
 use crate::kind::ReasonKind;
 use crate::placement::migrates_first;
 use crate::request::Action;
 use crate::text::Text;
-use facts::ha::{Armed, Ha, HaNodeState, HaService, LrmState, ServiceState};
+use facts::ha::{Armed, Ha, HaNodeState, HaService, ServiceState};
 use facts::name::NodeName;
 use facts::packages::Packages;
 use facts::report::{Facts as _, Family};
@@ -33,11 +32,7 @@ struct HaReport<'a> {
     ha: &'a Ha,
 }
 
-pub(super) fn evaluate(
-    case: &Case<'_>,
-    found: &[Finding],
-    reasons: &mut Vec<Reason>,
-) -> Option<NothingStuck> {
+pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<NothingStuck> {
     let mut witnesses = witnesses(&case.fresh_nodes);
     witnesses.sort_by_key(|(witness, _)| !case.is_target(witness.name()));
     let (behind, current): (Vec<_>, Vec<_>) = witnesses
@@ -47,7 +42,7 @@ pub(super) fn evaluate(
 
     let mut results = merge_witness_reasons(current.iter().map(|&(witness, ha)| {
         let report = HaReport { witness, ha };
-        (witness.name(), check_report(case, report, found))
+        (witness.name(), check_report(case, report))
     }));
     results.extend(
         behind
@@ -146,59 +141,17 @@ fn unknown_ha_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
 }
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
-fn check_report(case: &Case<'_>, report: HaReport<'_>, found: &[Finding]) -> Vec<Reason> {
+fn check_report(case: &Case<'_>, report: HaReport<'_>) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for node in case.targets() {
         check_services(case, node.name(), report, &mut reasons);
     }
     reasons.extend(ha_maintenance_warnings(case, report));
-    for name in case.remaining_members() {
-        reasons.extend(stalled_lrm_blocker(case, name, report, found));
-    }
 
     if !report.witness.is_fully_read(Family::Ha) {
         reasons.retain(|reason| reason.answer == Answer::NoGo);
     }
     reasons
-}
-
-/// Blocks while another member's LRM has stopped or lost its lock. The rules find that only in the
-/// member's own report.
-fn stalled_lrm_blocker(
-    case: &Case<'_>,
-    name: &NodeName,
-    HaReport { witness, ha }: HaReport<'_>,
-    found: &[Finding],
-) -> Option<Reason> {
-    let lrm = ha.lrm.get(name)?;
-    let what = if lrm.state == Some(LrmState::LostAgentLock) {
-        "has lost its lock"
-    } else if lrm.is_old == Some(true) && ha.has_services() {
-        "has stopped, or its clock is wrong"
-    } else {
-        return None;
-    };
-
-    let subject = Element::Node(name.clone());
-    let is_found = found.iter().any(|finding| {
-        let is_of_lrm = [
-            crate::rule::faults::HA_LRM_LOST_LOCK,
-            crate::rule::faults::HA_LRM_SILENT,
-        ]
-        .contains(&finding.rule);
-        is_of_lrm && finding.subject == subject && finding.severity == Severity::Critical
-    });
-    if is_found {
-        return None;
-    }
-
-    let text = format!("the HA manager on {name} {what}");
-    let reason = Reason::blocker(ReasonKind::NodeGoing, subject, text)
-        .seen(case.evidence(witness, Family::Ha, format!("lrm_status of {name}")))
-        .remedy(format!(
-            "Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {name}."
-        ));
-    Some(reason)
 }
 
 /// Adds reasons about the node's services.

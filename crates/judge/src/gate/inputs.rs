@@ -70,7 +70,6 @@ fn missing_target_fact_reason(
     };
     Some(unread_fact_reason(
         node,
-        &[family],
         answer,
         kind,
         case.describe_missing_fact(node, family),
@@ -85,7 +84,6 @@ fn truncated_guest_list_reason(node: &FreshNode<'_>) -> Option<Reason> {
     let text = format!("{} reports only a part of its guests", node.name());
     Some(unread_fact_reason(
         node,
-        &[Family::Guests],
         Answer::Unknown,
         ReasonKind::TasksUnknown,
         text.into(),
@@ -107,7 +105,6 @@ fn unchecked_corosync_start_reason(node: &FreshNode<'_>) -> Option<Reason> {
     let text = Text::new(headline, why);
     Some(unread_fact_reason(
         node,
-        &[Family::CorosyncConf],
         Answer::Unknown,
         ReasonKind::ReturnUnknown,
         text,
@@ -117,7 +114,7 @@ fn unchecked_corosync_start_reason(node: &FreshNode<'_>) -> Option<Reason> {
 /// Returns one reason that lists all missing or partial facts of a node that stays up. It is
 /// UNKNOWN if they could hide a blocker and the action needs the node, and otherwise a warning.
 fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let (mut lost, mut partial, mut families) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut lost, mut partial) = (Vec::new(), Vec::new());
     let mut could_refuse = false;
     for &family in Family::ALL {
         let input = Input::of(family);
@@ -130,9 +127,8 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
                 lost.push(input.name);
                 could_refuse |= input.elsewhere != Dependence::WarnIfMissing;
             }
-            None => continue,
+            None => {}
         }
-        families.push(family);
     }
 
     let mut clauses = Vec::new();
@@ -162,7 +158,6 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
     let text = Text::new(headline, clauses.join("; "));
     Some(unread_fact_reason(
         node,
-        &families,
         answer,
         ReasonKind::ReadingMissing,
         text,
@@ -179,7 +174,6 @@ fn unknown_votes_reason(node: &FreshNode<'_>) -> Option<Reason> {
     );
     Some(unread_fact_reason(
         node,
-        &[Family::Quorumtool],
         Answer::Warn,
         ReasonKind::ReadingMissing,
         text,
@@ -210,15 +204,12 @@ fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
 
 fn unread_fact_reason(
     node: &FreshNode<'_>,
-    families: &[Family],
     answer: Answer,
     kind: ReasonKind,
     text: Text,
 ) -> Reason {
     let name = node.name();
-    let mut reason = Reason::new(answer, kind, Element::Node(name.clone()), text);
-    reason.values = families.iter().map(|family| *family as u32).collect();
-    reason.remedy_for_unread(name)
+    Reason::new(answer, kind, Element::Node(name.clone()), text).remedy_for_unread(name)
 }
 
 /// Lists the parts that a target needs to come back, such as its kernel, each with whether it was

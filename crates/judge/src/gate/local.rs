@@ -7,7 +7,7 @@ use super::case::Case;
 use super::claims::{Claims, Proven};
 use super::verdict::{Reason, Verdict, WarnProof};
 use super::{
-    Action, Request, backups, ceph, dependencies, findings, guests, ha, members, next_boot,
+    Action, Request, backups, ceph, dependencies, guests, ha, members, next_boot, problems,
 };
 use super::{inputs, tasks, unknown_node_reasons, votes};
 use crate::finding::Finding;
@@ -26,20 +26,20 @@ pub fn check_local(
     action: Action,
 ) -> Verdict {
     let request = Request::of_nodes([node.clone()], action);
-    let case = Case::new(scene, &request, false);
+    let case = Case::new(scene, found, &request, false);
 
     let mut reasons = unknown_node_reasons(&request, scene);
     let votes = votes::evaluate_local(&case, &mut reasons);
     let members = members::evaluate_local(&case, &mut reasons);
     let returns = next_boot::evaluate(&case, &mut reasons);
     let tasks = tasks::evaluate(&case, &mut reasons);
-    let ha = ha::evaluate(&case, found, &mut reasons);
+    let ha = ha::evaluate(&case, &mut reasons);
     let ceph = ceph::evaluate(&case, &mut reasons);
     dependencies::evaluate_local(&case, &mut reasons);
     let inputs = inputs::evaluate(&case, &mut reasons);
-    findings::evaluate(&case, found, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
+    problems::evaluate(&case, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),

@@ -1,21 +1,22 @@
-//! Checks that all other nodes are members, and that none is shutting down or booting.
+//! Proves that all other nodes are running members, from their presence in the world.
 
 use super::case::Case;
 use super::reliance::why_needed;
-use super::verdict::{Reason, ReasonEvidence};
+use super::verdict::Reason;
 use super::witnesses::with_dispute;
 use crate::answer::Answer;
 use crate::kind::ReasonKind;
+use crate::rule::faults::NODE_LEFT;
 use crate::text::Text;
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
-use health::cluster::FreshNode;
 use health::cluster::witness::{self, Topic};
 use health::element::Element;
 use health::purpose::Purpose;
 use health::topology::{SwitchBasis, Topology};
 use health::world::membership;
+use health::world::presence::Presence;
 
 /// Proof that all reporting nodes agree on the membership of every other node.
 #[derive(Debug)]
@@ -53,16 +54,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     for (id, name) in names.iter().filter(|(_, name)| !case.is_target(name)) {
         let presence = case.scene.world().presence(name);
         match case.is_member(*id) {
-            // Corosync takes several seconds to remove an unreachable node.
-            Some(true) if presence.is_unreachable => {
-                reasons.push(unreachable_node_blocker(case, name))
-            }
-            // A member that only denies having quorum contradicts the others, which the check of the
-            // votes reports.
-            Some(true) if case.node(name).is_some_and(membership::has_corosync_ended) => {
-                reasons.push(leaving_node_blocker(name))
-            }
-            Some(true) if presence.has_vanished() => silent.push(name),
+            Some(true) if presence.has_vanished() && !presence.is_unreachable => silent.push(name),
             Some(true) => {}
             Some(false) => reasons.push(node_down_reason(case, name)),
             None => {
@@ -71,13 +63,9 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             }
         }
         // A node outside the membership is already reported as down.
-        if case.is_member(*id) != Some(false) && presence.has_shut_down() {
-            reasons.push(shut_down_node_blocker(case, name));
+        if presence.reports() || (presence.has_shut_down() && !case.is_out(name)) {
+            reasons.extend(power_reason(case, name, presence));
         }
-    }
-
-    for node in case.others() {
-        reasons.extend(peer_power_state_reason(case, node));
     }
     reasons.extend(silent_agents_reason(case, &silent));
     (is_known && silent.len() < 2).then_some(AllThere(()))
@@ -156,50 +144,6 @@ fn lists_additional_node(case: &Case<'_>, name: &NodeName) -> bool {
     membership::names(conf).any(|entry| !case.names.contains(&entry))
 }
 
-fn unreachable_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
-    let text = match case.node(name) {
-        Some(_) => Text::new(
-            format!("no node reaches {name} over corosync's links"),
-            "it is about to drop out of the cluster",
-        ),
-        None => Text::new(
-            format!("{name} is down"),
-            "no node reaches it, and its agent is silent",
-        ),
-    };
-    // Do not use `NodeDown` yet: that kind means that the node has left the membership, and an
-    // operator can accept it.
-    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
-        "Bring {name} back first: check its console, and `systemctl status corosync` there."
-    ))
-}
-
-fn leaving_node_blocker(name: &NodeName) -> Reason {
-    let headline = format!("{name} runs without corosync");
-    let text = Text::new(headline, "it is about to drop out of the cluster");
-    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text).remedy(format!(
-        "Bring {name} back first: check `systemctl status corosync` there."
-    ))
-}
-
-fn shut_down_node_blocker(case: &Case<'_>, name: &NodeName) -> Reason {
-    let text = Text::new(
-        format!("{name} shut down and is not back yet"),
-        "this would be the second node down",
-    );
-    let power = case.scene.cluster.nodes.get(name);
-    let held = power.and_then(|node| node.held(Family::Power));
-    let seen = held.map(|held| ReasonEvidence {
-        node: name.clone(),
-        family: Family::Power,
-        words: PowerState::ShuttingDown.to_string(),
-        age_ms: held.age_ms(case.scene.now),
-    });
-    Reason::blocker(ReasonKind::NodeGoing, Element::Node(name.clone()), text)
-        .seen(seen)
-        .remedy(format!("Wait until {name} is back and healthy."))
-}
-
 fn uncertain_membership_reason(name: &NodeName) -> Reason {
     let text = format!("the nodes do not confirm that {name} is in the cluster");
     Reason::missing(ReasonKind::NodeDown, Element::Node(name.clone()), text)
@@ -229,16 +173,14 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
         node.corosync()?;
         case.evidence(node, Family::Corosync, words)
     });
-    Reason::new(
-        answer,
-        ReasonKind::NodeDown,
-        Element::Node(name.clone()),
-        text,
-    )
-    .seen(reported.take(2))
-    .remedy(format!(
-        "Bring {name} back first: check its console, and `systemctl status corosync` there."
-    ))
+    let subject = Element::Node(name.clone());
+    let found = case.finding(NODE_LEFT, &subject);
+    let reason = Reason::new(answer, ReasonKind::NodeDown, subject, text)
+        .seen(reported.take(2))
+        .remedy(format!(
+            "Bring {name} back first: check its console, and `systemctl status corosync` there."
+        ));
+    case.unless_accepted(reason, found)
 }
 
 /// Whether the request takes down only switches that a silent node last used for nothing but
@@ -312,17 +254,21 @@ fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'
 }
 
 /// Objects to a remaining node that boots or shuts down, or does not report whether it does.
-fn peer_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let name = node.name();
+fn power_reason(case: &Case<'_>, name: &NodeName, presence: &Presence) -> Option<Reason> {
     let subject = Element::Node(name.clone());
     let going = |headline: String| {
         let text = Text::new(headline, "this would be the second node down");
         Reason::blocker(ReasonKind::NodeGoing, subject.clone(), text)
     };
 
-    let state = node.power().map(|power| power.state);
-    let reason = match state.unwrap_or(PowerState::Unknown) {
-        PowerState::Running => return None,
+    let node = case
+        .health
+        .world
+        .last_report(case.scene.cluster.nodes.get(name)?);
+    let reason = match presence.power {
+        _ if presence.has_shut_down() => going(format!("{name} shut down and is not back yet"))
+            .remedy(format!("Wait until {name} is back and healthy.")),
+        PowerState::Running if node.power().is_some() => return None,
         PowerState::ShuttingDown => going(format!("{name} is shutting down"))
             .remedy(format!("Wait until {name} is back and healthy.")),
         PowerState::ShutdownScheduled => going(format!("a shutdown of {name} is scheduled"))
@@ -332,10 +278,10 @@ fn peer_power_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reas
             let remedy = format!("`systemctl list-jobs` on {name} shows what it waits for.");
             Reason::blocker(ReasonKind::NodeComing, subject, text).remedy(remedy)
         }
-        PowerState::Unknown => {
+        PowerState::Running | PowerState::Unknown => {
             let text = format!("{name} does not report if it is shutting down");
             Reason::warning(ReasonKind::PowerUnknown, subject, text)
         }
     };
-    Some(reason.seen(state.and_then(|state| case.evidence(node, Family::Power, state.to_string()))))
+    Some(reason.seen(case.evidence(&node, Family::Power, presence.power.to_string())))
 }

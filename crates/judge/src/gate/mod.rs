@@ -5,7 +5,6 @@
 //! the proof once it has seen enough, and no other module can construct that part. If data is
 //! unknown, the check returns no proof: finding nothing wrong is not enough.
 
-mod accepting;
 mod backups;
 mod basis;
 mod canary;
@@ -13,7 +12,6 @@ mod case;
 mod ceph;
 mod claims;
 mod dependencies;
-mod findings;
 mod guests;
 mod ha;
 mod inputs;
@@ -21,10 +19,10 @@ mod lease_end;
 mod leases;
 mod local;
 mod members;
-mod merging;
 mod next_boot;
 mod outcome;
 mod paths;
+mod problems;
 mod promises;
 mod qdevice;
 mod reliance;
@@ -53,7 +51,6 @@ pub use crate::answer::Answer;
 pub use crate::kind::ReasonKind;
 pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
-pub use accepting::{AcceptRequest, accept, acceptable, covered_by, revoke_acceptance};
 pub use basis::Basis;
 pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 pub use lease_end::{LeaseEnding, add_note, break_lease, end};
@@ -77,10 +74,9 @@ pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) 
 fn judge(scene: &Scene<'_>, found: &[Finding], request: &Request, is_holder: bool) -> Verdict {
     let verdict = PanicGuard::default().run("verdicts", || {
         let request = with_switch_names(scene, request);
-        Some(run_all_checks(
-            &Case::new(scene, &request, is_holder),
-            found,
-        ))
+        Some(run_all_checks(&Case::new(
+            scene, found, &request, is_holder,
+        )))
     });
 
     match verdict {
@@ -134,7 +130,7 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
     (namesakes.count() == 1 && is_same_lease).then_some(named)
 }
 
-fn run_all_checks(case: &Case<'_>, found: &[Finding]) -> Verdict {
+fn run_all_checks(case: &Case<'_>) -> Verdict {
     let (scene, request) = (case.scene, case.request);
     let mut reasons = unknown_node_reasons(request, scene);
     let leases = leases::evaluate(case, &mut reasons);
@@ -142,15 +138,14 @@ fn run_all_checks(case: &Case<'_>, found: &[Finding]) -> Verdict {
     let members = members::evaluate(case, &mut reasons);
     let returns = next_boot::evaluate(case, &mut reasons);
     let tasks = tasks::evaluate(case, &mut reasons);
-    let ha = ha::evaluate(case, found, &mut reasons);
+    let ha = ha::evaluate(case, &mut reasons);
     let ceph = ceph::evaluate(case, &mut reasons);
     dependencies::evaluate(case, &mut reasons);
     guests::evaluate(case, &mut reasons);
     backups::evaluate(case, &mut reasons);
     canary::evaluate(case, &mut reasons);
-    accepting::evaluate(case, &mut reasons);
     let inputs = inputs::evaluate(case, &mut reasons);
-    findings::evaluate(case, found, &mut reasons);
+    problems::evaluate(case, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),

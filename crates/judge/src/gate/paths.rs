@@ -9,6 +9,7 @@ use super::case::Case;
 use super::ha::{ha_moves_before_shutdown, is_migrated_first};
 use super::verdict::Reason;
 use crate::answer::Answer;
+use crate::finding::Finding;
 use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::text::Text;
@@ -19,6 +20,7 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::{self, Purpose};
+use health::state::Stake;
 use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
@@ -275,7 +277,27 @@ fn loss_reason(
         (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
         (_, None) => Element::Cluster,
     };
-    Reason::new(answer_for_loss(case, first), kind, subject, text.and(&why)).remedy_in_steps(remedy)
+    let reason = Reason::new(answer_for_loss(case, first), kind, subject, text.and(&why));
+    case.with_cause(reason.remedy_in_steps(remedy), |found, stake| {
+        has_taken_spare_path(case, first, found, stake)
+    })
+}
+
+/// Whether a problem has taken the path that would have prevented this loss.
+fn has_taken_spare_path(case: &Case<'_>, loss: &NeedLoss, found: &Finding, stake: &Stake) -> bool {
+    let Stake::Need(name, purpose) = stake else {
+        return false;
+    };
+    let need = case.health.world.graph.need(name, purpose);
+    let has_spare = need.is_some_and(|need| need.ports().nth(1).is_some());
+    // A node's own cable is no second way to a server.
+    let is_on_way = loss.servers.is_empty() || matches!(found.subject, Element::Switch(_));
+    loss.is_certain
+        && loss.host.is_none()
+        && loss.purpose == *purpose
+        && loss.nodes.contains(name)
+        && has_spare
+        && is_on_way
 }
 
 /// Says why the request causes this loss, and how to avoid that.

@@ -48,8 +48,7 @@ impl fmt::Display for PromiseLine {
     }
 }
 
-/// Whether to show a reason below the lines of the promises. Only notes and merged reasons are ever
-/// left out.
+/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Visibility {
     Shown,
@@ -57,16 +56,12 @@ pub enum Visibility {
     Detail,
     /// Another line of the verdict says the same.
     Covered,
-    /// The same reason on another node. An earlier reason includes it in [`Reason::merged`].
-    Merged,
 }
 
 impl Reason {
     /// The promise that this reason belongs to, if any.
     pub fn promise(&self) -> Option<Promise> {
-        // A finding that is not critical can be listed as a plain fault. It keeps its promise.
-        let kind = self.rule.and_then(|rule| rule.gate.counts_as());
-        match kind.unwrap_or(self.kind).scope() {
+        match self.kind.scope() {
             Scope::Quorum => Some(Promise::Quorum),
             Scope::Network => Some(Promise::Network),
             Scope::Guests => Some(Promise::Guests),
@@ -160,7 +155,6 @@ pub(super) fn summarize(claims: &Claims, reasons: &mut [Reason]) -> Vec<PromiseL
         };
         earlier.push(reason);
     }
-    super::merging::merge_across_nodes(reasons);
 
     vec![
         promise_line(Promise::Quorum, &claims.quorum, reasons),
@@ -180,7 +174,7 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
         }
 
         if first.is_none() {
-            first = Some((reason.answer, reason.as_shown().text.title()));
+            first = Some((reason.answer, reason.text.title()));
         }
         if reason.is_for_line() {
             notes.push(reason);
@@ -191,8 +185,7 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
         (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
         (_, Claim::Unchecked(why)) => (None, why.clone()),
         (_, Claim::Checked(more)) => {
-            let mut parts =
-                Vec::from_iter(notes.iter().map(|note| note.as_shown().text.to_string()));
+            let mut parts = Vec::from_iter(notes.iter().map(|note| note.text.to_string()));
             parts.extend(more.clone());
             (Some(Answer::Go), parts.join("; "))
         }
@@ -215,13 +208,11 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
 }
 
 /// Returns the text of the "not checked" line.
-pub(super) fn not_checked(claims: &Claims, reasons: &[Reason]) -> String {
-    let mut parts: Vec<&str> = Vec::from_iter(claims.unknowable.as_deref());
+pub(super) fn not_checked(reasons: &[Reason]) -> String {
+    let mut parts: Vec<&str> = Vec::new();
     for reason in reasons {
-        if reason.is_note_with_style(NoteStyle::NotChecked)
-            && reason.visibility != Visibility::Merged
-        {
-            parts.push(&reason.as_shown().text.detail);
+        if reason.is_note_with_style(NoteStyle::NotChecked) {
+            parts.push(&reason.text.detail);
         }
     }
     parts.join("; ")

@@ -90,10 +90,10 @@ fn check_locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
 fn check_incoming_migrations(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for node in case.others() {
         let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
-        let mut migrations = tasks
+        let migrations = tasks
             .filter(is_interrupted_by_reboot)
             .filter(|task| task.task.kind.is_migration());
-        reasons.extend(migrations.find_map(|task| incoming_migration_reason(case, node, task)));
+        reasons.extend(migrations.filter_map(|task| incoming_migration_reason(case, node, task)));
     }
 }
 

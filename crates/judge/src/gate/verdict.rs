@@ -36,8 +36,8 @@ pub struct Reason {
     pub subject: Element,
     /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
     pub rule: Option<RuleId>,
-    /// Numbers that tell two reasons of one kind and subject apart.
-    pub values: Vec<u32>,
+    /// The number of the open problem that causes it.
+    pub incident: Option<u64>,
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
     /// The steps that fix the problem. Empty if nothing needs to be done.
@@ -46,8 +46,6 @@ pub struct Reason {
     pub undo: String,
     /// Set when the verdict is built, because it depends on the other reasons.
     pub visibility: Visibility,
-    /// This reason and the same one on other nodes, as one. Also set when the verdict is built.
-    pub merged: Option<Box<Reason>>,
 }
 
 impl Reason {
@@ -62,13 +60,12 @@ impl Reason {
             answer,
             subject,
             rule: None,
-            values: Vec::new(),
+            incident: None,
             text: text.into(),
             evidence: Vec::new(),
             remedy: Vec::new(),
             undo: String::new(),
             visibility: Visibility::Shown,
-            merged: None,
         }
     }
 
@@ -136,8 +133,8 @@ impl Reason {
     }
 
     pub(super) fn found_by(mut self, finding: &Finding) -> Self {
-        self.rule = Some(finding.rule);
-        self.values.clone_from(&finding.values);
+        self.rule = Some(finding.rule).filter(|rule| *rule != RuleId::UNKNOWN);
+        self.incident = finding.incident;
         self
     }
 
@@ -272,6 +269,14 @@ impl Verdict {
         claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
+        if let Some(always) = &claims.unknowable {
+            let text = Text::new("never checked", always);
+            reasons.push(Reason::note(
+                ReasonKind::NeverChecked,
+                Element::Cluster,
+                text,
+            ));
+        }
         reasons.sort_by_key(|reason| {
             (
                 std::cmp::Reverse(reason.answer),
@@ -296,7 +301,7 @@ impl Verdict {
             headline: headline(request, answer),
             summary: summary(answer, votes, &reasons),
             promises,
-            not_checked: promises::not_checked(claims, &reasons),
+            not_checked: promises::not_checked(&reasons),
             reasons,
             valid_ms: VALID_MS,
         }
@@ -360,13 +365,11 @@ fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason
         return votes.map_or_else(String::new, ToString::to_string);
     }
 
-    let mut deciding = reasons
-        .iter()
-        .filter(|reason| reason.answer == answer && reason.visibility != Visibility::Merged);
+    let mut deciding = reasons.iter().filter(|reason| reason.answer == answer);
     let Some(first) = deciding.next() else {
         return String::new();
     };
-    let first = &first.as_shown().text;
+    let first = &first.text;
     match deciding.count() {
         0 => first.to_string(),
         1 => format!("{first} (and 1 more reason)"),

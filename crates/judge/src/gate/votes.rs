@@ -4,21 +4,20 @@
 use std::fmt;
 
 use super::case::Case;
-use super::reliance::why_quorum_needs;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use super::{paths, qdevice};
 use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::name::NodeName;
-use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
 use health::element::Element;
 use health::purpose::Purpose;
-use health::topology::{Graph, PathState};
-use health::whatif::{Certainty, Hypothesis, NetworkLoss, Outcome, Partition, WhatIf};
+use health::state::{Stake, State};
+use health::topology::PathState;
+use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
 use health::world::membership::{is_quorate, lacks_quorum};
 use health::world::votes::{self, VoteCount};
 
@@ -86,7 +85,7 @@ fn simulate_request(
     before: Option<u32>,
     reasons: &mut Vec<Reason>,
 ) -> Option<EnoughVotes> {
-    let mut what_if = match case.scene.what_if() {
+    let mut what_if = match case.what_if() {
         Ok(what_if) => what_if,
         Err(why) => {
             reasons.push(unknown_votes_reason(unpredictable_votes_text(&why)));
@@ -107,7 +106,6 @@ fn simulate_request(
     reasons.extend(slow_regrouping_warning(&outcome));
 
     let kept = remaining_partition(case, before, &outcome, reasons)?;
-    reasons.extend(lossy_voter_warning(case, &mut what_if, &outcome.networks));
 
     let before = before?;
     let enough = EnoughVotes {
@@ -124,56 +122,6 @@ fn simulate_request(
     let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());
     reasons.push(note);
     Some(enough)
-}
-
-/// Warns of nodes that can drop out at any moment because of packet loss, if quorum would rest on
-/// them, or if the request takes their last good link.
-fn lossy_voter_warning(
-    case: &Case<'_>,
-    what_if: &mut WhatIf,
-    lost: &[NetworkLoss],
-) -> Option<Reason> {
-    let mut lossy = Vec::from_iter(case.remaining_members());
-    lossy.retain(|name| has_only_lossy_links(&what_if.topology().graph, name, lost));
-    if lossy.is_empty() {
-        return None;
-    }
-
-    let headline = if why_quorum_needs(case, what_if, &lossy).is_none() {
-        // The request changes nothing for a node that has no good link now.
-        lossy.retain(|name| !has_only_lossy_links(&what_if.topology().graph, name, &[]));
-        format!("{} could drop out of the cluster", listed(&lossy))
-    } else {
-        format!("quorum would depend on {}", listed(&lossy))
-    };
-
-    let first = *lossy.first()?;
-    let text = Text::new(
-        headline,
-        "every corosync link that stays up loses packets there",
-    );
-    let reason = Reason::warning(ReasonKind::NodeUnwell, Element::Node(first.clone()), text);
-    Some(reason.remedy("Repair the port that `quorate status` names first."))
-}
-
-/// Whether each of the node's corosync links that is up, and not `lost`, has a heavy loss.
-fn has_only_lossy_links(graph: &Graph, name: &NodeName, lost: &[NetworkLoss]) -> bool {
-    let mut has_link = false;
-    for need in graph.needs_of(name) {
-        let Purpose::Corosync(link) = need.purpose else {
-            continue;
-        };
-        let is_lost = lost.iter().any(|loss| loss.link == link);
-        if is_lost || graph.state(name, need) == PathState::Down {
-            continue;
-        }
-
-        if !graph.tested.has_heavy_loss(name, need) {
-            return false;
-        }
-        has_link = true;
-    }
-    has_link
 }
 
 /// Builds the reason for a request that leaves no spare vote. It is only a note if a small,
@@ -353,10 +301,12 @@ fn remaining_partition<'a>(
                 largest.votes, largest.expected, largest.needed
             );
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
-            reasons.push(
-                Reason::blocker(ReasonKind::VotesShort, Element::Cluster, text)
-                    .remedy(remedy_for_few_votes(case, are_all_there)),
-            );
+            let reason = Reason::blocker(ReasonKind::VotesShort, Element::Cluster, text)
+                .remedy(remedy_for_few_votes(case, are_all_there));
+            reasons.push(case.with_cause(reason, |_, stake| match stake {
+                Stake::Vote(_) | Stake::SpareVote => !are_all_there,
+                _ => are_all_there && is_spare_link(case, stake),
+            }));
             return None;
         }
     }
@@ -392,9 +342,26 @@ fn partition_quorum_loss_reason(case: &Case<'_>, partition: &Partition) -> Reaso
         case.request.noun_phrase()
     );
     let text = Text::new(headline, &partition.reason);
-    Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
+    let reason = Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
         "Give {names} another path first: `quorate what-if` shows what it depends on."
-    ))
+    ));
+    case.with_cause(reason, |_, stake| {
+        matches!(stake, Stake::Need(name, _) if partition.nodes.contains(name))
+            && is_spare_link(case, stake)
+    })
+}
+
+/// Whether the stake is a corosync link that has lost a path, which a request for a switch would need.
+fn is_spare_link(case: &Case<'_>, stake: &Stake) -> bool {
+    let Stake::Need(name, purpose @ Purpose::Corosync(_)) = stake else {
+        return false;
+    };
+    let Some(need) = case.health.world.graph.need(name, purpose) else {
+        return false;
+    };
+    let has_lost_path = need.ports().any(|port| port.state == PathState::Down)
+        || case.health.state(&need.on(name)) == State::Broken;
+    has_lost_path && !case.request.elements.is_empty()
 }
 
 /// The remedy for too few remaining votes.

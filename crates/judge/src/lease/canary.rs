@@ -1,26 +1,21 @@
 //! The record of an update that damaged a node. It outlasts the lease and the repair, because the
 //! update would do the same to the other nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use facts::kernel::version_numbers;
+use facts::report::Facts as _;
+use health::cluster::FreshNode;
 use serde::{Deserialize, Serialize};
 
 use super::Number;
-use facts::name::{IfaceName, NodeName};
-use health::purpose::Purpose;
+use crate::recovery::{is_installed_since_boot, kernels};
+use crate::request::Action;
+use crate::text::Text;
+use facts::name::NodeName;
 
 /// The maximum number of regressions that are remembered. The newest are kept.
 pub(super) const MAX_REGRESSIONS: usize = 16;
-/// The maximum number of damages in one regression.
-pub(crate) const MAX_DAMAGES: usize = 16;
-/// The packages that name, drive or configure cards.
-const NETWORK_PACKAGES: [&str; 5] = [
-    "udev",
-    "pve-firmware",
-    "ifupdown2",
-    "openvswitch-switch",
-    "frr",
-];
 /// The beginnings of the names of packages that bring a kernel.
 const KERNEL_PACKAGES: [&str; 4] = [
     "proxmox-kernel-",
@@ -30,13 +25,9 @@ const KERNEL_PACKAGES: [&str; 4] = [
 ];
 
 /// Whether the package brings a kernel. The helper is named like one, but does not.
-pub(crate) fn is_kernel(package: &str) -> bool {
+fn is_kernel(package: &str) -> bool {
     let mut starts = KERNEL_PACKAGES.iter();
     starts.any(|start| package.starts_with(start)) && !package.ends_with("-helper")
-}
-
-fn is_network_package(package: &str) -> bool {
-    NETWORK_PACKAGES.contains(&package)
 }
 
 /// The damage that an update did to one node, its canary, during one maintenance.
@@ -51,69 +42,96 @@ pub struct Regression {
     pub kernel: Option<String>,
     /// The upgraded packages, with their new versions.
     pub packages: BTreeMap<String, String>,
-    /// The driver of each of the node's cards, under its old and its new name.
-    pub drivers: BTreeMap<IfaceName, Option<String>>,
-    /// The cards that were not in service before, under both names.
-    pub spare: BTreeSet<IfaceName>,
-    pub damages: BTreeSet<Damage>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Damage {
-    /// A card got another name. It is in use on this node or on another one.
-    Renamed { card: IfaceName, to: IfaceName },
-    /// Such a card is gone, down, or no longer in its bond or bridge.
-    CardLost(IfaceName),
-    /// A need has no path, or a storage is not active.
-    Broken(Purpose),
-    /// The node stayed silent and out of the cluster for longer than a reboot takes.
-    StayedDown,
-}
-
-impl Damage {
-    pub(crate) fn card(&self) -> Option<&IfaceName> {
-        match self {
-            Self::Renamed { card, .. } | Self::CardLost(card) => Some(card),
-            Self::Broken(_) | Self::StayedDown => None,
-        }
-    }
+    /// What happened to the node: `storage nas is not active`.
+    pub damage: String,
 }
 
 impl Regression {
-    /// Returns the packages that can have caused the damage besides the kernel, with their versions.
-    /// Only few packages affect a card. Any can break a storage, corosync or the boot.
-    pub(crate) fn suspects(&self, damage: &Damage) -> impl Iterator<Item = (&String, &String)> {
-        let has_likely_cause =
-            self.kernel.is_some() || self.packages.keys().any(|name| is_network_package(name));
-        let blames_network_only = damage.card().is_some() && has_likely_cause;
-
-        self.packages.iter().filter(move |(name, _)| {
-            if blames_network_only {
-                is_network_package(name)
-            } else {
-                self.kernel.is_none() || !is_kernel(name)
-            }
-        })
+    /// Whether the action brings a node any part of this update.
+    pub(crate) fn would_reach(&self, node: &FreshNode<'_>, action: Action) -> bool {
+        let mut packages = self.other_packages();
+        self.kernel
+            .as_ref()
+            .is_some_and(|kernel| would_get_kernel(action, node, kernel))
+            || packages.any(|package| would_get_package(action, self, node, package))
     }
 
-    /// Whether the damage is to a card that the canary itself did not need.
-    pub(crate) fn is_to_spare(&self, damage: &Damage) -> bool {
-        damage.card().is_some_and(|card| self.spare.contains(card))
+    /// Returns the upgraded packages, except those that brought the kernel.
+    fn other_packages(&self) -> impl Iterator<Item = (&String, &String)> {
+        let all = self.packages.iter();
+        all.filter(|(name, _)| self.kernel.is_none() || !is_kernel(name))
     }
 
-    /// Describes one damage: `on pve-01 this kernel renamed ens1f1 to ens1f1np1`.
-    pub(crate) fn headline(&self, damage: &Damage) -> String {
-        let cause = match self.kernel.is_some() && self.suspects(damage).next().is_none() {
-            true => "kernel",
-            false => "update",
-        };
-        let effect = match damage {
-            Damage::Renamed { card, to } => format!("renamed {card} to {to}"),
-            Damage::CardLost(card) => format!("took {card} out of service"),
-            Damage::Broken(purpose) => format!("broke {purpose}"),
-            Damage::StayedDown => "was followed by a failed boot".to_owned(),
-        };
-        format!("on {} this {cause} {effect}", self.node)
+    pub(crate) fn text(&self) -> Text {
+        let mut parts = Vec::from_iter(
+            self.kernel
+                .iter()
+                .map(|version| format!("kernel {version}")),
+        );
+        for (name, version) in self.other_packages().take(3) {
+            parts.push(format!("{name} {version}"));
+        }
+
+        let headline = format!("{} did not recover after this update", self.node);
+        Text::new(headline, &self.damage).and(&format!("it got {}", parts.join(", ")))
+    }
+}
+
+/// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade
+/// can bring any.
+fn can_install(action: Action, node: &FreshNode<'_>, matches: impl Fn(&str) -> bool) -> bool {
+    let updates = node
+        .packages()
+        .and_then(|packages| packages.updates.as_ref());
+    action == Action::Upgrade || updates.is_none_or(|all| all.keys().any(|name| matches(name)))
+}
+
+fn is_older_version(version: &str, other: &str) -> bool {
+    version_numbers(version).lt(version_numbers(other))
+}
+
+/// Whether the node is about to move to this kernel or past it. It is if that cannot be told.
+fn would_get_kernel(action: Action, node: &FreshNode<'_>, kernel: &str) -> bool {
+    let Some(kernels) = kernels(node) else {
+        return true;
+    };
+    let next = kernels.next.as_ref().map(|next| next.version.as_str());
+    if !is_older_version(&kernels.running, kernel) {
+        return kernels.running != kernel && next == Some(kernel);
+    }
+
+    let is_waiting = can_install(action, node, is_kernel);
+    next.is_none_or(|next| !is_older_version(next, kernel))
+        || (is_waiting && kernels.pinned.is_none())
+}
+
+/// Whether the node is about to install this version or a later one, or has not booted with it yet.
+fn would_get_package(
+    action: Action,
+    regression: &Regression,
+    node: &FreshNode<'_>,
+    (name, version): (&String, &String),
+) -> bool {
+    let Some(packages) = node.packages() else {
+        return true;
+    };
+    let Some(installed) = packages.versions.get(name) else {
+        return false;
+    };
+    if is_older_version(installed, version) {
+        return !packages.on_hold.contains(name)
+            && can_install(action, node, |package| package == name);
+    }
+    if *node.name() == regression.node {
+        return false;
+    }
+
+    let booted_at = node.power().and_then(|power| power.booted_at);
+    let is_old_boot = booted_at.is_none_or(|at| at.as_millisecond() < regression.since_unix_ms);
+    match is_installed_since_boot(node, name) {
+        // A node that has a later version can have booted this one already.
+        Some(true) => installed == version || is_old_boot,
+        Some(false) => false,
+        None => is_old_boot,
     }
 }

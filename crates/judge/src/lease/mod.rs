@@ -3,7 +3,6 @@
 //! The state is event-sourced: applying a list of [`LeaseTransition`]s builds [`Leases`].
 //! `crate::maintenance` derives transitions from observations, and `crate::gate` judges requests.
 
-pub mod accepted;
 mod before;
 pub mod canary;
 pub mod rollout;
@@ -19,7 +18,6 @@ use serde::{Deserialize, Serialize};
 use crate::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::text::{Attribution, PersonAction, Text};
-use accepted::{Acceptance, Acceptances};
 use canary::{MAX_REGRESSIONS, Regression};
 use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
@@ -149,16 +147,6 @@ pub enum LeaseStep {
     NoteAdded {
         text: String,
     },
-    /// An operator accepted a known problem. This belongs to no lease, so the transition's number
-    /// is 0.
-    Accepted(Box<Acceptance>),
-    /// An acceptance was revoked. `by` is `None` if that happened because the problem ended. This
-    /// belongs to no lease, so the transition's number is 0.
-    AcceptanceRevoked {
-        kind: ReasonKind,
-        subject: Element,
-        by: Option<String>,
-    },
     /// The comparison before and after a lease that is over.
     Compared(Vec<Difference>),
     /// An update has damaged a node of the lease. Replaces an earlier record of the same.
@@ -203,8 +191,6 @@ impl LeaseStep {
             Self::Ended { .. } => "ended",
             Self::Broken { .. } => "broken",
             Self::NoteAdded { .. } => "note added",
-            Self::Accepted(_) => "accepted",
-            Self::AcceptanceRevoked { .. } => "acceptance revoked",
             Self::Compared(_) => "compared",
             Self::Regressed(_) => "regressed",
             Self::Rollout(_) => "rollout",
@@ -451,14 +437,13 @@ fn format_period(from_unix_ms: i64, to_unix_ms: i64) -> String {
     format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
 }
 
-/// All maintenance leases, accepted problems and rollouts of a cluster, built by applying
+/// All maintenance leases, failed updates and rollouts of a cluster, built by applying
 /// [`LeaseTransition`]s in order. At most one lease is held at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leases {
     last: Number,
     current: Option<Lease>,
     over: VecDeque<Lease>,
-    accepted: Acceptances,
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     regressions: VecDeque<Regression>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -484,10 +469,6 @@ impl Leases {
     /// The finished leases, newest last.
     pub fn over(&self) -> impl DoubleEndedIterator<Item = &Lease> {
         self.over.iter()
-    }
-
-    pub fn accepted(&self) -> &Acceptances {
-        &self.accepted
     }
 
     /// Returns the current or a finished lease with this number.
@@ -525,10 +506,6 @@ impl Leases {
         let (number, at) = (transition.number, transition.at_unix_ms);
         match &transition.step {
             LeaseStep::Granted(grant) => self.begin(number, grant, at),
-            LeaseStep::Accepted(acceptance) => self.accepted.insert(acceptance, at),
-            LeaseStep::AcceptanceRevoked { kind, subject, .. } => {
-                self.accepted.revoke(*kind, subject)
-            }
             LeaseStep::Compared(differences) => {
                 if let Some(lease) = self.over.iter_mut().find(|lease| lease.number == number) {
                     lease.differences.clone_from(differences);
@@ -561,19 +538,12 @@ impl Leases {
         });
     }
 
-    /// Records damage by an update in place of the earlier record for that lease and node, and
-    /// revokes its acceptance.
     fn add_regression(&mut self, new: &Regression) {
-        let is_other = |old: &Regression| old.lease != new.lease || old.node != new.node;
-        self.regressions.retain(is_other);
         self.regressions.push_back(new.clone());
         if self.regressions.len() > MAX_REGRESSIONS {
             self.regressions.pop_front();
         }
 
-        // An operator has accepted only the damage that was known then.
-        let subject = Element::Node(new.node.clone());
-        self.accepted.revoke(ReasonKind::CanaryFailed, &subject);
         if let Some(rollout) = self.rollout.as_mut().filter(|rollout| rollout.is_open()) {
             rollout.news = None;
         }

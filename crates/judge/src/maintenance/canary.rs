@@ -1,10 +1,9 @@
 //! Watches the nodes of a lease for damage by an update, and saves the comparison at the lease's end.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-use crate::lease::canary::{Damage, MAX_DAMAGES, Regression};
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
-use crate::recovery::{altname_of, differences, is_accepted, regression};
+use crate::recovery::{differences, regression};
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
 
@@ -24,8 +23,8 @@ pub(super) struct CanaryWatch {
 
 #[derive(Debug, Clone, Default)]
 struct Timers {
-    /// The time since which each damage has been seen.
-    seen_since_ms: BTreeMap<(NodeName, Damage), u64>,
+    /// The time since which each node has been damaged, while it runs or while it is away.
+    seen_since_ms: BTreeMap<(NodeName, bool), u64>,
     /// The time since which all nodes of the lease have been running.
     running_since_ms: Option<u64>,
 }
@@ -92,7 +91,7 @@ impl Timers {
     }
 
     /// Updates the timers of the damages on the leased nodes. Returns a step for each node with a
-    /// new damage that has lasted or is certain.
+    /// damage that has lasted.
     fn confirm_regressions(
         &mut self,
         leases: &Leases,
@@ -103,82 +102,32 @@ impl Timers {
 
         let mut steps = Vec::new();
         for name in &lease.grant.nodes {
-            let Some(mut found) = regression(scene, lease, name) else {
+            let mut known = leases.regressions();
+            let is_up = reports_running(scene, name);
+            let is_booting = !is_up && scene.node(name).is_some();
+            if is_booting || known.any(|known| known.lease == lease.number && known.node == *name) {
+                continue;
+            }
+            let Some(found) = regression(scene, lease, name) else {
                 continue;
             };
 
-            let is_up = reports_running(scene, name);
-            let mut confirmed = BTreeSet::new();
-            for damage in std::mem::take(&mut found.damages) {
-                let (counts, lasts_ms) = match damage {
-                    Damage::StayedDown => (true, longest_absence_ms(lease)),
-                    _ => (is_up, LASTS_MS),
-                };
+            let key = (name.clone(), is_up);
+            let since_ms = earlier.get(&key).copied().unwrap_or(now_ms);
+            self.seen_since_ms.insert(key, since_ms);
 
-                let mut has_lasted = false;
-                if counts {
-                    let key = (name.clone(), damage.clone());
-                    let since = earlier.get(&key).copied().unwrap_or(now_ms);
-                    self.seen_since_ms.insert(key, since);
-                    has_lasted = now_ms.saturating_sub(since) >= lasts_ms;
-                }
-                if has_lasted || counts_immediately(scene, &found, &damage) {
-                    confirmed.insert(damage);
-                }
-            }
-
-            if let Some(merged) = with_new_damages(leases, found, &confirmed) {
-                steps.push(LeaseStep::Regressed(Box::new(merged)));
+            // A lease that has ended in the normal way is compared only this once.
+            let lasts_ms = match (is_up, lease.state) {
+                (true, LeaseState::Ended) => 0,
+                (true, _) => LASTS_MS,
+                (false, _) => longest_absence_ms(lease),
+            };
+            if now_ms.saturating_sub(since_ms) >= lasts_ms {
+                steps.push(LeaseStep::Regressed(Box::new(found)));
             }
         }
         steps
     }
-}
-
-/// Merges a regression and its damages with the saved record. Returns `None` if no damage is new.
-fn with_new_damages(
-    leases: &Leases,
-    mut found: Regression,
-    seen: &BTreeSet<Damage>,
-) -> Option<Regression> {
-    let known = leases
-        .regressions()
-        .find(|known| known.lease == found.lease && known.node == found.node);
-    let mut damages = known.map(|known| known.damages.clone()).unwrap_or_default();
-    let room = MAX_DAMAGES.saturating_sub(damages.len());
-    let new: Vec<Damage> = seen.difference(&damages).take(room).cloned().collect();
-    if new.is_empty() {
-        return None;
-    }
-
-    // A rename explains the absence, and the other nodes can be prepared for it.
-    if new
-        .iter()
-        .any(|damage| matches!(damage, Damage::Renamed { .. }) && !found.is_to_spare(damage))
-    {
-        damages.remove(&Damage::StayedDown);
-    }
-    damages.extend(new);
-    found.damages = damages;
-
-    if let Some(known) = known {
-        // The repair can have been to boot the old kernel.
-        found.kernel = found.kernel.or_else(|| known.kernel.clone());
-        found.drivers.extend(known.drivers.clone());
-        found.spare.extend(known.spare.clone());
-    }
-    Some(found)
-}
-
-/// Whether the damage counts without the usual delay. A card that still answers to its old name, or
-/// whose new name is accepted, may only be waiting for its link.
-fn counts_immediately(scene: &Scene<'_>, found: &Regression, damage: &Damage) -> bool {
-    let Damage::Renamed { card, .. } = damage else {
-        return false;
-    };
-    let node = scene.node(&found.node);
-    let lacks_old_name = node.is_some_and(|node| altname_of(&node, card).is_none());
-    found.is_to_spare(damage) || (lacks_old_name && !is_accepted(scene, damage))
 }
 
 /// The absence that counts as a failed boot. A long maintenance can include work on the hardware.

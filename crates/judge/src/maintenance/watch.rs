@@ -1,24 +1,17 @@
 //! Decides the next state changes of the maintenance lease from the observed cluster. A collector
 //! restart resets the timers here, which can end a lease later but never sooner.
 
-use std::collections::BTreeMap;
-
 use super::canary::CanaryWatch;
 use crate::finding::Finding;
-use crate::gate::{self, ReasonKind};
-use crate::lease::accepted::Acceptance;
+use crate::gate::{self};
 use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
 use crate::recovery::{Reboot, has_rebooted, is_member, is_removed, is_unused, missing};
 use crate::rollout::RolloutWatch;
 use crate::scene::Scene;
-use health::element::Element;
 
 /// The time for which a blocking reason must last before the lease is withdrawn. Nodes report one
 /// event at different moments.
 const RECHECK_MS: u64 = 6_000;
-/// The time for which an accepted finding must be absent before its acceptance ends. A flapping
-/// fault comes back, and a short gap in reports is not a fix.
-const ABSENT_MS: u64 = 600_000;
 /// The interval between checks whether the lease must be withdrawn. Judging the request again on
 /// every report would cost too much.
 const RECHECK_EVERY_MS: u64 = 1_000;
@@ -33,8 +26,6 @@ pub struct LeaseWatch {
     blocked_since_ms: Option<u64>,
     /// The time of the last check for blocking reasons.
     checked_at_ms: Option<u64>,
-    /// The time since which each accepted finding has been absent.
-    absent_since_ms: BTreeMap<(ReasonKind, Element), u64>,
     canary: CanaryWatch,
     rollout: RolloutWatch,
 }
@@ -47,7 +38,7 @@ impl LeaseWatch {
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Vec<LeaseTransition> {
-        let mut others = self.revoke_ended_acceptances(leases, found, scene);
+        let mut others = Vec::new();
         if let Some(step) = self.rollout.update(leases, found, scene) {
             others.push(LeaseTransition {
                 number: 0,
@@ -93,42 +84,6 @@ impl LeaseWatch {
             self.blocked_since_ms,
             self.checked_at_ms,
         ) = (None, None, None);
-    }
-
-    /// Revokes the acceptances whose problem has ended, so that a recurrence warns again.
-    fn revoke_ended_acceptances(
-        &mut self,
-        leases: &Leases,
-        found: &[Finding],
-        scene: &Scene<'_>,
-    ) -> Vec<LeaseTransition> {
-        let (at_unix_ms, now_ms) = (scene.now.unix_ms, scene.now.mono_ms);
-        let mut before = std::mem::take(&mut self.absent_since_ms);
-
-        let mut over = Vec::new();
-        for acceptance in leases.accepted().at(at_unix_ms) {
-            let key = (acceptance.kind, acceptance.subject.clone());
-            let is_over = match problem_persists(acceptance, found, scene) {
-                Some(false) if !acceptance.findings.is_empty() => {
-                    let since = before.remove(&key).unwrap_or(now_ms);
-                    self.absent_since_ms.insert(key.clone(), since);
-                    now_ms.saturating_sub(since) >= ABSENT_MS
-                }
-                Some(persists) => !persists,
-                None => false,
-            };
-
-            if is_over {
-                let (kind, subject) = key;
-                let by = None;
-                over.push(LeaseTransition {
-                    number: 0,
-                    at_unix_ms,
-                    step: LeaseStep::AcceptanceRevoked { kind, subject, by },
-                });
-            }
-        }
-        over
     }
 
     /// Returns how long everything has been as healthy as before the lease.
@@ -277,30 +232,4 @@ fn settling_steps(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
         steps.push(LeaseStep::Ended { by: None, words });
     }
     steps
-}
-
-/// Whether the accepted problem still exists. `None` if that is unknown, or if the acceptance ends
-/// only by expiry.
-fn problem_persists(acceptance: &Acceptance, found: &[Finding], scene: &Scene<'_>) -> Option<bool> {
-    match (acceptance.kind, &acceptance.subject) {
-        (ReasonKind::NodeDown, Element::Node(node)) => {
-            is_member(scene, node).map(|is_member| !is_member)
-        }
-        (_, subject) if !acceptance.findings.is_empty() => {
-            let is_found = found
-                .iter()
-                .any(|finding| finding.subject == *subject && acceptance.covers(finding));
-            if is_found {
-                return Some(true);
-            }
-
-            // The finding of a silent node can vanish although its problem has not.
-            let all_report = subject
-                .nodes()
-                .into_iter()
-                .all(|node| scene.node(node).is_some());
-            all_report.then_some(false)
-        }
-        _ => None,
-    }
 }

@@ -4,14 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::elements::Recovery;
-use super::inventory::{altname_of, cards, inventory, last_versions, match_cards};
+use super::inventory::{altname_of, inventory, last_versions, match_cards};
 use super::{has_rebooted, is_member};
-use crate::kind::ReasonKind;
-use crate::lease::canary::{Damage, Regression};
+use crate::lease::canary::Regression;
 use crate::lease::{CardState, Difference, Inventory, Lease, Leases};
 use crate::request::Action;
 use crate::scene::Scene;
-use facts::name::{IfaceName, NodeName};
+use facts::name::NodeName;
 use facts::packages::Packages;
 use facts::report::Facts as _;
 use facts::text::counted;
@@ -47,7 +46,7 @@ pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> O
             name,
             &comparison.now,
             comparison.has_rebooted,
-            || comparison.damages(),
+            || comparison.damage(),
         );
     }
 
@@ -58,7 +57,7 @@ pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> O
     let old = lease.grant.before.get(name)?.inventory.as_ref()?;
     let last = last_versions(scene.cluster.nodes.get(name)?, old);
     attribute_to_update(scene, lease, name, &last, true, || {
-        [Damage::StayedDown].into()
+        Some("it did not come back from its reboot".to_owned())
     })
 }
 
@@ -69,7 +68,7 @@ fn attribute_to_update(
     name: &NodeName,
     now: &Inventory,
     has_rebooted: bool,
-    damages: impl FnOnce() -> BTreeSet<Damage>,
+    damage: impl FnOnce() -> Option<String>,
 ) -> Option<Regression> {
     let old = lease.grant.before.get(name)?.inventory.as_ref()?;
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
@@ -90,15 +89,6 @@ fn attribute_to_update(
     if lease.grant.action == Action::Network || (kernel.is_none() && packages.is_empty()) {
         return None;
     }
-    let damages = damages();
-    if damages.is_empty() {
-        return None;
-    }
-
-    let mut drivers = BTreeMap::new();
-    for card in now.cards.iter().chain(&old.cards) {
-        drivers.insert(card.name.clone(), card.driver.clone());
-    }
 
     let rollout = scene
         .leases
@@ -110,25 +100,8 @@ fn attribute_to_update(
         since_unix_ms: rollout.map_or(scene.now.unix_ms, |rollout| rollout.began_unix_ms),
         kernel,
         packages,
-        drivers,
-        spare: spare_cards(old, now),
-        damages,
+        damage: damage()?,
     })
-}
-
-/// Returns the old and new names of the cards that were not in service before.
-fn spare_cards(old: &Inventory, now: &Inventory) -> BTreeSet<IfaceName> {
-    let cards = now.cards.iter().chain(&old.cards);
-    let mut spare: BTreeSet<IfaceName> = cards.map(|card| card.name.clone()).collect();
-
-    let found = match_cards(&old.cards, &now.cards);
-    for card in old.cards.iter().filter(|card| card.is_in_service()) {
-        spare.remove(&card.name);
-        if let Some(new) = found.get(&card.name) {
-            spare.remove(&new.name);
-        }
-    }
-    spare
 }
 
 /// The versions before the lease. After a reboot, the earliest that are known from the last boot.
@@ -237,102 +210,33 @@ impl<'a> Comparison<'a> {
         broken
     }
 
-    /// Returns the damage to the node's cards, or else its broken needs. Effects are left out, so
-    /// that they do not hold back a node that is prepared for the cause.
-    fn damages(&self) -> BTreeSet<Damage> {
+    /// Describes the first thing that worked before, and does not now.
+    fn damage(&self) -> Option<String> {
+        let mut differences = self.differences().into_iter();
+        let loss = differences.find(|difference| difference.is_loss);
+        loss.map(|loss| loss.sentence)
+            .or_else(|| self.repaired_rename())
+    }
+
+    /// Describes a card in use that works under a new name. Somebody has then repaired the files at the
+    /// console, unless an earlier node has shown them what to prepare.
+    fn repaired_rename(&self) -> Option<String> {
+        let mut known = self.scene.leases?.regressions();
+        if known.any(|known| known.kernel.is_some() && known.kernel == self.now.kernel) {
+            return None;
+        }
+
         let found = match_cards(&self.old.cards, &self.now.cards);
-        let (mut damages, mut impaired) = (BTreeSet::new(), BTreeSet::new());
-        for old in self.old.cards.iter().filter(|card| !card.is_in_service()) {
-            if let Some(damage) = self.damage_to_spare(old, found.get(&old.name).copied()) {
-                damages.insert(damage);
-            }
-        }
-
-        // A card that is gone, or that fails under its new name, explains all other losses.
-        let mut is_explained = false;
         for old in self.old.cards.iter().filter(|card| card.is_in_service()) {
-            let card = old.name.clone();
-            match found.get(&old.name) {
-                None => {
-                    is_explained = true;
-                    damages.insert(Damage::CardLost(card));
-                }
-                // A rename counts even if all works: the files may have been repaired at the console.
-                Some(new) if new.name != old.name => {
-                    is_explained |= !card_still_serves(old, new);
-                    let to = new.name.clone();
-                    let rename = Damage::Renamed { card, to };
-                    let is_expected =
-                        self.uses_altname(old, new) || is_accepted(self.scene, &rename);
-                    let is_harmless = new.is_pinned || (is_expected && card_still_serves(old, new));
-                    if !is_harmless {
-                        damages.insert(rename);
-                    }
-                }
-                Some(new) if !card_still_serves(old, new) => {
-                    impaired.insert(Damage::CardLost(card));
-                }
-                Some(_) => {}
+            if let Some(new) = found.get(&old.name)
+                && new.name != old.name
+                && !new.is_pinned
+                && !self.uses_altname(old, new)
+            {
+                return self.card_changes(old, Some(new));
             }
         }
-
-        if is_explained {
-            return damages;
-        }
-        if !impaired.is_empty() {
-            damages.extend(impaired);
-            return damages;
-        }
-        damages.extend(self.broken_needs().into_iter().map(Damage::Broken));
-        damages
-    }
-
-    /// Returns the damage to a card that this node does not need, if another node needs one like it.
-    fn damage_to_spare(&self, old: &CardState, new: Option<&CardState>) -> Option<Damage> {
-        let card = old.name.clone();
-        let damage = match new {
-            None if self.has_lost_driver(old) => Damage::CardLost(card),
-            None => return None,
-            Some(new) => {
-                let resolves = self.node.packages().and_then(Packages::resolves_altnames);
-                let has_old_name = new.name == card
-                    || (resolves == Some(true) && altname_of(&self.node, &card) == Some(&new.name));
-                if has_old_name || new.is_pinned {
-                    return None;
-                }
-                let to = new.name.clone();
-                Damage::Renamed { card, to }
-            }
-        };
-
-        (self.is_needed_elsewhere(old) && !is_accepted(self.scene, &damage)).then_some(damage)
-    }
-
-    /// Whether another node uses a card with this driver, under this name or one that this node lacks.
-    fn is_needed_elsewhere(&self, old: &CardState) -> bool {
-        for node in self.scene.nodes() {
-            if node.name() == self.node.name() {
-                continue;
-            }
-            for card in cards(&node).unwrap_or_default() {
-                let mut own = self.old.cards.iter().chain(&self.now.cards);
-                let is_other_slot = own.all(|own| own.name != card.name);
-                if card.is_used
-                    && card.driver == old.driver
-                    && (card.name == old.name || is_other_slot)
-                {
-                    return true;
-                }
-            }
-        }
-        false
-    }
-
-    /// Whether a spare card is gone for lack of a driver. It can also have been removed, or be passed
-    /// through to a guest now.
-    fn has_lost_driver(&self, old: &CardState) -> bool {
-        self.now.cards.iter().all(|card| card.driver != old.driver)
-            && !runs_guest_with_passthrough(&self.node)
+        None
     }
 
     /// Whether files with the card's old name work. If ifupdown2 does not resolve alternative names,
@@ -448,30 +352,6 @@ impl<'a> Comparison<'a> {
         }
         (!parts.is_empty()).then(|| format!("{} {}", old.name, parts.join(", ")))
     }
-}
-
-/// Whether a canary had this damage, and an operator has accepted that.
-pub(crate) fn is_accepted(scene: &Scene<'_>, damage: &Damage) -> bool {
-    let mut regressions = scene.leases.into_iter().flat_map(Leases::regressions);
-    regressions.any(|regression| {
-        regression.damages.contains(damage)
-            && scene.is_accepted(
-                ReasonKind::CanaryFailed,
-                Element::Node(regression.node.clone()),
-            )
-    })
-}
-
-fn runs_guest_with_passthrough(node: &FreshNode<'_>) -> bool {
-    for guest in node.known_guests() {
-        if guest.running != Some(false)
-            && let Some(config) = &guest.config
-            && !config.passthrough.is_empty()
-        {
-            return true;
-        }
-    }
-    false
 }
 
 /// Whether a card still does its old job.

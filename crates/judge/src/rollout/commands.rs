@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::progress::{NodeProgress, Progress, Status};
-use crate::kind::ReasonKind;
+use crate::advice::COLLECTOR_INSIDE;
+use crate::finding::Finding;
 use crate::placement::{
     Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer,
 };
@@ -17,7 +18,6 @@ use facts::report::Facts as _;
 use facts::shell;
 use facts::shell_command::ShellCommand;
 use health::cluster::FreshNode;
-use health::element::Element;
 
 /// A running guest of a node that is about to be updated.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -163,7 +163,7 @@ impl Command {
 }
 
 /// Returns the commands that update the next node, in order.
-pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
+pub fn commands(scene: &Scene<'_>, found: &[Finding], progress: &Progress<'_>) -> Vec<Command> {
     let Some(next) = progress
         .next()
         .filter(|next| next.status != Status::Recovering)
@@ -185,7 +185,7 @@ pub fn commands(scene: &Scene<'_>, progress: &Progress<'_>) -> Vec<Command> {
         ));
     }
     if next.status == Status::Waiting {
-        all.extend(accept_collector_command(scene, next));
+        all.extend(accept_collector_command(scene, found, next));
         all.push(Command::new(
             "Reserve the node",
             shell!(
@@ -233,17 +233,20 @@ fn temporary_settings(node: &FreshNode<'_>) -> Vec<(Command, &'static str)> {
 
 /// Returns the command that accepts the collector's downtime, if the next node hosts it and that is
 /// not accepted yet.
-fn accept_collector_command(scene: &Scene<'_>, next: &NodeProgress) -> Option<Command> {
-    let (kind, name) = (ReasonKind::CollectorHere, &next.name);
-    let is_accepted = scene.is_accepted(kind, Element::Node(name.clone()));
-    if !next.hosts_collector || is_accepted {
+fn accept_collector_command(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    next: &NodeProgress,
+) -> Option<Command> {
+    let inside = found.iter().find(|found| found.rule == COLLECTOR_INSIDE)?;
+    if !next.hosts_collector || inside.accepted_at(scene.now.unix_ms).is_some() {
         return None;
     }
 
-    let accept = shell!("quorate mute {} --accept={}", name, kind.name());
+    let accept = shell!("quorate mute {}", inside.incident?);
     Some(Command::new(
         "Unless you move the collector, do without alerts during the reboot",
-        accept.clone().words("--for 1d --reason updates"),
+        accept.clone().words("--accept --for 1d --reason updates"),
         accept.words("--end"),
     ))
 }

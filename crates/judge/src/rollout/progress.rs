@@ -8,7 +8,6 @@ use crate::gate::{Answer, ReasonKind, Verdict};
 use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::lease::{LeaseState, Leases};
 use crate::recovery::{Reboot, is_member, missing};
-use crate::rule_spec::GateEffect;
 use crate::scene::{Scene, is_running};
 use facts::ha::Ha;
 use facts::identity::short_name;
@@ -17,6 +16,7 @@ use facts::name_list::listed;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
+use health::state::{Stake, State};
 use health::topology::{SharedService, claims};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -259,8 +259,7 @@ pub(super) fn why_unfinished(
 
     // The next node would get the upgrade that did this.
     for finding in found {
-        if finding.subject.nodes() == [&member.name]
-            && endangers_boot(scene, leases, finding, has_rebooted)
+        if finding.subject.nodes() == [&member.name] && endangers_boot(scene, finding, has_rebooted)
         {
             return Some((Status::Waiting, finding.text.to_string()));
         }
@@ -275,26 +274,12 @@ pub(super) fn why_unfinished(
 
 /// Whether the finding says that the node would not come back, or names a boot risk that neither a
 /// reboot nor an operator has cleared.
-fn endangers_boot(
-    scene: &Scene<'_>,
-    leases: &Leases,
-    finding: &Finding,
-    has_rebooted: bool,
-) -> bool {
-    let GateEffect::Counts { kind, .. } = finding.rule.gate else {
-        return false;
-    };
-
-    match kind {
-        ReasonKind::WouldNotReturn => true,
-        ReasonKind::BootRisk => {
-            let accepted = leases
-                .accepted()
-                .covering_finding(finding, scene.now.unix_ms);
-            !has_rebooted && accepted.is_none()
-        }
-        _ => false,
-    }
+fn endangers_boot(scene: &Scene<'_>, finding: &Finding, has_rebooted: bool) -> bool {
+    let is_cleared = has_rebooted || finding.accepted_at(scene.now.unix_ms).is_some();
+    finding.stakes.iter().any(|(stake, state)| {
+        matches!(stake, Stake::Files(_) | Stake::Boot(_))
+            && (*state == State::Broken || !is_cleared)
+    })
 }
 
 /// Returns the first reason why an updated node does not count as healthy yet.

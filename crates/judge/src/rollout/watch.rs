@@ -101,15 +101,11 @@ fn progress_message(
     Text::new(progress.summary(Some(&verdict)), detail.unwrap_or_default())
 }
 
-/// Describes the worst damage of the node's latest regression in this rollout.
+/// Describes  the node's latest regression in this rollout.
 fn latest_damage(leases: &Leases, rollout: &Rollout, name: &NodeName) -> Option<String> {
     let regression = leases
         .regressions()
         .filter(|regression| regression.lease >= rollout.first_lease && regression.node == *name)
         .last()?;
-    let worst = regression
-        .damages
-        .iter()
-        .min_by_key(|damage| regression.is_to_spare(damage))?;
-    Some(regression.headline(worst))
+    Some(regression.text().to_string())
 }

@@ -13,7 +13,7 @@ use crate::scene::Scene;
 use health::element::Element;
 use health::panic_guard::PanicGuard;
 
-pub use crate::rule_spec::{GateEffect, GatePolicy, InMaintenance, Rule, RuleId, Urgency, When};
+pub use crate::rule_spec::{InMaintenance, Rule, RuleId, Urgency};
 pub use faults::probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.

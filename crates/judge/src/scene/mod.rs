@@ -6,13 +6,11 @@ mod ceph;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::kind::ReasonKind;
 use crate::lease::{Lease, Leases};
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::Facts as _;
 use health::cluster::{Cluster, FreshNode, Now};
-use health::element::Element;
 use health::state::Health;
 use health::topology::Site;
 use health::whatif::{NotKnown, WhatIf};
@@ -80,12 +78,7 @@ impl<'a> Scene<'a> {
 
     /// Returns a simulator of failures that starts from this state.
     pub fn what_if(&self) -> Result<WhatIf, NotKnown> {
-        WhatIf::new(
-            self.cluster,
-            self.now,
-            self.site,
-            self.thresholds.reforming_warning_ms,
-        )
+        WhatIf::of(&self.health)
     }
 
     /// Returns the reporting nodes, with their fresh facts.
@@ -104,13 +97,6 @@ impl<'a> Scene<'a> {
     /// Whether the node is in a maintenance that may take it down.
     pub(crate) fn expects_downtime_of(&self, node: &NodeName) -> bool {
         self.lease_of(node).is_some_and(Lease::expects_downtime)
-    }
-
-    /// Whether an operator's acceptance of this reason is in force.
-    pub(crate) fn is_accepted(&self, kind: ReasonKind, subject: Element) -> bool {
-        let (key, now_ms) = ((kind, subject), self.now.unix_ms);
-        self.leases
-            .is_some_and(|leases| leases.accepted().covering(&key, now_ms).is_some())
     }
 }
 

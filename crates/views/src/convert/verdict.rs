@@ -120,7 +120,6 @@ impl FromModel<Reason> for v1::Reason {
             Visibility::Shown => v1::Visibility::Shown,
             Visibility::Detail => v1::Visibility::Detail,
             Visibility::Covered => v1::Visibility::Covered,
-            Visibility::Merged => v1::Visibility::Merged,
         };
         Self {
             promise: reason
@@ -138,9 +137,7 @@ impl FromModel<Reason> for v1::Reason {
             answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence_message).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),
-            merged: reason
-                .merged
-                .map(|merged| Box::new(Self::from_model(*merged))),
+            incident: reason.incident,
         }
     }
 }

@@ -63,6 +63,7 @@ impl Effect {
                 ..
             }) => Self::Minor,
             Kind::Ha(HaFault::LongMaintenance { .. } | HaFault::Migration(_)) => Self::Latent,
+            Kind::Ha(HaFault::SeenStalled { .. }) => Self::Harmless,
             Kind::Ha(HaFault::Disarmed) => Self::Impairs,
             Kind::Ha(_) => Self::Breaks,
             Kind::Qdevice(fault) if fault.votes_for_others => Self::Impairs,

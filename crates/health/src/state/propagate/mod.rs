@@ -7,6 +7,7 @@ mod network;
 mod path;
 mod presence;
 mod spread;
+mod stakes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,6 +24,8 @@ use crate::words;
 use crate::world::World;
 use crate::world::reset::Reset;
 use effect::Effect;
+
+pub use stakes::{Stake, Stakes};
 
 /// The severity of a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -60,6 +63,7 @@ pub struct Problem<'a> {
     /// The needs that still work, but worse.
     pub impaired_needs: Vec<(&'a NodeName, &'a Need)>,
     pub hurt: Vec<HurtGuest>,
+    pub stakes: Stakes,
     /// The places at one of which it is, if only probes show it.
     pub suspects: BTreeSet<Element>,
     /// The element that must work before it is over, if the fault's own is too coarse for that.
@@ -81,7 +85,7 @@ pub(super) struct Found {
     /// For each element, the places of its faults, each with the state that it leaves.
     marks: BTreeMap<Element, Vec<(usize, State)>>,
     /// The ports that keep their link and pass nothing. The graph alone takes them for working.
-    pub(super) mute_ports: Failures,
+    mute_ports: Failures,
     /// Whether some code that finds faults has panicked.
     is_incomplete: bool,
 }
@@ -115,6 +119,10 @@ impl Health<'_> {
         &self.found().faults
     }
 
+    pub(crate) fn mute_ports(&self) -> &Failures {
+        &self.found().mute_ports
+    }
+
     /// Returns the faults that touch an element, each with the state that it leaves.
     pub fn faults_on(&self, element: &Element) -> impl Iterator<Item = (&Fault, State)> + use<'_> {
         let found = self.found();
@@ -140,6 +148,7 @@ impl Health<'_> {
             suspects: BTreeSet::new(),
             ends_with: None,
             hurt: Vec::new(),
+            stakes: Stakes::new(),
             together_with: BTreeSet::new(),
             resets: Vec::new(),
             is_recovering: false,
@@ -169,6 +178,7 @@ impl Health<'_> {
         if loses_vital_need || !problem.hurt.is_empty() {
             problem.severity = Severity::Critical;
         }
+        problem.stakes = self.stakes(&problem);
         problem
     }
 

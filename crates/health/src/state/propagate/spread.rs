@@ -46,7 +46,7 @@ impl Health<'_> {
             Kind::Ha(HaFault::LongMaintenance { .. }) => {
                 problem.ends_with = problem.fault.at.node().cloned().map(Element::Lrm);
             }
-            Kind::Ha(HaFault::Migration(_)) => {}
+            Kind::Ha(HaFault::Migration(_) | HaFault::SeenStalled { .. }) => {}
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
             Kind::Host(fault) => host::spread(fault, problem),
             Kind::Boot(fault) => host::spread_boot(fault, problem),

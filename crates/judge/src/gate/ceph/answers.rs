@@ -29,7 +29,7 @@ pub struct CephQuestions {
 /// The questions to ask before [`crate::gate::check`] can say GO. `None` if there are none, or if
 /// no node can answer.
 pub fn ceph_questions(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions> {
-    let case = Case::new(scene, request, false);
+    let case = Case::new(scene, &[], request, false);
     let mut questions = DaemonList::from_case(&case).questions(&request.nodes);
     questions.retain(|question| question.ids.len() <= MAX_DAEMONS);
     let of: Vec<NodeName> = nodes_with_ceph(&case).cloned().collect();

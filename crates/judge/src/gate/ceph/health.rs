@@ -1,16 +1,14 @@
 //! Checks whether Ceph's health is worse than usual. Ceph's `ok-to-stop` only says that data stays
 //! available. The health shows the risk of another failure during the maintenance.
 
-use std::collections::BTreeSet;
-
 use crate::gate::case::Case;
 use crate::gate::verdict::Reason;
 use crate::gate::witnesses::merge_witness_reasons;
 use crate::kind::ReasonKind;
+use crate::rule::faults::CEPH_WARNING;
 use crate::text::Text;
 use facts::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
 use health::world::ceph::is_usual;
@@ -29,23 +27,6 @@ pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     )
 }
 
-/// Returns the raised health checks that an operator can accept: those that no witness reports as
-/// worse than a warning.
-pub(in crate::gate) fn acceptable_checks(case: &Case<'_>) -> BTreeSet<Element> {
-    let (mut warnings, mut errors) = (BTreeSet::new(), BTreeSet::new());
-    for node in witness::of_ceph(&case.fresh_nodes, has_health) {
-        for (name, check) in health_of(node).iter().flat_map(|health| &health.checks) {
-            let subject = Element::Ceph(name.to_owned());
-            if check.severity == HealthStatus::Warn {
-                warnings.insert(subject);
-            } else {
-                errors.insert(subject);
-            }
-        }
-    }
-    &warnings - &errors
-}
-
 /// Returns a reason for each Ceph health check that is raised in this node's report.
 fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
     let Some(health) = health_of(node) else {
@@ -55,7 +36,7 @@ fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
     let mut reasons = Vec::new();
     for (name, check) in &health.checks {
         let evidence = case.evidence(node, Family::Ceph, name);
-        reasons.push(health_check_reason(name, check).seen(evidence));
+        reasons.push(health_check_reason(case, name, check).seen(evidence));
     }
 
     if reasons.is_empty()
@@ -73,7 +54,7 @@ fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
 }
 
 /// Turns one raised Ceph health check into a warning, or into a note if it is harmless.
-fn health_check_reason(name: &str, check: &HealthCheck) -> Reason {
+fn health_check_reason(case: &Case<'_>, name: &str, check: &HealthCheck) -> Reason {
     let subject = Element::Ceph(name.to_owned());
     let mut text = Text::new(
         format!("Ceph says {}", check.severity),
@@ -87,12 +68,12 @@ fn health_check_reason(name: &str, check: &HealthCheck) -> Reason {
         return Reason::note(ReasonKind::CephHealth, subject, text);
     }
     let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
-    let mut steps = vec![remedy.to_owned()];
-    if check.severity == HealthStatus::Warn {
-        let accept = shell!("quorate mute {} --accept=ceph-health --for 30d", name);
-        steps.push(format!("If it does not matter for a reboot: `{accept}`."));
-    }
-    Reason::warning(ReasonKind::CephHealth, subject, text).remedy_in_steps(steps)
+    let found = case.finding(CEPH_WARNING, &subject);
+    let warning = Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy);
+    case.unless_accepted(
+        warning,
+        found.filter(|_| check.severity == HealthStatus::Warn),
+    )
 }
 
 fn has_health(ceph: &Ceph) -> bool {

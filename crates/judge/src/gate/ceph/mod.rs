@@ -12,7 +12,6 @@ mod stopped;
 
 use std::collections::BTreeSet;
 
-pub(super) use self::health::acceptable_checks;
 use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 use crate::text::Text;
 use answers::{AnswerState, FAMILY, age_ms, interpret_answer, latest_answers, nodes_with_ceph};

@@ -1,5 +1,6 @@
 //! Presents the faults of the diagnosis as findings, for the incidents and the gate.
 
+mod caveats;
 mod maintenance;
 mod names;
 mod network;
@@ -9,7 +10,7 @@ pub(super) mod probes;
 use std::collections::BTreeMap;
 
 use super::with_rule_defaults;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::prediction::Prediction;
 use crate::scene::Scene;
 use crate::text::Text;
@@ -22,6 +23,7 @@ use health::state::Problem;
 use health::words;
 use health::world::reset::Reset;
 
+pub(crate) use caveats::{BACKUP_DAYS, guests_without_backup};
 pub use names::*;
 
 /// Returns a finding for each fault that has a name. Of several that show one thing, the most severe
@@ -50,6 +52,7 @@ pub(super) fn evaluate(scene: &Scene<'_>, guard: &mut PanicGuard) -> Vec<Finding
         }
     }
 
+    found.extend(guard.run("caveats", || caveats::evaluate(scene)));
     guard.run("forecasts", || presence::add_forecasts(scene, &mut found));
     found
 }
@@ -64,6 +67,13 @@ pub(crate) fn in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
     faults
         .filter_map(|fault| finding_of(scene, fault))
         .collect()
+}
+
+/// Returns the faults that are too little for an incident, and still put something at stake.
+pub(crate) fn unreported(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut problems = scene.health().problems();
+    problems.retain(|problem| problem.severity == Severity::Info && !problem.stakes.is_empty());
+    problems.into_iter().map(finding).collect()
 }
 
 fn is_in_unused_vlan(fault: &Fault) -> bool {
@@ -143,6 +153,8 @@ fn finding(problem: Problem<'_>) -> Finding {
     found.shows_at = problem.shows_at;
     found.effects = problem.explains;
     found.suspects = problem.suspects;
+    found.stakes = problem.stakes;
+    found.can_be_spike = fault.can_be_spike();
     found.ends_with = problem.ends_with;
     found.troubles_guests = problem
         .impaired_needs

@@ -1,4 +1,4 @@
-//! The name under which each kind of fault is reported, and how it counts in alerts and verdicts.
+//! The name under which each kind of fault is reported, and how it counts in alerts.
 
 use crate::rule_spec::*;
 use facts::journal::Certainty;
@@ -6,315 +6,19 @@ use health::element::Element;
 use health::fault::*;
 use health::state::{Problem, Severity};
 
-/// Something in use has fewer or worse paths, which matters for work on any other node.
-const REDUNDANCY: Rule = Rule {
-    name: "",
-    page: "",
-    recovery: "",
-    urgency: Urgency::IfItLasts,
-    maintenance: InMaintenance::Expected,
-    gate: GateEffect::Counts {
-        kind: ReasonKind::Redundancy,
-        on_target: GatePolicy::Warn(When::NetworkChanges),
-        elsewhere: GatePolicy::Warn(When::Always),
-    },
-    acceptable: true,
-};
-/// The same, counted over some minutes. It cannot be accepted, because it can get worse unnoticed.
-const UNSTABLE: Rule = Rule {
-    acceptable: false,
-    ..REDUNDANCY
-};
-const CAPACITY: Rule = Rule {
-    gate: warns_elsewhere(When::TrafficMoves),
-    ..REDUNDANCY
-};
-const FAILOVER: Rule = Rule {
-    urgency: Urgency::WeakPoint,
-    gate: warns_elsewhere(When::PathGoesDown),
-    ..REDUNDANCY
-};
-
-const STORAGE: Rule = Rule {
-    maintenance: InMaintenance::ExpectedOnTarget,
-    ..CAPACITY
-};
-const ROUTE: Rule = Rule {
-    gate: counts(
-        ReasonKind::Fault,
-        GatePolicy::Warn(When::NetworkChanges),
-        GatePolicy::Warn(When::Always),
-    ),
-    ..REDUNDANCY
-};
-/// Forecasts for a switch are only as good as its known cabling.
-const CABLING: Rule = Rule {
-    gate: warns_elsewhere(When::PathGoesDown),
-    acceptable: false,
-    ..REDUNDANCY
-};
-/// The faults of the port and its bond count in a verdict.
-const TEST: Rule = Rule {
-    urgency: Urgency::AtOnce,
-    maintenance: InMaintenance::NeverExpected,
-    gate: GateEffect::Note(ReasonKind::WeakPoint),
-    ..CABLING
-};
-
-/// The gate reads the same facts itself, or no action depends on them.
-const UNGATED: Rule = Rule {
-    gate: GateEffect::Ignore,
-    acceptable: false,
-    ..REDUNDANCY
-};
-/// The same, and planned work never predicts it.
-const OUTAGE: Rule = Rule {
-    maintenance: InMaintenance::NeverExpected,
-    ..UNGATED
-};
-const VOTE: Rule = Rule {
-    gate: counts(
-        ReasonKind::Redundancy,
-        GatePolicy::Warn(When::Always),
-        GatePolicy::Warn(When::Always),
-    ),
-    ..UNGATED
-};
-/// A shutdown needs pmxcfs to stop or move the guests.
-const PMXCFS: Rule = Rule {
-    urgency: Urgency::AtOnce,
-    gate: counts(
-        ReasonKind::NodeUnwell,
-        GatePolicy::Warn(When::Always),
-        GatePolicy::Block(When::Always),
-    ),
-    ..OUTAGE
-};
-
-const NOTED: Rule = Rule {
-    gate: GateEffect::Note(ReasonKind::Fault),
-    ..UNGATED
-};
-const UNWELL: Rule = Rule {
-    gate: counts(
-        ReasonKind::NodeUnwell,
-        GatePolicy::Note,
-        GatePolicy::Warn(When::NodeIsNeeded),
-    ),
-    ..REDUNDANCY
-};
-/// The lines are too few, or too easy to forge, for an alert.
-const SUSPECT: Rule = Rule {
-    urgency: Urgency::WeakPoint,
-    ..UNWELL
-};
-/// At a restart corosync reads the file, while its peers keep their running configuration.
-const DRIFT: Rule = Rule {
-    gate: counts(
-        ReasonKind::ConfigDiffers,
-        GatePolicy::Warn(When::NodeRestarts),
-        GatePolicy::Warn(When::NodeRestarts),
-    ),
-    ..UNGATED
-};
-
-const UPKEEP: Rule = Rule {
-    urgency: Urgency::WeakPoint,
-    ..OUTAGE
-};
-/// Every verdict uses the node's reports, which may be forged.
-const FORGERY: Rule = Rule {
-    gate: counts(
-        ReasonKind::Fault,
-        GatePolicy::Warn(When::Always),
-        GatePolicy::Warn(When::Always),
-    ),
-    ..OUTAGE
-};
-
-const PLAN: Rule = Rule {
-    maintenance: InMaintenance::Plan,
-    ..OUTAGE
-};
-const ENDED_LEASE: Rule = Rule {
-    gate: GateEffect::Note(ReasonKind::Fault),
-    ..OUTAGE
-};
-
-const SWITCH: Rule = Rule {
-    urgency: Urgency::AtOnce,
-    ..CARD
-};
-
-/// The node that is worked on loses it too, but work on another node must not hide it.
-const CARD: Rule = Rule {
-    maintenance: InMaintenance::ExpectedOnTarget,
-    ..REDUNDANCY
-};
-
-const SERVER: Rule = Rule {
-    maintenance: InMaintenance::ExpectedOnTarget,
-    ..CAPACITY
-};
-
-/// A measurement that spikes on a healthy cluster.
-const SPIKY: Rule = Rule {
-    gate: counts(
-        ReasonKind::Fault,
-        GatePolicy::WarnIfItLasts(When::NetworkChanges),
-        GatePolicy::WarnIfItLasts(When::Always),
-    ),
-    ..REDUNDANCY
-};
-
-/// Which packets get through changes with every address that a switch learns or forgets.
-const LOOP: Rule = Rule {
-    gate: blocks_elsewhere(ReasonKind::Fault),
-    ..CONFLICT
-};
-
-const CONFLICT: Rule = Rule {
-    maintenance: InMaintenance::NeverExpected,
-    gate: counts(
-        ReasonKind::Fault,
-        GatePolicy::Warn(When::Always),
-        GatePolicy::Warn(When::Always),
-    ),
-    ..REDUNDANCY
-};
-
-const URGENT: Rule = Rule {
-    urgency: Urgency::AtOnce,
-    ..OUTAGE
-};
-
-const SPLIT: Rule = Rule {
-    gate: VOTE.gate,
-    ..URGENT
-};
-
-const STUCK: Rule = Rule {
-    gate: blocks_elsewhere(ReasonKind::NodeUnwell),
-    ..URGENT
-};
-
-/// A shutdown needs quorum, pmxcfs and the HA manager to stop or move the guests.
-const RESET: Rule = Rule {
-    gate: blocks_elsewhere(ReasonKind::NodeGoing),
-    ..URGENT
-};
-
-/// The same, for a daemon that a shutdown stops.
-const DAEMON: Rule = Rule {
-    maintenance: InMaintenance::ExpectedOnTarget,
-    ..RESET
-};
-
-const ABSENCE: Rule = Rule {
-    maintenance: InMaintenance::ExpectedOnTarget,
-    ..UNGATED
-};
-
-const SHUTDOWN: Rule = Rule {
-    maintenance: InMaintenance::Plan,
-    ..UNGATED
-};
-
-const LOAD: Rule = Rule {
-    gate: counts(
-        ReasonKind::NodeUnwell,
-        GatePolicy::Note,
-        GatePolicy::Warn(When::NodeRestarts),
-    ),
-    ..REDUNDANCY
-};
-
-const STALLS: Rule = Rule {
-    gate: counts(
-        ReasonKind::NodeUnwell,
-        GatePolicy::Note,
-        GatePolicy::Warn(When::Always),
-    ),
-    ..REDUNDANCY
-};
-
-const NO_REJOIN: Rule = Rule {
-    gate: GateEffect::CountsOnAffected {
-        kind: ReasonKind::WouldNotRejoin,
-        on_target: GatePolicy::Block(When::NodeRestarts),
-    },
-    ..OUTAGE
-};
-
-const MAY_NOT_REJOIN: Rule = Rule {
-    gate: GateEffect::CountsOnAffected {
-        kind: ReasonKind::WouldNotRejoin,
-        on_target: GatePolicy::Warn(When::NodeRestarts),
-    },
-    acceptable: true,
-    ..OUTAGE
-};
-
-const NO_RETURN: Rule = Rule {
-    gate: counts(
-        ReasonKind::WouldNotReturn,
-        GatePolicy::Block(When::Always),
-        GatePolicy::Note,
-    ),
-    ..UNGATED
-};
-
-const NO_BOOT: Rule = Rule {
-    gate: counts(
-        ReasonKind::WouldNotReturn,
-        GatePolicy::Block(When::NodeRestarts),
-        GatePolicy::Note,
-    ),
-    ..UNGATED
-};
-
-const BOOT_RISK: Rule = Rule {
-    gate: counts(
-        ReasonKind::BootRisk,
-        GatePolicy::Warn(When::NodeRestarts),
-        GatePolicy::Note,
-    ),
-    ..REDUNDANCY
-};
-
-const WEAKNESS: Rule = Rule {
-    urgency: Urgency::WeakPoint,
-    gate: GateEffect::Note(ReasonKind::WeakPoint),
-    ..UNGATED
-};
-
-const fn blocks_elsewhere(kind: ReasonKind) -> GateEffect {
-    counts(
-        kind,
-        GatePolicy::Warn(When::Always),
-        GatePolicy::BlockIfCritical(When::Always),
-    )
-}
-
-const fn counts(kind: ReasonKind, on_target: GatePolicy, elsewhere: GatePolicy) -> GateEffect {
-    GateEffect::Counts {
-        kind,
-        on_target,
-        elsewhere,
-    }
-}
-
-const fn warns_elsewhere(when: When) -> GateEffect {
-    counts(ReasonKind::Fault, GatePolicy::Note, GatePolicy::Warn(when))
-}
+const ACCEPTABLE: bool = true;
+/// No verdict depends on it, or it can get worse unnoticed, or it is about votes or a certain failure.
+const BINDING: bool = false;
 
 macro_rules! rules {
-    ($($id:ident: $name:literal, $class:ident, $recovery:literal;)+) => {
+    ($($id:ident: $name:literal, $urgency:ident, $maintenance:ident, $acceptable:ident, $recovery:literal;)+) => {
         $(pub const $id: RuleId = RuleId::new(&Rule {
             name: $name,
             page: include_str!(concat!("../../../../../docs/rules/", $name, ".md")),
             recovery: $recovery,
-            ..$class
+            urgency: Urgency::$urgency,
+            maintenance: InMaintenance::$maintenance,
+            acceptable: $acceptable,
         });)+
 
         pub(in crate::rule) const ALL: &[RuleId] = &[$($id,)+];
@@ -322,114 +26,117 @@ macro_rules! rules {
 }
 
 rules! {
-    BOND_DOWN: "bond-down", REDUNDANCY, "the bond carries traffic again";
-    BOND_FLAPPING: "bond-flapping", UNSTABLE, "the bond is stable again";
-    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", REDUNDANCY, "LACP is answered again";
-    BOND_LACP_MISMATCH: "bond-lacp-mismatch", REDUNDANCY, "LACP is in sync again";
-    BOND_DEGRADED: "bond-degraded", REDUNDANCY, "all ports are up again";
-    BOND_NO_MONITORING: "bond-no-monitoring", FAILOVER, "the bond monitors its ports";
-    LINK_HUNG: "link-hung", REDUNDANCY, "the card has stopped hanging";
-    LINK_FLAPPING: "link-flapping", UNSTABLE, "the link is stable again";
-    LINK_ERRORS: "link-errors", UNSTABLE, "the errors have stopped";
-    LINK_SLOW: "link-slow", CAPACITY, "the link runs at its usual speed";
+    BOND_DOWN: "bond-down", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
+    BOND_FLAPPING: "bond-flapping", IfItLasts, Expected, BINDING, "the bond is stable again";
+    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", IfItLasts, Expected, ACCEPTABLE, "LACP is answered again";
+    BOND_LACP_MISMATCH: "bond-lacp-mismatch", IfItLasts, Expected, ACCEPTABLE, "LACP is in sync again";
+    BOND_DEGRADED: "bond-degraded", IfItLasts, Expected, ACCEPTABLE, "all ports are up again";
+    BOND_NO_MONITORING: "bond-no-monitoring", WeakPoint, Expected, ACCEPTABLE, "the bond monitors its ports";
+    LINK_HUNG: "link-hung", IfItLasts, Expected, ACCEPTABLE, "the card has stopped hanging";
+    LINK_FLAPPING: "link-flapping", IfItLasts, Expected, BINDING, "the link is stable again";
+    LINK_ERRORS: "link-errors", IfItLasts, Expected, BINDING, "the errors have stopped";
+    LINK_SLOW: "link-slow", IfItLasts, Expected, ACCEPTABLE, "the link runs at its usual speed";
 
-    BRIDGE_MISSING: "bridge-missing", CAPACITY, "the bridge is back";
-    BRIDGE_WITHOUT_PORT: "bridge-without-port", REDUNDANCY, "the bridge has its ports again";
-    PATH_BROKEN: "path-broken", CAPACITY, "the path works again (or is no longer needed)";
-    ROUTE_DIVERTED: "corosync-route-diverted", ROUTE, "corosync's route is right again";
-    SWITCH_CONTRADICTED: "switch-contradicted", CABLING, "the cabling matches collector.toml again";
-    FRAME_TESTS_STOPPED: "frame-tests-stopped", TEST, "frame tests are no longer stopped";
-    STORAGE_INACTIVE: "storage-inactive", STORAGE, "it is active again (or no longer needed)";
+    BRIDGE_MISSING: "bridge-missing", IfItLasts, Expected, ACCEPTABLE, "the bridge is back";
+    BRIDGE_WITHOUT_PORT: "bridge-without-port", IfItLasts, Expected, ACCEPTABLE, "the bridge has its ports again";
+    PATH_BROKEN: "path-broken", IfItLasts, Expected, ACCEPTABLE, "the path works again (or is no longer needed)";
+    ROUTE_DIVERTED: "corosync-route-diverted", IfItLasts, Expected, ACCEPTABLE, "corosync's route is right again";
+    SWITCH_CONTRADICTED: "switch-contradicted", IfItLasts, Expected, BINDING, "the cabling matches collector.toml again";
+    FRAME_TESTS_STOPPED: "frame-tests-stopped", AtOnce, NeverExpected, BINDING, "frame tests are no longer stopped";
+    STORAGE_INACTIVE: "storage-inactive", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "it is active again (or no longer needed)";
 
-    CEPH_UNAVAILABLE: "ceph-unavailable", OUTAGE, "it is available again";
-    CEPH_DAEMONS_DOWN: "ceph-daemons-down", UNGATED, "no Ceph daemon is down any more";
-    CEPH_ERROR: "ceph-error", OUTAGE, "it reports no error any more";
-    HA_NO_MASTER: "ha-no-master", OUTAGE, "it has a master again";
-    HA_SERVICE_ERROR: "ha-service-error", OUTAGE, "the HA error is gone";
-    HA_DISARMED: "ha-disarmed", UNGATED, "it is armed again";
-    PMXCFS_FAILED: "pmxcfs-failed", PMXCFS, "it was restarted";
-    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", VOTE, "it votes again";
+    CEPH_UNAVAILABLE: "ceph-unavailable", IfItLasts, NeverExpected, BINDING, "it is available again";
+    CEPH_DAEMONS_DOWN: "ceph-daemons-down", IfItLasts, Expected, BINDING, "no Ceph daemon is down any more";
+    CEPH_ERROR: "ceph-error", IfItLasts, NeverExpected, BINDING, "it reports no error any more";
+    HA_NO_MASTER: "ha-no-master", IfItLasts, NeverExpected, BINDING, "it has a master again";
+    HA_SERVICE_ERROR: "ha-service-error", IfItLasts, NeverExpected, BINDING, "the HA error is gone";
+    HA_DISARMED: "ha-disarmed", IfItLasts, Expected, BINDING, "it is armed again";
+    PMXCFS_FAILED: "pmxcfs-failed", AtOnce, NeverExpected, BINDING, "it was restarted";
+    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", IfItLasts, Expected, BINDING, "it votes again";
 
-    NODE_FAILING: "node-failing", UNWELL, "the node's journal no longer shows the errors";
-    KERNEL_ERRORS: "node-kernel-errors", SUSPECT, "the kernel no longer logs the errors";
-    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", NOTED, "it is synchronised again";
-    CERTIFICATE: "node-certificate", UNGATED, "the certificate was renewed";
-    CONFIG_DRIFT: "corosync-config-drift", DRIFT, "corosync.conf is the same as on the others again";
+    NODE_FAILING: "node-failing", IfItLasts, Expected, ACCEPTABLE, "the node's journal no longer shows the errors";
+    KERNEL_ERRORS: "node-kernel-errors", WeakPoint, Expected, ACCEPTABLE, "the kernel no longer logs the errors";
+    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", IfItLasts, Expected, BINDING, "it is synchronised again";
+    CERTIFICATE: "node-certificate", IfItLasts, Expected, BINDING, "the certificate was renewed";
+    CONFIG_DRIFT: "corosync-config-drift", IfItLasts, Expected, BINDING, "corosync.conf is the same as on the others again";
 
-    KEY_COPIED: "node-key-copied", FORGERY, "its key was revoked, or the second machine has stopped using it";
-    AGENT_PROBLEM: "agent-problem", UPKEEP, "it is in order again";
-    COLLECTOR_STORE: "collector-store", OUTAGE, "it works again";
-    COLLECTOR_MEMBER: "collector-member", OUTAGE, "it is no longer missing";
-    COLLECTOR_CONFIG: "collector-config", OUTAGE, "it is in order again";
-    COLLECTOR_RECEIVER: "collector-receiver", OUTAGE, "deliveries stopped failing";
-    COLLECTOR_UPKEEP: "collector-upkeep", UPKEEP, "nothing is due any more";
-    COLLECTOR_BUG: "collector-bug", OUTAGE, "it works again";
+    KEY_COPIED: "node-key-copied", IfItLasts, NeverExpected, BINDING, "its key was revoked, or the second machine has stopped using it";
+    AGENT_PROBLEM: "agent-problem", WeakPoint, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_STORE: "collector-store", IfItLasts, NeverExpected, BINDING, "it works again";
+    COLLECTOR_MEMBER: "collector-member", IfItLasts, NeverExpected, BINDING, "it is no longer missing";
+    COLLECTOR_CONFIG: "collector-config", IfItLasts, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_RECEIVER: "collector-receiver", IfItLasts, NeverExpected, BINDING, "deliveries stopped failing";
+    COLLECTOR_UPKEEP: "collector-upkeep", WeakPoint, NeverExpected, BINDING, "nothing is due any more";
+    COLLECTOR_BUG: "collector-bug", IfItLasts, NeverExpected, BINDING, "it works again";
 
-    NODE_IN_MAINTENANCE: "node-in-maintenance", PLAN, "the maintenance ended";
-    SWITCH_IN_MAINTENANCE: "switch-in-maintenance", PLAN, "the maintenance ended";
-    LEASE_OVERDUE: "lease-overdue", PLAN, "the overdue maintenance ended";
-    LEASE_WITHDRAWN: "lease-withdrawn", OUTAGE, "the withdrawn maintenance ended";
-    LEASE_OVERRIDDEN: "lease-overridden", OUTAGE, "the forced maintenance ended";
-    LEASE_NODE_REVOKED: "lease-node-revoked", OUTAGE, "the maintenance of the revoked node ended";
-    LEASE_BROKEN: "lease-broken", ENDED_LEASE, "the warning about `maintenance break` expired";
+    NODE_IN_MAINTENANCE: "node-in-maintenance", IfItLasts, Plan, BINDING, "the maintenance ended";
+    SWITCH_IN_MAINTENANCE: "switch-in-maintenance", IfItLasts, Plan, BINDING, "the maintenance ended";
+    LEASE_OVERDUE: "lease-overdue", IfItLasts, Plan, BINDING, "the overdue maintenance ended";
+    LEASE_WITHDRAWN: "lease-withdrawn", IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
+    LEASE_OVERRIDDEN: "lease-overridden", IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
+    LEASE_NODE_REVOKED: "lease-node-revoked", IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
+    LEASE_BROKEN: "lease-broken", IfItLasts, NeverExpected, BINDING, "the warning about `maintenance break` expired";
 
-    NEED_UNEXPLAINED: "cause-unknown", CAPACITY, "it works again (or is no longer needed)";
+    NEED_UNEXPLAINED: "cause-unknown", IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
 
-    SWITCH_DOWN: "switch-down", SWITCH, "the links are back";
-    BRIDGE_LOOP: "bridge-loop", LOOP, "the loop is gone";
-    MTU_MISMATCH: "mtu-mismatch", CAPACITY, "large frames pass again";
-    VLAN_MISSING: "vlan-missing", CAPACITY, "no VLAN is missing any more";
-    PATH_TEST_FAILED: "path-test-failed", CAPACITY, "no test fails there any more";
-    ADDRESS_DUPLICATE: "address-duplicate", CONFLICT, "only one machine uses the address";
-    GATEWAY_DOWN: "gateway-down", SERVER, "the gateway answers again";
+    SWITCH_DOWN: "switch-down", AtOnce, ExpectedOnTarget, ACCEPTABLE, "the links are back";
+    BRIDGE_LOOP: "bridge-loop", IfItLasts, NeverExpected, ACCEPTABLE, "the loop is gone";
+    MTU_MISMATCH: "mtu-mismatch", IfItLasts, Expected, ACCEPTABLE, "large frames pass again";
+    VLAN_MISSING: "vlan-missing", IfItLasts, Expected, ACCEPTABLE, "no VLAN is missing any more";
+    PATH_TEST_FAILED: "path-test-failed", IfItLasts, Expected, ACCEPTABLE, "no test fails there any more";
+    ADDRESS_DUPLICATE: "address-duplicate", IfItLasts, NeverExpected, ACCEPTABLE, "only one machine uses the address";
+    GATEWAY_DOWN: "gateway-down", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the gateway answers again";
 
-    PORT_CHANGED: "port-changed", UNGATED, "the configuration matches its cards again";
-    PORT_DOWN: "port-down", REDUNDANCY, "the link is back (or no longer needed)";
-    PORT_UNREACHABLE: "port-unreachable", CARD, "the node is reachable over it again";
-    PORT_HEARS_NOTHING: "port-hears-nothing", CAPACITY, "no guest waits for frames there any more";
-    BOND_LEFT_LACP: "bond-left-lacp", REDUNDANCY, "the bond carries traffic again";
+    PORT_CHANGED: "port-changed", IfItLasts, Expected, BINDING, "the configuration matches its cards again";
+    PORT_DOWN: "port-down", IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
+    PORT_UNREACHABLE: "port-unreachable", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
+    PORT_HEARS_NOTHING: "port-hears-nothing", IfItLasts, Expected, ACCEPTABLE, "no guest waits for frames there any more";
+    BOND_LEFT_LACP: "bond-left-lacp", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
 
-    CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", UNGATED, "Ceph's heartbeats are fast again";
-    REPLICATION_FAILING: "replication-failing", UNGATED, "its enabled replication jobs work";
+    CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", IfItLasts, Expected, BINDING, "Ceph's heartbeats are fast again";
+    REPLICATION_FAILING: "replication-failing", IfItLasts, Expected, BINDING, "its enabled replication jobs work";
 
-    CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", OUTAGE, "the cluster is watched again";
-    LATE_HISTORY: "late-history", URGENT, "all late events have arrived";
-    NODE_SILENT: "node-silent", ABSENCE, "its agent reports again";
-    NODE_SHUTTING_DOWN: "node-shutting-down", SHUTDOWN, "the shutdown is over";
-    NODE_SHUTDOWN_HANGS: "node-shutdown-hangs", OUTAGE, "the shutdown no longer hangs";
-    NODE_UNRELIABLE: "node-unreliable", SUSPECT, "the node's record shows no repeat any more";
-    NODE_OVERLOADED: "node-overloaded", LOAD, "the load is normal again";
-    SERVICES_UNSTABLE: "services-unstable", STALLS, "corosync, pmxcfs and HA run smoothly again";
-    NODES_DISAGREE: "nodes-disagree", OUTAGE, "the reports agree again";
-    NODE_CLOCK_SKEW: "node-clock-skew", NOTED, "the clock is right again";
+    CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", IfItLasts, NeverExpected, BINDING, "the cluster is watched again";
+    LATE_HISTORY: "late-history", AtOnce, NeverExpected, BINDING, "all late events have arrived";
+    NODE_SILENT: "node-silent", IfItLasts, ExpectedOnTarget, BINDING, "its agent reports again";
+    NODE_SHUTTING_DOWN: "node-shutting-down", IfItLasts, Plan, BINDING, "the shutdown is over";
+    NODE_SHUTDOWN_HANGS: "node-shutdown-hangs", IfItLasts, NeverExpected, BINDING, "the shutdown no longer hangs";
+    NODE_UNRELIABLE: "node-unreliable", WeakPoint, Expected, ACCEPTABLE, "the node's record shows no repeat any more";
+    NODE_OVERLOADED: "node-overloaded", IfItLasts, Expected, ACCEPTABLE, "the load is normal again";
+    SERVICES_UNSTABLE: "services-unstable", IfItLasts, Expected, ACCEPTABLE, "corosync, pmxcfs and HA run smoothly again";
+    NODES_DISAGREE: "nodes-disagree", IfItLasts, NeverExpected, BINDING, "the reports agree again";
+    NODE_CLOCK_SKEW: "node-clock-skew", IfItLasts, Expected, BINDING, "the clock is right again";
 
-    NOT_RUNNING: "corosync-not-running", RESET, "corosync runs again";
-    QUORUM_LOST: "corosync-quorum-lost", URGENT, "quorum is back";
-    NODE_LEFT: "corosync-node-left", ABSENCE, "back in the cluster";
-    TWO_QUORATE_PARTS: "corosync-two-quorate-parts", SPLIT, "the split brain ended";
-    MEMBERSHIP_STUCK: "corosync-membership-stuck", STUCK, "corosync has completed its membership";
-    PMXCFS_SILENT: "pmxcfs-silent", DAEMON, "pmxcfs answers again";
-    KNET_NETWORK_DOWN: "corosync-network-down", REDUNDANCY, "the network is up again";
-    KNET_LINK_DOWN: "corosync-link-down", REDUNDANCY, "the corosync link is up again";
-    KNET_ONE_WAY_LINK: "corosync-one-way-link", REDUNDANCY, "the link works both ways again";
-    EXPECTED_LOWERED: "corosync-expected-lowered", SPLIT, "expected votes match corosync.conf again";
-    RETRANSMITS: "corosync-retransmits", UNSTABLE, "corosync's retransmits have stopped";
-    WOULD_NOT_REJOIN: "corosync-would-not-rejoin", NO_REJOIN, "corosync's files no longer prevent a rejoin";
-    REJOIN_RISK: "corosync-rejoin-risk", MAY_NOT_REJOIN, "the files that corosync needs are in order again";
-    KNET_PACKET_LOSS: "corosync-packet-loss", REDUNDANCY, "corosync loses no packets any more";
-    KNET_LINK_FLAPPING: "corosync-link-flapping", UNSTABLE, "the corosync link is stable again";
-    KNET_LATENCY: "corosync-latency", SPIKY, "corosync's latency is normal again";
+    NOT_RUNNING: "corosync-not-running", AtOnce, NeverExpected, BINDING, "corosync runs again";
+    QUORUM_LOST: "corosync-quorum-lost", AtOnce, NeverExpected, BINDING, "quorum is back";
+    NODE_LEFT: "corosync-node-left", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "back in the cluster";
+    TWO_QUORATE_PARTS: "corosync-two-quorate-parts", AtOnce, NeverExpected, BINDING, "the split brain ended";
+    MEMBERSHIP_STUCK: "corosync-membership-stuck", AtOnce, NeverExpected, BINDING, "corosync has completed its membership";
+    PMXCFS_SILENT: "pmxcfs-silent", AtOnce, ExpectedOnTarget, BINDING, "pmxcfs answers again";
+    KNET_NETWORK_DOWN: "corosync-network-down", IfItLasts, Expected, ACCEPTABLE, "the network is up again";
+    KNET_LINK_DOWN: "corosync-link-down", IfItLasts, Expected, ACCEPTABLE, "the corosync link is up again";
+    KNET_ONE_WAY_LINK: "corosync-one-way-link", IfItLasts, Expected, ACCEPTABLE, "the link works both ways again";
+    EXPECTED_LOWERED: "corosync-expected-lowered", AtOnce, NeverExpected, BINDING, "expected votes match corosync.conf again";
+    RETRANSMITS: "corosync-retransmits", IfItLasts, Expected, BINDING, "corosync's retransmits have stopped";
+    WOULD_NOT_REJOIN: "corosync-would-not-rejoin", IfItLasts, NeverExpected, BINDING, "corosync's files no longer prevent a rejoin";
+    REJOIN_RISK: "corosync-rejoin-risk", IfItLasts, NeverExpected, ACCEPTABLE, "the files that corosync needs are in order again";
+    KNET_PACKET_LOSS: "corosync-packet-loss", IfItLasts, Expected, ACCEPTABLE, "corosync loses no packets any more";
+    KNET_LINK_FLAPPING: "corosync-link-flapping", IfItLasts, Expected, BINDING, "the corosync link is stable again";
+    KNET_LATENCY: "corosync-latency", IfItLasts, Expected, ACCEPTABLE, "corosync's latency is normal again";
 
-    MIGRATION_FAILING: "migration-failing", URGENT, "no migration fails any more";
-    HA_WATCHDOG_EXPIRING: "ha-watchdog-expiring", RESET, "the HA watchdog alarm ended";
-    HA_LRM_LOST_LOCK: "ha-lrm-lost-lock", RESET, "the HA manager stopped waiting for its lock";
-    HA_LRM_SILENT: "ha-lrm-silent", DAEMON, "the HA manager runs again";
-    HA_MAINTENANCE_LASTING: "ha-maintenance-lasting", UNGATED, "HA's maintenance mode has ended";
+    MIGRATION_FAILING: "migration-failing", AtOnce, NeverExpected, BINDING, "no migration fails any more";
+    HA_WATCHDOG_EXPIRING: "ha-watchdog-expiring", AtOnce, NeverExpected, BINDING, "the HA watchdog alarm ended";
+    HA_LRM_LOST_LOCK: "ha-lrm-lost-lock", AtOnce, NeverExpected, BINDING, "the HA manager stopped waiting for its lock";
+    HA_LRM_SILENT: "ha-lrm-silent", AtOnce, ExpectedOnTarget, BINDING, "the HA manager runs again";
+    HA_MAINTENANCE_LASTING: "ha-maintenance-lasting", IfItLasts, Expected, BINDING, "HA's maintenance mode has ended";
 
-    NODE_WOULD_NOT_RETURN: "node-would-not-return", NO_RETURN, "the boot problem is fixed";
-    BOOT_WOULD_FAIL: "boot-would-fail", NO_BOOT, "the next boot is repaired";
-    BOOT_AT_RISK: "boot-at-risk", BOOT_RISK, "the risk at the next boot is gone";
-    BOOT_WEAK_POINT: "boot-weak-point", WEAKNESS, "the boot setup is in order";
+    NODE_WOULD_NOT_RETURN: "node-would-not-return", IfItLasts, Expected, BINDING, "the boot problem is fixed";
+    BOOT_WOULD_FAIL: "boot-would-fail", IfItLasts, Expected, BINDING, "the next boot is repaired";
+    BOOT_AT_RISK: "boot-at-risk", IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    UPDATE_FAILED: "update-failed", WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
+    NO_BACKUP_SEEN: "no-backup-seen", WeakPoint, NeverExpected, ACCEPTABLE, "every guest has a recent backup";
+    CEPH_WARNING: "ceph-warning", WeakPoint, NeverExpected, ACCEPTABLE, "Ceph no longer warns of it";
+    BOOT_WEAK_POINT: "boot-weak-point", WeakPoint, Expected, BINDING, "the boot setup is in order";
 }
 
 /// Returns the name under which a problem is reported. `None` if it only shows as a state.
@@ -555,6 +262,7 @@ fn rule_of_ha(fault: &HaFault) -> Option<RuleId> {
         } => HA_SERVICE_ERROR,
         // The service waits for its node, whose absence is the news.
         HaFault::Service { .. } => return None,
+        HaFault::SeenStalled { .. } => return None,
         HaFault::PmxcfsFailed { .. } => PMXCFS_FAILED,
     })
 }

@@ -1,17 +1,16 @@
-//! What the findings of network faults say beyond the fault's own words, and how they count.
+//! What the findings of network faults say beyond the fault's own words.
 
 use std::collections::BTreeSet;
 
 use facts::name::LinkNumber;
 use facts::name_list::listed;
 use health::element::Element;
-use health::fault::{Kind, KnetTrouble, LinkFault, NetworkFault, Trouble, VlanEvidence};
+use health::fault::{Kind, KnetTrouble, LinkFault, NetworkFault, Trouble};
 use health::purpose::Purpose;
 use health::topology::Need;
 use health::words::{self, VlanSet};
 
 use crate::finding::Finding;
-use crate::rule_spec::{GatePolicy, When};
 use crate::scene::Scene;
 
 /// Completes the finding of a fault that leaves these needs `lost`.
@@ -50,27 +49,17 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
     match kind {
         Kind::Network(fault) => {
             found.values = extent(fault);
-            found.policy_elsewhere = policy_elsewhere(fault, &found.effects);
         }
         Kind::Path(fault) => {
             let vlans = VlanSet::from_iter(fault.place.ends.keys().filter_map(|end| end.vlan));
             found.values = vlans.bounds().collect();
             if let Trouble::Narrow(bytes) = fault.trouble {
                 found.values.push(bytes);
-                // The nodes' own traffic is hit.
-                if fault
-                    .users
-                    .iter()
-                    .any(|(_, purpose)| matches!(purpose, Purpose::Corosync(_)))
-                {
-                    found.policy_elsewhere = Some(GatePolicy::Warn(When::Always));
-                }
             }
         }
         Kind::Knet(fault) => {
             if let KnetTrouble::Narrow { passes, allowed } = fault.trouble {
                 found.values = vec![passes, allowed];
-                found.policy_elsewhere = Some(GatePolicy::WarnIfItLasts(When::Always));
             }
         }
         _ => {}
@@ -109,30 +98,5 @@ fn extent(fault: &NetworkFault) -> Vec<u32> {
             sizes
         }
         _ => Vec::new(),
-    }
-}
-
-/// Returns how the fault counts for work on other nodes, where its name alone does not tell.
-fn policy_elsewhere(fault: &NetworkFault, explained: &BTreeSet<Element>) -> Option<GatePolicy> {
-    match fault {
-        NetworkFault::Vlans(vlans) if matches!(vlans.evidence, VlanEvidence::Silent { .. }) => {
-            Some(GatePolicy::WarnIfItLasts(When::TrafficMoves))
-        }
-        // The nodes' own traffic is hit.
-        NetworkFault::Mtu(all) if all.iter().any(|mismatch| mismatch.segment().is_some()) => {
-            Some(GatePolicy::Warn(When::Always))
-        }
-        // The nodes that remain would have to carry the guests and the quorum over those interfaces.
-        NetworkFault::SharedMac(_) if explained.iter().any(is_node_or_storage) => {
-            Some(GatePolicy::Block(When::Always))
-        }
-        _ => None,
-    }
-}
-
-fn is_node_or_storage(element: &Element) -> bool {
-    match element {
-        Element::Need(_, purpose) => purpose.is_storage(),
-        other => matches!(other, Element::Node(_)),
     }
 }

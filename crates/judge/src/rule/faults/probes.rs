@@ -5,6 +5,7 @@ use facts::read_error::ReadError;
 use facts::report::Family;
 use health::element::Element;
 use health::fault::{Fault, Kind, Stall, WatchdogFault};
+use health::state::{Stake, State};
 use health::words;
 
 use super::PMXCFS_SILENT;
@@ -35,7 +36,7 @@ pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
         words.evidence.concat(),
     );
     found.remedy = words.fix;
-    with_rule_defaults(PMXCFS_SILENT, found)
+    of_probe(node, found)
 }
 
 /// Builds the finding for a caller that just probed the node and got no answer at all.
@@ -49,7 +50,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
         .remedy(format!(
             "Check if {node} is up; `quorate status` shows it within seconds."
         ));
-    with_rule_defaults(PMXCFS_SILENT, found)
+    of_probe(node, found)
 }
 
 /// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
@@ -61,5 +62,14 @@ pub fn late_guests_on(node: &NodeName) -> Finding {
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)
         .with_evidence(node, Family::Guests, "read before the question")
         .remedy("Ask again in a few seconds.");
+    of_probe(node, found)
+}
+
+fn of_probe(node: &NodeName, mut found: Finding) -> Finding {
+    let state = match found.severity {
+        Severity::Critical => State::Broken,
+        _ => State::Degraded,
+    };
+    found.stakes.insert(Stake::Services(node.clone()), state);
     with_rule_defaults(PMXCFS_SILENT, found)
 }

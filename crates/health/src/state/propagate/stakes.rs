@@ -1,0 +1,194 @@
+//! What a problem puts at stake, even if it hurts nobody yet. A verdict compares that with what its
+//! action relies on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::name::NodeName;
+
+use super::{Problem, Severity};
+use crate::element::Element;
+use crate::fault::*;
+use crate::purpose::Purpose;
+use crate::state::{Health, State};
+use crate::topology::{Need, PathState};
+
+/// Something that work on a cluster can rely on.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Stake {
+    /// That the nodes reach each other, and that their reports and votes mean what they say.
+    Cluster,
+    /// A node's place in the quorate membership.
+    Vote(NodeName),
+    /// corosync, pmxcfs and the HA manager of a node. They stop, move and start its guests.
+    Services(NodeName),
+    /// That a node stays in the cluster while the membership or the network changes.
+    Regrouping(NodeName),
+    /// That a node keeps running.
+    Machine(NodeName),
+    /// The QDevice's vote.
+    SpareVote,
+    /// That a node comes up with its network files, and has room and packages to do so.
+    Files(NodeName),
+    /// A node's kernel, boot loader and units.
+    Boot(NodeName),
+    /// That a node's corosync starts from its files, and reaches the others.
+    Rejoin(NodeName),
+    /// The redundancy and the quality of a node's path.
+    Need(NodeName, Purpose),
+    /// That traffic moves as predicted when a switch goes down.
+    Failover,
+}
+
+/// Each stake is degraded if it can fail, and broken if it does.
+pub type Stakes = BTreeMap<Stake, State>;
+
+impl Health<'_> {
+    pub(super) fn stakes(&self, problem: &Problem<'_>) -> Stakes {
+        let of_nodes = |stake: fn(NodeName) -> Stake, state| {
+            let nodes = problem.fault.at.node().into_iter();
+            let nodes = nodes.chain(problem.nodes.iter().copied());
+            Stakes::from_iter(nodes.map(|name| (stake(name.clone()), state)))
+        };
+        let of_all = |stake: fn(NodeName) -> Stake| {
+            let nodes = self.world.enrolled();
+            Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
+        };
+        let only = |stake, state| Stakes::from([(stake, state)]);
+        let by_severity = broken_if(problem.severity == Severity::Critical);
+
+        match &problem.fault.kind {
+            // These are too early or too little witnessed for an alert.
+            Kind::Presence(PresenceFault::Leaving { .. }) => of_nodes(Stake::Vote, State::Broken),
+            Kind::Ha(HaFault::SeenStalled { .. }) => of_nodes(Stake::Services, State::Broken),
+            _ if problem.severity == Severity::Info => Stakes::new(),
+
+            Kind::Presence(PresenceFault::Left(_)) => of_nodes(Stake::Vote, State::Broken),
+            Kind::Quorum(QuorumFault::Lost(loss)) => {
+                let nodes = loss.reporters().cloned();
+                Stakes::from_iter(nodes.map(|name| (Stake::Vote(name), State::Degraded)))
+            }
+            Kind::Quorum(QuorumFault::Stuck(_)) | Kind::Loop(_) => {
+                only(Stake::Cluster, by_severity)
+            }
+            Kind::Quorum(_)
+            | Kind::Own(OwnFault::KeyCopied)
+            | Kind::Network(NetworkFault::SharedIp { .. }) => only(Stake::Cluster, State::Degraded),
+            Kind::Network(NetworkFault::SharedMac(_)) => {
+                let is_vital = problem.explains.iter().any(is_node_or_storage);
+                only(Stake::Cluster, broken_if(is_vital))
+            }
+            Kind::Watchdog(_) | Kind::Ha(HaFault::PmxcfsFailed { .. }) => {
+                of_nodes(Stake::Services, by_severity)
+            }
+            Kind::Qdevice(_) => only(Stake::SpareVote, State::Degraded),
+
+            Kind::Host(HostFault::Fails { .. } | HostFault::Unreliable(_)) => {
+                of_nodes(Stake::Machine, State::Degraded)
+            }
+            Kind::Host(HostFault::Overloaded(_)) => of_nodes(Stake::Regrouping, State::Degraded),
+            Kind::Host(HostFault::Unstable { all, .. }) => {
+                let nodes = all.iter().map(|distress| distress.node.clone());
+                Stakes::from_iter(nodes.map(|name| (Stake::Regrouping(name), State::Degraded)))
+            }
+            // Corosync repeats its messages for the whole ring.
+            Kind::Knet(fault) if fault.pairs.is_empty() => of_all(Stake::Regrouping),
+
+            // A corosync that starts reads its file, while its peers keep their running configuration.
+            Kind::Host(HostFault::Drifted(_)) => of_all(Stake::Rejoin),
+            Kind::Rejoin(fault) => of_nodes(Stake::Rejoin, broken_if(fault.is_certain)),
+            Kind::Boot(BootFault::Files { .. }) => of_nodes(Stake::Files, State::Broken),
+            Kind::Boot(BootFault::Setup { outlook, .. }) => match outlook {
+                Outlook::WeakPoint => Stakes::new(),
+                _ => of_nodes(Stake::Boot, broken_if(*outlook == Outlook::Fails)),
+            },
+
+            Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
+                only(Stake::Failover, State::Degraded)
+            }
+            Kind::Link(_)
+            | Kind::Setting(_)
+            | Kind::Network(_)
+            | Kind::Path(_)
+            | Kind::Knet(_)
+            | Kind::Storage(_)
+            | Kind::Unexplained => self.network_stakes(problem),
+
+            // The simulation of HA, Ceph's own answer and the proofs of a GO cover what these do to work.
+            Kind::Ha(_)
+            | Kind::Ceph(_)
+            | Kind::Presence(_)
+            | Kind::Host(_)
+            | Kind::Replication(_)
+            | Kind::Own(_) => Stakes::new(),
+        }
+    }
+
+    /// Returns the needs that pass a problem's place, or any of its suspects.
+    fn network_stakes(&self, problem: &Problem<'_>) -> Stakes {
+        let fault = problem.fault;
+        let mut places = BTreeSet::from_iter(problem.shows_at.iter().chain(&problem.explains));
+        let sufferers = super::path::sufferers(&self.world, &fault.kind);
+        places.extend(problem.suspects.iter().chain(&sufferers));
+        // The other VLANs of its port work.
+        if !matches!(fault.kind, Kind::Network(NetworkFault::Vlans(_))) {
+            places.insert(&fault.at);
+        }
+
+        let mut needs = [problem.lost_needs.as_slice(), &problem.impaired_needs].concat();
+        for place in places {
+            let Some(name) = place.node() else {
+                continue;
+            };
+            let own = self.needs_of(name).filter(|need| passes(need, place));
+            needs.extend(own.map(|need| (name, need)));
+        }
+
+        let mut stakes = Stakes::new();
+        for (name, need) in needs {
+            stakes.insert(
+                Stake::Need(name.clone(), need.purpose.clone()),
+                State::Degraded,
+            );
+            if !need.is_corosync() {
+                continue;
+            }
+
+            // Corosync needs seconds to notice that a node has lost its last link. One that only
+            // stumbles holds up the token for everybody.
+            let mut links = self.needs_of(name).filter(|need| need.is_corosync());
+            if links.all(|link| self.world.graph.state(name, link) == PathState::Down) {
+                stakes.insert(Stake::Vote(name.clone()), State::Degraded);
+            } else if problem.severity == Severity::Critical
+                && matches!(fault.kind, Kind::Path(_) | Kind::Knet(_))
+            {
+                stakes.insert(Stake::Regrouping(name.clone()), State::Degraded);
+            }
+        }
+        stakes
+    }
+}
+
+fn broken_if(is_certain: bool) -> State {
+    if is_certain {
+        State::Broken
+    } else {
+        State::Degraded
+    }
+}
+
+/// Whether a need passes this element of its node.
+fn passes(need: &Need, place: &Element) -> bool {
+    match place {
+        Element::Need(_, purpose) => need.purpose == *purpose,
+        Element::Iface(_, name) => need.uses(name),
+        Element::Vlan(_, name, vlan) => need.uses_vlan(name, *vlan),
+        _ => false,
+    }
+}
+
+fn is_node_or_storage(element: &Element) -> bool {
+    match element {
+        Element::Need(_, purpose) => purpose.is_storage(),
+        other => matches!(other, Element::Node(_)),
+    }
+}

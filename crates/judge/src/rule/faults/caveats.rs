@@ -1,0 +1,147 @@
+//! What hurts nobody and sends no alert, but stands in the way of work. As a finding it has a number,
+//! by which an operator can accept it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use facts::ceph::HealthStatus;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::{Facts as _, Family};
+use health::cluster::witness;
+use health::delay::Delay;
+use health::element::Element;
+use health::world::ceph::is_usual;
+
+use super::{CEPH_WARNING, NO_BACKUP_SEEN, UPDATE_FAILED};
+use crate::finding::{Finding, Severity};
+use crate::lease::Leases;
+use crate::request::Action;
+use crate::rule::with_rule_defaults;
+use crate::scene::Scene;
+use crate::text::Text;
+
+/// The age up to which a backup counts as recent. It is long enough for a weekly job.
+pub(crate) const BACKUP_DAYS: i64 = 8;
+const DAY_MS: i64 = 86_400_000;
+/// Ceph warns during each recovery, which should not fill the list of incidents.
+const CEPH_RECOVERS_MS: u64 = 300_000;
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut found = failed_updates(scene);
+    found.extend(ceph_warnings(scene));
+    found.extend(missing_backups(scene));
+    found
+}
+
+/// Returns the latest failed update of each node, while some node can still get it.
+fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
+    let (world, mut latest) = (scene.world(), BTreeMap::new());
+    for update in scene.leases.into_iter().flat_map(Leases::regressions) {
+        let mut nodes = world.enrolled();
+        if !nodes.any(|node| update.would_reach(&world.last_report(node), Action::Upgrade)) {
+            continue;
+        }
+
+        let found = Finding::new(
+            Severity::Info,
+            Element::Node(update.node.clone()),
+            update.text(),
+        )
+        .identified_by(u32::try_from(update.lease))
+        .delay(Delay::AT_ONCE)
+        .remedy("Find the cause before you update another node.");
+        latest.insert(
+            &update.node,
+            with_rule_defaults(
+                UPDATE_FAILED,
+                Finding {
+                    shows_at: BTreeSet::new(),
+                    ..found
+                },
+            ),
+        );
+    }
+    latest.into_values().collect()
+}
+
+/// Returns Ceph's unusual health checks, unless a witness reports one as worse than a warning.
+fn ceph_warnings(scene: &Scene<'_>) -> Vec<Finding> {
+    let (mut warnings, mut errors) = (BTreeMap::new(), BTreeSet::new());
+    for node in witness::of_ceph(&scene.world().nodes, |ceph| ceph.health.is_some()) {
+        let health = node.ceph().and_then(|ceph| ceph.health.as_ref());
+        for (name, check) in health.into_iter().flat_map(|health| &health.checks) {
+            if check.severity != HealthStatus::Warn {
+                errors.insert(name);
+            } else if !is_usual(name, check) {
+                warnings.entry(name).or_insert((node.name(), check));
+            }
+        }
+    }
+    warnings.retain(|name, _| !errors.contains(name));
+
+    let mut found = Vec::new();
+    for (name, (witness, check)) in warnings {
+        let text = Text::new(format!("Ceph warns of {name}"), &check.summary.message);
+        let warning = Finding::new(Severity::Info, Element::Ceph(name.clone()), text)
+            .affects(scene.cluster.nodes.keys())
+            .with_evidence(witness, Family::Ceph, name)
+            .delay(Delay::timer(CEPH_RECOVERS_MS))
+            .remedy("Run `ceph health detail`.");
+        found.push(with_rule_defaults(CEPH_WARNING, warning));
+    }
+    found
+}
+
+/// Backups made by other tools are invisible, so this never proves that there is none.
+fn missing_backups(scene: &Scene<'_>) -> Option<Finding> {
+    let guests = guests_without_backup(scene);
+    let witness = *guests.values().next()?;
+    let text = Text::new(
+        "some guests have no recent backup",
+        format!(
+            "no vzdump of {} was seen in the last {BACKUP_DAYS} days",
+            listed(guests.keys())
+        ),
+    );
+
+    let mut found = Finding::new(Severity::Info, Element::Cluster, text)
+        .affects(scene.cluster.nodes.keys())
+        .remedy("Add them to a backup job. Quorate does not see backups made by other tools.");
+    found.other_inputs.push((witness.clone(), Family::Tasks));
+    found.shows_at = guests.into_keys().map(Element::Guest).collect();
+    Some(with_rule_defaults(NO_BACKUP_SEEN, found))
+}
+
+/// Returns the guests that no node has lately backed up, each with its node. A backup does not count
+/// if a guest with that id was destroyed since.
+pub(crate) fn guests_without_backup<'a>(scene: &Scene<'a>) -> BTreeMap<u32, &'a NodeName> {
+    let (world, mut newest) = (scene.world(), BTreeMap::new());
+    for node in world.enrolled() {
+        let Some(backups) = node.seen.tasks().and_then(|tasks| tasks.backups.as_ref()) else {
+            continue;
+        };
+        for (id, started) in &backups.newest_of_guest {
+            if (-DAY_MS..=BACKUP_DAYS * DAY_MS).contains(&world.last_report(node).age_ms(*started))
+            {
+                let (backup, _) = newest.entry(id).or_insert((None, None));
+                *backup = Some(started).max(*backup);
+            }
+        }
+        for (id, at) in &backups.destroyed {
+            let (_, destroyed) = newest.entry(id).or_default();
+            *destroyed = Some(at).max(*destroyed);
+        }
+    }
+
+    let mut guests = BTreeMap::new();
+    for node in world.enrolled() {
+        for guest in node.seen.known_guests() {
+            let is_template = guest.config.as_ref().is_some_and(|config| config.template);
+            let times = newest.get(&guest.id);
+            if !is_template && times.is_none_or(|(backup, destroyed)| backup <= destroyed) {
+                guests.insert(guest.id, &node.name);
+            }
+        }
+    }
+    guests
+}
