@@ -157,6 +157,13 @@ impl GuardOutcome {
             ..Self::default()
         }
     }
+
+    /// Whether a verdict kept the command from running, so that it is safe to try again.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self.code, WARNED | REFUSED | NOT_KNOWN)
+            && self.command_code.is_none()
+            && self.is_lease_held != Some(true)
+    }
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
@@ -266,14 +273,7 @@ impl Guard<'_> {
             return true;
         }
 
-        let (code, sentence) = match self.client.check(&self.check_request()) {
-            Ok(verdict) if self.args.stop_on_warn && verdict.answer() == v1::Answer::Warn => {
-                (Some(WARNED), verdict.sentence)
-            }
-            Ok(verdict) => (refusal_exit_code(&verdict), verdict.sentence),
-            Err(error) => (Some(NOT_KNOWN), error_chain(&error)),
-        };
-        let Some(code) = code else {
+        let Some((code, sentence)) = self.objection() else {
             return true;
         };
 
@@ -286,6 +286,17 @@ impl Guard<'_> {
         };
         outcome.sentence = format!("the command was not run: {sentence}{stays}");
         false
+    }
+
+    /// Asks for a verdict. Returns the exit code and the sentence, unless it allows the command.
+    fn objection(&self) -> Option<(u8, String)> {
+        match self.client.check(&self.check_request()) {
+            Ok(verdict) if self.args.stop_on_warn && verdict.answer() == v1::Answer::Warn => {
+                Some((WARNED, verdict.sentence))
+            }
+            Ok(verdict) => Some((refusal_exit_code(&verdict)?, verdict.sentence)),
+            Err(error) => Some((NOT_KNOWN, error_chain(&error))),
+        }
     }
 
     fn check_request(&self) -> v1::CheckRequest {
@@ -367,6 +378,11 @@ impl Guard<'_> {
             }
 
             if begun.elapsed() > Duration::from_secs(self.args.planned_s.into()) {
+                if self.args.is_rollout {
+                    for condition in &printed {
+                        print_status(&format!("still missing: {condition}"));
+                    }
+                }
                 let mut why = vec!["it is not back and healthy in time".to_owned()];
                 why.extend(printed.pop_first());
                 self.record_node_not_back(outcome, &why.join(": "));
@@ -405,7 +421,7 @@ impl Guard<'_> {
         self.has_settled(&lease, begun).then_some(true)
     }
 
-    /// Prints what the lease waits for, except what is already in `printed`.
+    /// Prints what the lease waits for, except what is already in `printed`. A rollout gets one line.
     fn print_unmet_conditions(&self, lease: &v1::Lease, printed: &mut BTreeSet<String>) {
         let mut unmet = BTreeSet::new();
         for condition in &lease.waiting_for {
@@ -423,8 +439,17 @@ impl Guard<'_> {
             return;
         }
 
-        for condition in unmet.difference(printed) {
-            print_status(&format!("waiting: {condition}"));
+        if !self.args.is_rollout {
+            for condition in unmet.difference(printed) {
+                print_status(&format!("waiting: {condition}"));
+            }
+        } else if let Some(first) = unmet.first()
+            && printed.first() != Some(first)
+        {
+            print_status(&match unmet.len() - 1 {
+                0 => format!("waiting: {first}"),
+                more => format!("waiting: {first} (and {more} more)"),
+            });
         }
         if unmet.is_empty() {
             let settles_s = lease.settles_ms / 1_000;

@@ -3,7 +3,7 @@
 use proto::v1;
 
 use super::interrupted::{self, GuardProgress, Leftovers};
-use super::{Args, Guard, GuardOutcome};
+use super::{Args, Guard, GuardOutcome, HELD};
 use crate::client::{Client, ClientArgs, ClientError};
 
 /// Guards commands, one after the other. A process needs only one, because it handles the signals.
@@ -43,6 +43,13 @@ impl Session {
     /// Records what the process is doing, for the message after an interruption.
     pub(in crate::command) fn set_activity(&self, activity: &'static str) {
         self.progress.set_activity(activity);
+    }
+
+    /// Returns the sentence of a verdict that would refuse the command now. Another maintenance is no
+    /// such obstacle, because it is not worth a wait.
+    pub(in crate::command) fn obstacle(&self, args: &Args) -> Option<String> {
+        let (code, sentence) = self.guard(args).objection()?;
+        (code != HELD).then_some(sentence)
     }
 
     /// Begins a maintenance for the caller's own work, or returns the refusal. [`Self::abandon`] ends it.

@@ -6,6 +6,7 @@
 //! to undo.
 
 mod evacuate;
+mod patience;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use crate::command::guard::{
 };
 use crate::command::maintenance::parse_duration_s;
 use crate::{exit, outcome, terminal};
+use patience::Patience;
 
 const PLACEHOLDER: &str = "{node}";
 /// The exit code if only nodes are left that this command cannot update.
@@ -45,9 +47,10 @@ const GRACE: Duration = Duration::from_secs(60);
 /// again to continue after a stop or Ctrl-C. It needs an operator's file, or root on the collector.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Example:
+Examples:
   quorate rollout run --upgrade 'ssh {node} apt-get -y dist-upgrade' \\
                       --reboot 'ssh {node} systemctl reboot'
+  quorate rollout run pve-03 --evacuate --for 8h --reboot 'ssh {node} poweroff'
 
 Exit codes:
    0  no node is left
@@ -58,6 +61,9 @@ Exit codes:
   70  a node is not back, healthy and updated in time; or this was interrupted
   71  --verify failed, 72 --upgrade failed, 73 a step of --evacuate failed")]
 pub(super) struct RunArgs {
+    /// Only this node, for example for hardware work [default: all that need it]
+    #[arg(value_name = "NODE")]
+    node: Option<String>,
     /// The command that upgrades {node}; it can be repeated after a stop
     #[arg(long, value_name = "COMMAND", value_parser = parse_node_command)]
     upgrade: Option<String>,
@@ -73,6 +79,9 @@ pub(super) struct RunArgs {
     /// Go on after WARN
     #[arg(long)]
     allow_warn: bool,
+    /// How long to wait for WARN, NO-GO or UNKNOWN to pass, before each step
+    #[arg(long = "wait", value_name = "TIME", default_value = "10m", value_parser = parse_duration_s)]
+    wait_s: u32,
     /// How long to wait for a node after each command
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = parse_duration_s)]
     planned_s: u32,
@@ -169,9 +178,22 @@ impl<'a> Runner<'a> {
 
     /// Updates one node after the other. Returns the closing sentence when no node is left.
     fn run(&self) -> Result<String, Stop> {
-        let plan = self.fetch_rollout(false)?;
+        let mut plan = self.fetch_rollout(false)?;
         if let Some(sentence) = self.recover_earlier_evacuation(&plan)? {
             return Ok(sentence);
+        }
+
+        // A node without updates has a plan only in an open rollout.
+        let is_opened_early = self.options.node.is_some() && plan.state() != v1::RolloutState::Open;
+        if is_opened_early {
+            self.open_rollout(&plan, Vec::from_iter(self.options.node.clone()))?;
+            plan = self.fetch_rollout(false)?;
+        }
+        if let Some(only) = &self.options.node
+            && pending_nodes(&plan).any(|node| node.name != *only)
+        {
+            let why = "one with other nodes is open; finish it, or run `quorate rollout cancel`";
+            return Err(Stop::new(HELD, why));
         }
 
         let confirmed = BTreeSet::from_iter(pending_nodes(&plan).map(|node| node.name.clone()));
@@ -179,8 +201,11 @@ impl<'a> Runner<'a> {
             return Ok(plan.summary);
         }
 
-        let order = self.confirm_plan(&plan)?;
-        let number = self.open_rollout(&plan, order)?;
+        let order = self.confirm_plan(&plan);
+        if order.is_err() && is_opened_early && self.fetch_rollout(true)?.number == plan.number {
+            self.change_rollout(v1::RolloutChange::Cancel, Vec::new(), "not confirmed")?;
+        }
+        let number = self.open_rollout(&plan, order?)?;
 
         let mut left = confirmed.clone();
         loop {
@@ -235,7 +260,10 @@ impl<'a> Runner<'a> {
             }
         }
 
-        print_to_stderr(&plan::render(rollout, terminal::width()));
+        // This run replaces the manual steps.
+        let mut shown = rollout.clone();
+        shown.commands.clear();
+        print_to_stderr(&plan::render(&shown, terminal::width()));
         print_lines(&[describe_run(self.options, &automatic), advice].concat());
 
         if !self.options.yes {
@@ -263,23 +291,34 @@ impl<'a> Runner<'a> {
 
         // An open rollout keeps its nodes. They must reboot too, or a stop after an upgrade without a
         // kernel would leave a node done.
-        let response = self.client.change_rollout(&v1::ChangeRolloutRequest {
-            cluster: self.args.cluster.name.clone(),
-            change: v1::RolloutChange::Start.into(),
-            nodes: if is_open { Vec::new() } else { nodes },
-            reason: "updates".to_owned(),
-            must_reboot: true,
-        })?;
-        let result = response.outcome.unwrap_or_default();
-        if !result.is_done() {
-            print_to_stderr(&outcome::render(&result, terminal::width()));
-            return Err(Stop::new(HELD, "it was not started"));
-        }
+        let nodes = if is_open { Vec::new() } else { nodes };
+        self.change_rollout(v1::RolloutChange::Start, nodes, "updates")?;
 
         match self.fetch_rollout(true)?.number {
             0 => Err(Stop::new(DECLINED, "it was closed at once")),
             number => Ok(number),
         }
+    }
+
+    fn change_rollout(
+        &self,
+        change: v1::RolloutChange,
+        nodes: Vec<String>,
+        reason: &str,
+    ) -> Result<(), Stop> {
+        let response = self.client.change_rollout(&v1::ChangeRolloutRequest {
+            cluster: self.args.cluster.name.clone(),
+            change: change.into(),
+            nodes,
+            reason: reason.to_owned(),
+            must_reboot: true,
+        })?;
+        let result = response.outcome.unwrap_or_default();
+        if !result.is_done() {
+            print_to_stderr(&outcome::render(&result, terminal::width()));
+            return Err(Stop::new(HELD, "the collector refused"));
+        }
+        Ok(())
     }
 
     /// Returns what to do with a waiting node that would take this command or the collector down.
@@ -372,21 +411,57 @@ impl<'a> Runner<'a> {
     /// Runs the upgrade, if there is one, and then the reboot.
     fn upgrade_and_reboot(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
         if self.options.upgrade.is_some() {
-            self.ensure_pending(number, node)?;
             print_status(&format!("upgrading {node}"));
             let step = self.guard_args(number, node, ActionArg::Upgrade);
-            let outcome = require_finished(self.session.run(&step)?)?;
+            let outcome = self.once_allowed(number, node, &step, || {
+                require_finished(self.session.run(&step)?)
+            })?;
             if let Some(code) = outcome.command_code.filter(|code| *code != 0) {
                 let why = format!("the upgrade of {node} exited with {code}; it was not rebooted");
                 return Err(Stop::new(UPGRADE_FAILED, why));
             }
         }
 
-        self.confirm_remaining_guests(node)?;
-        self.ensure_pending(number, node)?;
         print_status(&format!("rebooting {node}"));
         let step = self.guard_args(number, node, ActionArg::Reboot);
-        require_finished(self.session.run(&step)?).map(drop)
+        self.once_allowed(number, node, &step, || {
+            self.confirm_remaining_guests(node)?;
+            // That question can have been open for long.
+            self.ensure_pending(number, node)?;
+            require_finished(self.session.run(&step)?)
+        })?;
+        self.leave_updates(node)
+    }
+
+    /// Closes the rollout of a single node that is back, and was not meant to get its updates. It would
+    /// never count as done.
+    fn leave_updates(&self, name: &NodeName) -> Result<(), Stop> {
+        if self.options.node.is_none() || self.options.upgrade.is_some() {
+            return Ok(());
+        }
+
+        let rollout = self.fetch_rollout(true)?;
+        if pending_nodes(&rollout).any(|node| node.name == name.as_str() && node.updates() > 0) {
+            let why = "it is back, and its updates still wait";
+            self.change_rollout(v1::RolloutChange::Skip, vec![name.to_string()], why)?;
+        }
+        Ok(())
+    }
+
+    /// Calls `begin` when a verdict allows the step, or after `--wait`. It gets its own verdict.
+    fn once_allowed<T>(
+        &self,
+        number: u64,
+        node: &NodeName,
+        step: &guard::Args,
+        begin: impl Fn() -> Result<T, Stop>,
+    ) -> Result<T, Stop> {
+        let obstacle = || {
+            let obstacle = self.session.obstacle(step);
+            self.ensure_pending(number, node)?;
+            Ok(obstacle)
+        };
+        Patience::new(self.options.wait_s).run(obstacle, begin)
     }
 
     /// Stops the run unless `node` is still pending in the rollout `number`. Another operator can
@@ -419,6 +494,9 @@ impl<'a> Runner<'a> {
             Resumption::Wait(action) => {
                 let step = self.guard_args(number, &node, action);
                 require_finished(self.session.resume(&step, lease))?;
+                if matches!(action, ActionArg::Reboot) {
+                    self.leave_updates(&node)?;
+                }
                 Ok(())
             }
             Resumption::Repeat => {
@@ -604,9 +682,9 @@ fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
     }
 
     let stops = if options.allow_warn {
-        "It goes on after WARN, and stops on NO-GO and UNKNOWN."
+        "It goes on after WARN, and stops if NO-GO or UNKNOWN lasts."
     } else {
-        "It stops on WARN, NO-GO and UNKNOWN."
+        "It stops if WARN, NO-GO or UNKNOWN lasts."
     };
     lines.push(format!("{stops} Run it again to continue."));
 
@@ -680,11 +758,13 @@ mod tests {
     #[test]
     fn confirmation_lists_every_guest_that_stops() {
         let options = RunArgs {
+            node: None,
             upgrade: Some("ssh {node} upgrade".to_owned()),
             reboot: "ssh {node} reboot".to_owned(),
             verify: None,
             evacuate: false,
             allow_warn: false,
+            wait_s: 60,
             planned_s: 60,
             yes: false,
         };
@@ -699,7 +779,7 @@ mod tests {
             For pve-01, pve-02, one at a time, this runs:
               ssh {node} upgrade
               ssh {node} reboot
-            It stops on WARN, NO-GO and UNKNOWN. Run it again to continue.
+            It stops if WARN, NO-GO or UNKNOWN lasts. Run it again to continue.
             Guests of pve-01 that stop and start again: vm:101
             Guests of pve-01 that stop, and might stay off: ct:102, ct:103"#]]
         .assert_eq(&describe_run(&options, &nodes).join("\n"));

@@ -108,7 +108,6 @@ impl Runner<'_> {
         node: &NodeName,
     ) -> Result<(), Stop> {
         evacuation.wait_for_earlier_moves(node)?;
-        self.ensure_pending(number, node)?;
 
         print_status(&format!("evacuating {node}"));
         let action = match self.options.upgrade {
@@ -117,9 +116,12 @@ impl Runner<'_> {
         };
         let mut maintenance = self.guard_args(number, node, action);
         maintenance.reason = evacuation_reason(&lease_reason(number));
-        if let Some(refusal) = self.session.reserve(&maintenance)? {
-            return Err(Stop(Box::new(refusal)));
-        }
+        self.once_allowed(number, node, &maintenance, || {
+            match self.session.reserve(&maintenance)? {
+                Some(refusal) => Err(Stop(Box::new(refusal))),
+                None => Ok(()),
+            }
+        })?;
 
         self.session.set_activity("it moved the guests away");
         let result = self.empty_node(evacuation, number, node);
