@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use facts::ceph::DaemonKind;
+use facts::ceph::{DaemonKind, OkToStop};
 use facts::network_tests::Step;
 use facts::notification::Notification;
 use facts::parse::ceph;
@@ -23,6 +23,7 @@ use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::{Snapshot, TesterHandle};
 use crate::notify;
+use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
 
@@ -40,6 +41,10 @@ const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long an answer waits for the guests and the test logins. The collector waits 8 s.
 const GUESTS_TIMEOUT: Duration = Duration::from_millis(5_500);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// How long an answer waits for Ceph's state. The collector waits 7 s.
+const CEPH_STATE_TIMEOUT: Duration = Duration::from_secs(6);
+/// The questions of one verdict share a reading of Ceph's state that is at most this old.
+const CEPH_STATE_SHARED_MS: u64 = 1_000;
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
@@ -61,6 +66,8 @@ enum ProbeRefusal {
     EtcPveHangs,
     #[error("ceph is not set up on this node")]
     NoCeph,
+    #[error("Ceph's health could not be read again")]
+    NoCephState,
     #[error("Ceph's monitors know no daemon {id:?}")]
     NoSuchDaemon { id: String },
     #[error("ceph says yes, but exits with an error")]
@@ -80,6 +87,7 @@ impl From<ProbeRefusal> for ReadError {
             | ProbeRefusal::HowMany
             | ProbeRefusal::Id { .. }
             | ProbeRefusal::NoCeph
+            | ProbeRefusal::NoCephState
             | ProbeRefusal::NoSuchDaemon { .. } => ReadErrorKind::Other,
         };
         Self::caused_by(kind, &refusal)
@@ -116,6 +124,7 @@ pub(crate) struct Prober {
     timeouts: Timeouts,
     latest_facts: LatestFacts,
     counter_checks: CounterChecks,
+    wakes: Wakes,
     tester: TesterHandle,
     logins: LoginHandle,
     /// Allows one Ceph probe at a time.
@@ -128,6 +137,7 @@ impl Prober {
         timeouts: Timeouts,
         latest_facts: LatestFacts,
         counter_checks: CounterChecks,
+        wakes: Wakes,
         tester: TesterHandle,
         logins: LoginHandle,
     ) -> Self {
@@ -135,6 +145,7 @@ impl Prober {
             timeouts,
             latest_facts,
             counter_checks,
+            wakes,
             tester,
             logins,
             ceph_lock: Arc::default(),
@@ -164,12 +175,39 @@ impl Prober {
             ProbeQuestion::Guests(logins) => self.check_guests(logins).await,
             ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
             ProbeQuestion::Notify(notification) => send_notification(&notification).await,
-            ProbeQuestion::CephOkToStop { what, ids } => self.ask_ceph(what, ids).await,
+            ProbeQuestion::CephOkToStop { what, ids } => {
+                let (state, answer) = tokio::join!(self.read_ceph(), self.ask_ceph(what, ids));
+                let answer = answer?;
+                // A yes says nothing about flags such as `noup`, so it needs the state. A no stands alone.
+                if answer.ok == Some(true) {
+                    state?;
+                }
+                serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
+            }
+        }
+    }
+
+    /// Has Ceph's state read again, and waits until it is published.
+    async fn read_ceph(&self) -> Result<(), ProbeRefusal> {
+        let since_ms = boottime_ms_at(Instant::now()).saturating_sub(CEPH_STATE_SHARED_MS);
+        let last = self.latest_facts.newest(Family::Ceph);
+        if last.is_some_and(|read| read.read_at_boottime_ms < since_ms) {
+            self.wakes.wake(Wake::Ceph);
+        }
+
+        let published = self
+            .latest_facts
+            .wait_for_reading_since(Family::Ceph, since_ms);
+        let is_new = timeout(CEPH_STATE_TIMEOUT, published).await.is_ok();
+        let newest = Snapshot::of(&self.latest_facts, &[Family::Ceph]);
+        match newest.ceph() {
+            Some(ceph) if is_new && ceph.health.is_some() => Ok(()),
+            _ => Err(ProbeRefusal::NoCephState),
         }
     }
 
     /// Runs `ok-to-stop` on a blocking thread, after all earlier Ceph probes have ended.
-    async fn ask_ceph(&self, what: DaemonKind, ids: Vec<String>) -> Result<String, ProbeRefusal> {
+    async fn ask_ceph(&self, what: DaemonKind, ids: Vec<String>) -> Result<OkToStop, ProbeRefusal> {
         let guard = Arc::clone(&self.ceph_lock).lock_owned().await;
         let is_listed = are_daemons_listed(&self.latest_facts, &what, &ids);
         let timeouts = self.timeouts.clone();
@@ -387,7 +425,7 @@ fn ok_to_stop(
     what: DaemonKind,
     ids: &[String],
     is_listed: bool,
-) -> Result<String, ProbeRefusal> {
+) -> Result<OkToStop, ProbeRefusal> {
     if !source::is_ceph_set_up(host) {
         return Err(ProbeRefusal::NoCeph);
     }
@@ -408,7 +446,7 @@ fn ok_to_stop(
     if answer.ok == Some(true) && !output.is_success {
         return Err(ProbeRefusal::Contradicts);
     }
-    serde_json::to_string(&answer).map_err(|error| refusal_from_error(&error))
+    Ok(answer)
 }
 
 /// Returns all daemons of one kind that the monitors know.

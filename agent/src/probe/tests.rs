@@ -64,6 +64,7 @@ async fn unknown_probe_gets_an_error() {
         Timeouts::new(Timeouts::FOR_DAEMON),
         LatestFacts::default(),
         CounterChecks::default(),
+        Wakes::default(),
         TesterHandle::default(),
         LoginHandle::default(),
     );
@@ -86,6 +87,7 @@ async fn ask_etc_pve(
         timeouts,
         latest_facts.clone(),
         counter_checks.clone(),
+        Wakes::default(),
         TesterHandle::default(),
         LoginHandle::default(),
     );
@@ -124,6 +126,42 @@ async fn hanging_etc_pve_times_out() {
     assert!(
         matches!(result, Some(v1::probe_answer::Answer::Failed(error)) if error.kind() == v1::read_error::Kind::Timeout)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn ceph_state_must_be_read_again() {
+    let (latest_facts, wakes) = (LatestFacts::default(), Wakes::default());
+    let mut source = wakes.listen(&[Wake::Ceph]);
+    let prober = Prober::new(
+        Timeouts::new(Timeouts::FOR_DAEMON),
+        latest_facts.clone(),
+        CounterChecks::default(),
+        wakes,
+        TesterHandle::default(),
+        LoginHandle::default(),
+    );
+    let post = |json, read_at_boottime_ms| {
+        let fact = Family::Ceph.known(json, jiff::Timestamp::UNIX_EPOCH, Vec::new());
+        latest_facts.post(ReadFact {
+            fact: Arc::new(fact.unwrap()),
+            read_at_boottime_ms,
+        });
+    };
+    let healthy = r#"{"health":{"status":"HEALTH_OK"}}"#;
+
+    for (json, read_at_ms, is_ok) in [
+        (healthy, u64::MAX, true),
+        (healthy, 2, false),
+        ("{}", u64::MAX, false),
+    ] {
+        post(healthy, 1);
+        let read = async {
+            timeout(LONG, source.woken()).await.unwrap();
+            post(json, read_at_ms);
+        };
+        let (result, ()) = tokio::join!(prober.read_ceph(), read);
+        assert_eq!(result.is_ok(), is_ok, "{json} at {read_at_ms}");
+    }
 }
 
 const CONF: &str = "etc/ceph/ceph.conf";
@@ -179,7 +217,7 @@ impl Node {
         let host = Host::live_below(self.root.path(), &Timeouts::new(timeouts));
         let answer = ok_to_stop(&host, what, &ids, false);
         answer
-            .map(|json| serde_json::from_str(&json).unwrap())
+            .map(|answer| json!(answer))
             .map_err(|why| why.to_string())
     }
 }

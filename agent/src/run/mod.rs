@@ -13,7 +13,7 @@ mod sampler;
 mod socket;
 mod source_set;
 mod systemd;
-mod wakes;
+pub(crate) mod wakes;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -52,6 +52,7 @@ use proto::fact::ReadFact;
 use socket::{Socket, SocketQuestion, SocketRequest};
 use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
+use wakes::Wakes;
 
 /// Maximum number of socket requests waiting for the main loop.
 const MAX_REQUESTS: usize = 8;
@@ -121,6 +122,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
         tokio::spawn(socket.serve(request_sender, config.state_dir.clone()));
 
         let counter_checks = CounterChecks::default();
+        let wakes = Wakes::default();
         let sources = SourceSet::open(SourceSetOptions {
             timeouts: timeouts.clone(),
             disabled: config.sources_disabled.clone(),
@@ -131,6 +133,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             },
             limits: state.limits.clone(),
             counter_checks: counter_checks.clone(),
+            wakes: wakes.clone(),
             tester,
             logins,
         })?;
@@ -140,6 +143,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             timeouts: timeouts.clone(),
             latest_facts: state.latest_facts.clone(),
             counter_checks,
+            wakes,
             tester: tester_handle,
             logins: login_handle,
             spool: state.spool.as_ref().ok().map(Arc::clone),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use facts::read_error::ReadError;
 use facts::recheck::Recheck;
-use facts::report::{Fact, MISSING_EVERY_S};
+use facts::report::{Fact, Family, MISSING_EVERY_S};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
 use tokio::task;
@@ -84,7 +84,11 @@ impl SourceLoop {
             let Some(SampleTiming { pause, cost }) = self.sample().await else {
                 return;
             };
-            let rest = rest_after(cost).min(pause);
+            let rest = match self.source.family {
+                // A verdict waits for this reading, and its questions have their own rate limit.
+                Family::Ceph => Duration::ZERO,
+                _ => rest_after(cost).min(pause),
+            };
             self.wait(pause, rest).await;
         }
     }
@@ -186,7 +190,6 @@ mod tests {
 
     use expect_test::expect;
     use facts::reading::Reading;
-    use facts::report::Family;
 
     use super::*;
     use crate::source::Wake;

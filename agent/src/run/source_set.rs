@@ -32,6 +32,8 @@ use crate::source::{self, SOURCES, Wake};
 
 /// Delay before reopening a listener whose socket failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// The time in which Ceph's monitors elect a leader. OSDs count as down after twice that.
+const CEPH_NOTICES: Duration = Duration::from_secs(15);
 /// The kinds of data that dedicated threads or tasks deliver, so that they need no polling.
 const PUSHED_FAMILIES: &[Family] = &[
     #[cfg(feature = "libcorosync")]
@@ -57,6 +59,7 @@ pub(crate) struct SourceSetOptions {
     pub(crate) start: Start,
     pub(crate) limits: Limits,
     pub(crate) counter_checks: CounterChecks,
+    pub(crate) wakes: Wakes,
     pub(crate) tester: Tester,
     pub(crate) logins: LoginTester,
 }
@@ -77,11 +80,11 @@ impl SourceSet {
             start,
             limits,
             counter_checks,
+            wakes,
             tester,
             logins,
         } = options;
         let (sender, events) = mpsc::channel(MAX_WAITING);
-        let wakes = Wakes::default();
         let is_wanted = |family: &Family| !disabled.contains(family);
 
         // Start the listeners first, so that no change during the first readings is missed.
@@ -95,6 +98,7 @@ impl SourceSet {
             let wakes = wakes.clone();
             tokio::spawn(source::ovs::listen(move |kind| wakes.wake(kind)));
         }
+        tokio::spawn(wake_ceph_after_membership(wakes.clone()));
         tokio::spawn(pmxcfs::poll_counters(
             timeouts.clone(),
             wakes.clone(),
@@ -132,6 +136,19 @@ impl SourceSet {
     /// Waits for the next event from any source. The sources keep running until the runtime stops.
     pub(crate) async fn next(&mut self) -> Option<HubEvent> {
         self.events.recv().await
+    }
+}
+
+/// Has Ceph read when it has noticed that a node left or joined. An earlier reading would show the
+/// old state, or time out during the election.
+async fn wake_ceph_after_membership(wakes: Wakes) {
+    let mut membership = wakes.listen(&[Wake::Membership]);
+    loop {
+        membership.woken().await;
+        for _ in 0..2 {
+            sleep(CEPH_NOTICES).await;
+            wakes.wake(Wake::Ceph);
+        }
     }
 }
 
@@ -188,4 +205,27 @@ fn fact_event(fact: Fact, began: Instant) -> HubEvent {
 
 fn has_been_read<T>(reading: &Reading<T>) -> bool {
     !matches!(reading, Reading::NeverHeard)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn membership_change_wakes_ceph_twice() {
+        let wakes = Wakes::default();
+        let mut ceph = wakes.listen(&[Wake::Ceph]);
+        tokio::spawn(wake_ceph_after_membership(wakes.clone()));
+        sleep(CEPH_NOTICES).await;
+
+        wakes.wake(Wake::Membership);
+        let (changed, mut seconds) = (tokio::time::Instant::now(), Vec::new());
+        while tokio::time::timeout(CEPH_NOTICES * 9, ceph.woken())
+            .await
+            .is_ok()
+        {
+            seconds.push(changed.elapsed().as_secs());
+        }
+        assert_eq!(seconds, [15, 30]);
+    }
 }

@@ -23,6 +23,7 @@ const CEPH: &str = "/usr/bin/ceph";
 const ROUND_MS: u64 = 90_000;
 /// With this many hosts in a round, the two newest readings are at most a minute old.
 const MIN_HOSTS: u64 = 3;
+const RECOVERING_EVERY: Duration = Duration::from_secs(20);
 const SLICES: &str = "sys/fs/cgroup/system.slice";
 const SLICE_PREFIX: &str = r"system-ceph\x2d";
 
@@ -216,6 +217,11 @@ fn query_cluster_state(host: &Host, builder: &mut ReadingBuilder) -> Option<Ceph
         answers.extend(lines.filter_map(|line| builder.accept_parsed_at("ceph", at, parse(line))));
     }
     answers.into_iter().reduce(Ceph::or)
+}
+
+/// Returns a shorter interval while placement groups recover, because a maintenance waits for them.
+pub(super) fn due_in(ceph: &Ceph) -> Option<Duration> {
+    (ceph.unclean_pgs()? > 0).then_some(RECOVERING_EVERY)
 }
 
 /// Returns the time until this node's next turn, or `None` if it must read at the usual interval.

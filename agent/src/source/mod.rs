@@ -71,6 +71,8 @@ pub(crate) enum Wake {
     Corosync,
     /// The membership or quorum changed.
     Membership,
+    /// A verdict waits for Ceph's state, or the membership changed a moment ago.
+    Ceph,
     /// A configuration file below `/etc/pve` changed. Only polling detects this (see
     /// [`pve_version::poll_changes`]).
     Pve,
@@ -112,7 +114,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Packages, |host| Fact::Packages(packages::collect(host))).woken_by(&[Wake::Boot, Wake::Updates]),
     source(Family::Lldp, |host| Fact::Lldp(lldp::collect(host))),
     source(Family::Ovs, |host| Fact::Ovs(ovs::collect(host))).woken_by(&[Wake::Network, Wake::Ovs]),
-    source(Family::Ceph, |host| Fact::Ceph(ceph::collect(host))),
+    source(Family::Ceph, |host| Fact::Ceph(ceph::collect(host))).woken_by(&[Wake::Ceph]),
     source(Family::Journal, |host| Fact::Journal(journal::collect(host))).woken_by(&[Wake::Journal]),
     source(Family::Power, |host| Fact::Power(power::collect(host))).woken_by(&[Wake::Power]),
     source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]).once_settled_for(Duration::from_millis(200)),
@@ -161,6 +163,7 @@ impl Source {
 pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
         Fact::Storage(reading) => storage::due_in(reading.known()?),
+        Fact::Ceph(reading) => ceph::due_in(reading.known()?),
         Fact::Tasks(reading) => tasks::due_in(reading.known()?),
         _ => None,
     }

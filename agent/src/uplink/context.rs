@@ -70,6 +70,7 @@ impl UplinkContext {
             timeouts,
             latest_facts,
             counter_checks,
+            wakes,
             tester,
             logins,
             spool,
@@ -80,6 +81,7 @@ impl UplinkContext {
                 timeouts.clone(),
                 latest_facts.clone(),
                 counter_checks,
+                wakes,
                 tester,
                 logins,
             ),
@@ -264,6 +266,7 @@ mod tests {
 
     use super::*;
     use crate::logins::LoginHandle;
+    use crate::run::wakes::Wakes;
     use crate::source::pve_version::CounterChecks;
 
     #[tokio::test]
@@ -276,6 +279,7 @@ mod tests {
             latest_facts: latest_facts.clone(),
             spool: None,
             counter_checks: CounterChecks::default(),
+            wakes: Wakes::default(),
             logins: LoginHandle::default(),
             tester: crate::network_test::TesterHandle::default(),
         });

@@ -50,6 +50,10 @@ impl DeltaEncoder {
             .remove(&family)
             .and_then(|before| before.last_sent);
         let due = match &last_sent {
+            // The newest readings of Ceph outweigh those of other nodes, so an unchanged one is news too.
+            _ if family == Family::Ceph && latest.fact.read_state().known => {
+                Some(SendDelay::AtOnce)
+            }
             Some(last_sent) => measure::send_delay(&last_sent.fact, &latest.fact),
             None => Some(SendDelay::AtOnce),
         };
@@ -166,5 +170,23 @@ impl Slot {
             fact.state = Some(v1::fact::State::Failed(error.into()));
         }
         Some(fact)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unchanged_ceph_is_sent_at_once() {
+        let fact = Family::Ceph.known("{}", jiff::Timestamp::UNIX_EPOCH, Vec::new());
+        let (fact, mut encoder) = (Arc::new(fact.unwrap()), DeltaEncoder::default());
+        for read_at_boottime_ms in [1, 2] {
+            encoder.update(Arc::new(ReadFact {
+                fact: Arc::clone(&fact),
+                read_at_boottime_ms,
+            }));
+            assert_eq!(encoder.changes(Duration::ZERO).len(), 1);
+        }
     }
 }

@@ -22,6 +22,7 @@ use crate::latest_facts::LatestFacts;
 use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::TesterHandle;
+use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 
 pub use crate::clock::ClockReading;
@@ -36,6 +37,7 @@ pub(crate) struct UplinkOptions {
     pub(crate) timeouts: Timeouts,
     pub(crate) latest_facts: LatestFacts,
     pub(crate) counter_checks: CounterChecks,
+    pub(crate) wakes: Wakes,
     pub(crate) logins: LoginHandle,
     pub(crate) tester: TesterHandle,
     /// The on-disk event queue, or `None` if events cannot be stored.

@@ -26,6 +26,7 @@ use crate::identity::join::{JoinOutcome, join};
 use crate::identity::membership::{self, ClusterMembership};
 use crate::identity::testing::{FakeCollector, node};
 use crate::logins::LoginHandle;
+use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 use crate::testing::wait_until_async;
@@ -79,6 +80,7 @@ impl UplinkFixture {
             timeouts: Timeouts::new(Timeouts::FOR_DAEMON),
             latest_facts: self.latest_facts.clone(),
             counter_checks: CounterChecks::default(),
+            wakes: Wakes::default(),
             logins: LoginHandle::default(),
             tester: crate::network_test::TesterHandle::default(),
             spool: Some(Arc::clone(&self.spool)),

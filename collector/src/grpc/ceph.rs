@@ -4,6 +4,10 @@
 //! the keeper, so they do not block it. The answers are attached to the request, each with the time
 //! of its query, and the gate compares them with the daemons that exist when it judges. A cluster
 //! without Ceph has no delay.
+//!
+//! A node reports Ceph's state anew before it says yes. So two yeses bring the two newest readings.
+
+pub(crate) mod shown;
 
 use std::time::Duration;
 
@@ -12,7 +16,8 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::witness::NEEDED;
 use judge::gate::{
-    CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request, ceph_questions,
+    Action, CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request,
+    ceph_questions,
 };
 use proto::v1;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -81,6 +86,19 @@ pub(crate) async fn ask_ok_to_stop(
         }
     }
     answers
+}
+
+/// Has two nodes report Ceph's state anew, for a decision that needs no `ok-to-stop`. If they fail,
+/// the last readings count.
+pub(crate) async fn refresh_state(keeper: &Keeper, declared: &Declarations, reuse: Reuse) {
+    // Any question brings the state.
+    let all = Request::of_nodes(keeper.view().nodes.keys().cloned(), Action::Reboot);
+    if let Some(mut asking) = questions_for(keeper, declared, &all).await
+        && let Some(question) = asking.questions.into_iter().next()
+    {
+        asking.of.truncate(MAX_NODES);
+        ask_or_reuse(keeper, question, &asking.of, reuse).await;
+    }
 }
 
 /// Returns the `ok-to-stop` questions that the request needs, and the nodes that can answer them.

@@ -19,7 +19,7 @@ use crate::authorization::quota::permit_of;
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::clusters::keepers::Keepers;
-use crate::grpc::ceph::Reuse;
+use crate::grpc::ceph::{self, Reuse};
 use crate::grpc::enrol::{check_name_length, parse_node_name};
 use crate::grpc::export::verdict_id;
 use crate::grpc::judged_verdict::{self, basis};
@@ -292,6 +292,8 @@ impl GateService {
                 Reuse::Never,
             )
             .await;
+        } else if matches!(ask, LeaseRequest::End { .. }) {
+            ceph::refresh_state(&keeper, declared, Reuse::Never).await;
         }
 
         let to_judge = ask.to_judge().cloned();
@@ -389,7 +391,7 @@ impl Gate for GateService {
             return Ok(Response::new(v1::PreviewResponse::default()));
         };
 
-        let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
+        let fresh_answers = node_questions::ask_for_preview(&keeper, self.keepers.declared()).await;
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let why_not = self.judging_keeper(&cluster).await.err();
 

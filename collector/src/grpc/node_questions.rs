@@ -36,7 +36,13 @@ pub(crate) async fn collect_fresh_answers(
     request: &Request,
     reuse: Reuse,
 ) -> FreshAnswers {
-    let ceph = ceph::ask_ok_to_stop(keeper, declared, request, reuse);
+    let ceph = async {
+        let answers = ceph::ask_ok_to_stop(keeper, declared, request, reuse).await;
+        if answers.is_empty() {
+            ceph::refresh_state(keeper, declared, reuse).await;
+        }
+        answers
+    };
     let tests = network_test::before_verdict(keeper);
     let guests = check_guests(keeper, reuse, |node| {
         request.action.stops_guests() && request.nodes.contains(node)
@@ -57,6 +63,15 @@ pub(crate) async fn ask_without_ceph(keeper: &Keeper) -> FreshAnswers {
         ceph: Vec::new(),
         hanging: check_etc_pve(keeper).await.hanging,
     }
+}
+
+/// Returns the answers for the verdicts of the node table.
+pub(crate) async fn ask_for_preview(keeper: &Keeper, declared: &Declarations) -> FreshAnswers {
+    let (ceph, answers) = tokio::join!(
+        ceph::shown::answers(keeper, declared),
+        ask_without_ceph(keeper)
+    );
+    FreshAnswers { ceph, ..answers }
 }
 
 /// Checks `/etc/pve` everywhere. Then the wanted nodes look for their guests' disks, and test the ssh

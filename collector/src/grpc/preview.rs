@@ -1,7 +1,7 @@
 //! Verdicts for display, on all nodes and switches at once.
 //!
 //! They come from the same functions as those of `Gate.Check` for watching clients: none is stored,
-//! no login is tried, and Ceph is not asked. So one that depends on Ceph is never GO.
+//! no login is tried, and Ceph's answers are those of [`super::ceph::shown`].
 
 use facts::name::NodeName;
 use health::element::Element;
@@ -71,7 +71,7 @@ impl Preview<'_> {
         self.judge(Request::of_nodes([node.clone()], Action::Reboot))
     }
 
-    /// Judges a request without asking Ceph. Returns `Ask` if only Ceph's answer is missing.
+    /// Judges a request. Returns `Ask` if only Ceph's answer is missing.
     fn judge(&self, request: Request) -> TakeDownAnswer {
         let answers = self.fresh_answers.clone();
         let verdict = match &self.why_not {

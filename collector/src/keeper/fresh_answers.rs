@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use facts::ceph::Ceph;
 use facts::name::NodeName;
 use facts::read_error::ReadError;
 use judge::finding::Finding;
@@ -79,6 +80,15 @@ pub(crate) struct CachedAnswers {
     pub(crate) answers: Vec<CephAnswer>,
 }
 
+/// One round of Ceph's answers about each node, for the node table.
+#[derive(Debug, Default)]
+pub(crate) struct ShownAnswers {
+    /// The state for which they hold. `None` if Ceph is not clean.
+    pub(crate) state: Option<Ceph>,
+    pub(crate) began_ms: u64,
+    pub(crate) answers: Vec<CephAnswer>,
+}
+
 /// What the nodes have just answered about `/etc/pve`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct EtcPveAnswers {
@@ -116,6 +126,7 @@ pub(crate) struct AnswerCache {
     mons: Mutex<Vec<CachedAnswers>>,
     osds: Mutex<Vec<CachedAnswers>>,
     mds: Mutex<Vec<CachedAnswers>>,
+    pub(crate) shown: Mutex<ShownAnswers>,
     pub(crate) tests: NetworkTestRuns,
     guests: Mutex<BTreeMap<NodeName, LastAsked>>,
 }

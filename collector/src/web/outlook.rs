@@ -118,17 +118,18 @@ impl OutlookTask {
     async fn run(self, sender: &SharedSender<VerdictOutlook>) {
         let (answers_sender, fresh_answers) = watch::channel(None);
         tokio::join!(
-            self.keep_polling_etc_pve(&answers_sender),
+            self.keep_asking_nodes(&answers_sender),
             self.keep_recomputing(fresh_answers, sender)
         );
     }
 
-    /// Asks the nodes periodically whether `/etc/pve` responds. This is a separate loop, so that
+    /// Asks the nodes periodically about `/etc/pve` and Ceph. This is a separate loop, so that
     /// recomputing after a change does not wait for them.
-    async fn keep_polling_etc_pve(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
+    async fn keep_asking_nodes(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
             if let Ok(keeper) = self.gate.judging_keeper(&self.cluster).await {
-                let fresh_answers = node_questions::ask_without_ceph(&keeper).await;
+                let fresh_answers =
+                    node_questions::ask_for_preview(&keeper, self.gate.keepers.declared()).await;
                 answers_sender.send_replace(Some(fresh_answers));
             } else {
                 // This collector is not in charge of the cluster now, so nothing uses these empty

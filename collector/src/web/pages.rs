@@ -380,7 +380,7 @@ impl PageMaker {
     /// Returns the shared verdict, or a full one if that needs an answer from Ceph.
     async fn take_down_verdict(&self, target: TakeDownTarget, cache: &mut PageCache) -> TakeDown {
         let mut take_down = TakeDown::find(&self.take_downs(), target);
-        if take_down.answer == TakeDownAnswer::Ask {
+        if take_down.answer.depends_on_ceph() {
             let verdict = self.full_check(&take_down.target, cache).await;
             take_down.answer = verdict.map_or(TakeDownAnswer::Unknown, TakeDownAnswer::Verdict);
         }

@@ -87,6 +87,18 @@ impl Ceph {
         Some(blocked)
     }
 
+    /// Counts the placement groups that are not `active+clean`. One that is being scrubbed is clean.
+    pub fn unclean_pgs(&self) -> Option<u64> {
+        let pgs = self.pgmap.as_ref()?;
+        let mut unclean = pgs.num_pgs?;
+        for group in &pgs.pgs_by_state {
+            if group.state_name.starts_with("active+clean") {
+                unclean = unclean.saturating_sub(group.count);
+            }
+        }
+        Some(unclean)
+    }
+
     /// Returns the cluster-wide flags that Ceph warns of, such as `noout`.
     pub fn flags(&self) -> Vec<&str> {
         let checks = self.health.as_ref().map(|health| &health.checks);

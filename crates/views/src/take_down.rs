@@ -7,7 +7,7 @@ use judge::merge;
 use judge::rule::{self, Urgency};
 use proto::v1::{Answer, Reason, Verdict};
 
-use crate::convert::HasText;
+use crate::convert::{HasText, VerdictExt};
 use crate::form_target::FormTarget;
 use crate::item::Item;
 use crate::parts::Symbol;
@@ -42,7 +42,7 @@ pub struct TakeDown {
 pub enum TakeDownAnswer {
     /// The result of `Gate.Check` for rebooting the node or taking down the switch.
     Verdict(Verdict),
-    /// The verdict needs an answer from Ceph, which is asked only on a person's request.
+    /// The verdict needs an answer from Ceph, and there is none yet.
     Ask,
     /// There is no verdict yet, or the check failed.
     Unknown,
@@ -65,6 +65,18 @@ impl TakeDownTarget {
 }
 
 impl TakeDownAnswer {
+    /// Whether it lacks an answer from Ceph, or rests on one that can be minutes old.
+    pub fn depends_on_ceph(&self) -> bool {
+        use judge::gate::ReasonKind::{CephNoAnswer, CephNotOk, CephOk};
+        match self {
+            Self::Verdict(verdict) => [CephOk, CephNotOk, CephNoAnswer]
+                .into_iter()
+                .any(|kind| verdict.has_reason(kind)),
+            Self::Ask => true,
+            Self::Unknown => false,
+        }
+    }
+
     /// Returns the answer, or `None` if it needs one from Ceph.
     pub fn preview(&self) -> Option<Answer> {
         match self {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex as Shared};
 
 use expect_test::expect;
-use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, MgrMap, Mon, MonMap, OsdMap};
+use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, MgrMap, Mon, MonMap, OsdMap, PgMap};
 use facts::read_error::ReadError;
 use judge::gate::{Action, ReasonKind, Request};
 use v1::agent_message::Message as FromAgent;
@@ -56,6 +56,10 @@ fn ceph() -> Ceph {
         mgrmap: Some(MgrMap {
             available: Some(false),
         }),
+        pgmap: Some(PgMap {
+            num_pgs: Some(0),
+            ..PgMap::default()
+        }),
         daemons: Some(mons.into_iter().chain(osds).collect()),
         ..Ceph::default()
     }
@@ -73,8 +77,12 @@ fn report(state: v1::fact::State) -> FromAgent {
 }
 
 fn has_ceph() -> v1::fact::State {
+    state_of(&ceph())
+}
+
+fn state_of(ceph: &Ceph) -> v1::fact::State {
     v1::fact::State::Known(v1::Known {
-        json: serde_json::to_string(&ceph()).unwrap(),
+        json: serde_json::to_string(ceph).unwrap(),
         at_unix_ms: 1_700_000_000_000,
         problems: vec![],
     })
@@ -357,4 +365,32 @@ async fn lease_verdict_uses_only_fresh_and_complete_ceph_answers() {
     tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;
     let response = begin(&cluster, answers).await;
     assert_eq!(of_ceph(&response), [CephNoAnswer, CephNoAnswer, CephHealth]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refresh_asks_two_nodes() {
+    let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
+    refresh_state(&cluster.keeper, &Declarations::default(), Reuse::Never).await;
+    assert_eq!(cluster.received().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn table_keeps_answers_but_checks_ask_again() {
+    let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
+    let declared = Declarations::default();
+    assert_eq!(shown::answers(&cluster.keeper, &declared).await.len(), 12);
+    assert_eq!(cluster.received().len(), 12);
+
+    tokio::time::sleep(Duration::from_millis(OLDEST_ANSWER_MS + 1)).await;
+    assert_eq!(shown::answers(&cluster.keeper, &declared).await.len(), 12);
+    assert!(cluster.received().is_empty());
+    cluster.ask().await;
+    assert_eq!(cluster.received().len(), 4);
+
+    let mut recovering = ceph();
+    recovering.pgmap.as_mut().unwrap().num_pgs = Some(1);
+    agent(&cluster.keeper, "pve-04", state_of(&recovering), Reply::Yes).await;
+    tokio::time::sleep(Duration::from_millis(MAX_RULE_DELAY_MS)).await;
+    assert_eq!(shown::answers(&cluster.keeper, &declared).await, []);
+    assert!(cluster.received().is_empty());
 }

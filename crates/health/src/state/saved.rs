@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::ceph::{DaemonKind, PgMap};
+use facts::ceph::{Ceph, DaemonKind};
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
@@ -130,24 +130,31 @@ impl Health<'_> {
         purposes
     }
 
-    /// Returns the counters that a node reports, or worse ones that a witness reports.
+    /// Returns the worst counters of the newest readings. One that the node itself lacks is unknown.
     pub fn ceph_counts(&self, name: &NodeName) -> CephCounts {
         let Some(node) = self.world.node(name) else {
             return CephCounts::default();
         };
 
-        let mut counts = CephCounts::of(node);
-        for witness in witness::of_ceph(&self.world.nodes, |ceph| ceph.osdmap.is_some()) {
-            let other = CephCounts::of(witness);
-            if let (Some(own), Some(other)) = (&mut counts.osds_up, other.osds_up) {
-                *own = other.min(*own);
-            }
-            if let (Some(own), Some(other)) = (&mut counts.unclean_pgs, other.unclean_pgs) {
-                *own = other.max(*own);
-            }
+        let own = CephCounts::of(node);
+        CephCounts {
+            osds_up: own.osds_up.and(self.newest_counts(osds_up).min()),
+            unclean_pgs: own
+                .unclean_pgs
+                .and(self.newest_counts(Ceph::unclean_pgs).max()),
         }
-        counts
     }
+
+    fn newest_counts(&self, count: fn(&Ceph) -> Option<u64>) -> impl Iterator<Item = u64> {
+        let witnesses = witness::of_ceph(&self.world.nodes, |ceph| count(ceph).is_some());
+        witnesses
+            .into_iter()
+            .filter_map(move |node| count(node.ceph()?))
+    }
+}
+
+fn osds_up(ceph: &Ceph) -> Option<u64> {
+    ceph.osdmap.as_ref()?.num_up_osds
 }
 
 impl CephCounts {
@@ -158,25 +165,14 @@ impl CephCounts {
         };
 
         Self {
-            osds_up: ceph.osdmap.as_ref().and_then(|map| map.num_up_osds),
-            unclean_pgs: ceph.pgmap.as_ref().and_then(count_unclean_pgs),
+            osds_up: osds_up(ceph),
+            unclean_pgs: ceph.unclean_pgs(),
         }
     }
 
     pub fn is_complete(self) -> bool {
         self.osds_up.is_some() && self.unclean_pgs.is_some()
     }
-}
-
-/// Counts the placement groups that are not `active+clean`. One that is being scrubbed is clean.
-fn count_unclean_pgs(pgs: &PgMap) -> Option<u64> {
-    let mut unclean = pgs.num_pgs?;
-    for group in &pgs.pgs_by_state {
-        if group.state_name.starts_with("active+clean") {
-            unclean = unclean.saturating_sub(group.count);
-        }
-    }
-    Some(unclean)
 }
 
 fn running_guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a facts::guests::Guest> {

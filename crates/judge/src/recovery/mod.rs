@@ -256,6 +256,8 @@ mod tests {
     use facts::ha::{Ha, HaService, ManagerStatus, ServiceState};
     use facts::packages::Packages;
     use facts::power::Power;
+    use facts::report::Family;
+    use std::sync::Arc;
 
     fn sentences(fixture: &ClusterFixture, lease: &Lease) -> Vec<String> {
         let missing = missing(&fixture.scene(), lease, Reboot::AsPlanned);
@@ -393,6 +395,15 @@ mod tests {
         ] {
             fixture.edit("pve-02", |report| report.ceph = ceph(up, clean));
             expect.assert_eq(&sentences(&fixture, &lease).join("\n"));
+        }
+
+        // Two newer readings outweigh the node's own, but one does not.
+        fixture.edit("pve-02", |report| report.ceph = ceph(6, 297));
+        for (older, by_ms, is_waiting) in [("pve-02", 1_000, false), ("pve-03", 2_000, true)] {
+            let node = fixture.cluster.nodes.get_mut(&name(older)).unwrap();
+            let facts = Arc::make_mut(&mut Arc::make_mut(node).seen.facts);
+            facts.get_mut(&Family::Ceph).unwrap().read_at_ms -= by_ms;
+            assert_eq!(!sentences(&fixture, &lease).is_empty(), is_waiting);
         }
     }
 

@@ -128,11 +128,10 @@ impl<'a> Progress<'a> {
         match (status, verdict) {
             (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
             (Status::Recovering, _) => format!("{count}, waiting for {name}"),
-            (_, Some(verdict)) if lacks_only_ceph(verdict) => {
-                format!("{count}, next {name}: Ceph not asked yet")
+            (_, Some(verdict)) if !lacks_only_ceph(verdict) => {
+                format!("{count}, next {name}: {}", verdict.answer)
             }
-            (_, Some(verdict)) => format!("{count}, next {name}: {}", verdict.answer),
-            (_, None) => format!("{count}, next {name}"),
+            _ => format!("{count}, next {name}"),
         }
     }
 }

@@ -92,7 +92,7 @@ fn progress_message(
     let detail = if verdict.answer == Answer::Go {
         None
     } else if lacks_only_ceph(&verdict) {
-        // The headline already says that Ceph was not asked.
+        // Ceph is asked when the maintenance begins.
         let warning = verdict.reasons_for(Answer::Warn).next();
         warning.map(|reason| reason.text.headline.clone())
     } else {
