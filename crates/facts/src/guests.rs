@@ -94,6 +94,9 @@ pub struct GuestConfig {
     pub first_pinned_cpu: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conflict: Option<OptionConflict>,
+    /// The last key that this version does not know. Its value is private.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unknown_key: Option<String>,
     /// The whole configuration after its pending changes. `None` if they change nothing here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pending: Option<Box<GuestConfig>>,

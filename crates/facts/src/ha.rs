@@ -121,7 +121,7 @@ impl Ha {
         self.fencing_state() == Some(&FencingState::Disarming)
     }
 
-    fn fencing_state(&self) -> Option<&FencingState> {
+    pub fn fencing_state(&self) -> Option<&FencingState> {
         self.manager.as_ref()?.disarm.as_ref()?.state.as_ref()
     }
 }

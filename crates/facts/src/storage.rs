@@ -87,15 +87,24 @@ impl StorageConfig {
         match &self.kind {
             // LINSTOR's plugin is not part of Proxmox VE, which still treats it as shared.
             StorageKind::Other(kind) if kind == "drbd" => Some(true),
-            StorageKind::Other(_) => self.shared,
+            // It is not confirmed that Proxmox VE treats `nvmeof` as shared.
+            StorageKind::Other(_) | StorageKind::NvmeOverFabrics => self.shared,
             kind if kind.is_always_shared() => Some(true),
             _ => Some(self.shared == Some(true)),
         }
     }
 
-    /// Whether the storage lists its content types, and `content` is not among them.
+    /// Whether the storage lists its content types, and none is known to allow `content`.
     pub fn forbids(&self, content: &str) -> bool {
-        !self.content.is_empty() && !self.content.iter().any(|allowed| allowed == content)
+        let mut allowed = self.content.iter().map(|word| content_type(word));
+        !self.content.is_empty() && !allowed.any(|known| known == Some(content))
+    }
+
+    /// Returns a content type that this version does not know. It might allow anything.
+    pub fn unknown_content(&self) -> Option<&String> {
+        self.content
+            .iter()
+            .find(|word| content_type(word).is_none())
     }
 
     /// Whether the nodes share it from one server or array, unlike Ceph and other replicated storage.
@@ -111,6 +120,16 @@ impl StorageConfig {
     /// Whether the storage is enabled and configured for this node.
     pub fn is_for(&self, node: &NodeName) -> bool {
         !self.disabled && self.nodes.as_ref().is_none_or(|nodes| nodes.contains(node))
+    }
+}
+
+/// Returns the classic name of a known content type (pve-storage, PVE/Storage/Common.pm).
+fn content_type(word: &str) -> Option<&str> {
+    match word {
+        "images" | "vm-vol" => Some("images"),
+        "rootdir" | "ct-vol" => Some("rootdir"),
+        "vm-state" | "iso" | "vztmpl" | "backup" | "snippets" | "import" | "none" => Some(word),
+        _ => None,
     }
 }
 
@@ -182,6 +201,7 @@ words! {
         Rbd = "rbd",
         Iscsi = "iscsi",
         IscsiDirect = "iscsidirect",
+        NvmeOverFabrics = "nvmeof",
         ZfsOverIscsi = "zfs",
         BackupServer = "pbs",
         Esxi = "esxi",
@@ -197,6 +217,7 @@ impl StorageKind {
             Self::Glusterfs => 24_007,
             Self::Cephfs | Self::Rbd => 3_300,
             Self::Iscsi | Self::IscsiDirect | Self::ZfsOverIscsi => 3_260,
+            Self::NvmeOverFabrics => 4_420,
             Self::BackupServer => 8_007,
             Self::Esxi => 443,
             _ => 2_049,

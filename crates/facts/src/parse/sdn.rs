@@ -11,7 +11,7 @@ use crate::text::{Parsed, Unreadable};
 /// The maximum number of zones, and of the vnets and exit nodes of each.
 const MAX_ENTRIES: usize = 1_024;
 
-/// Returns the EVPN zones that have exit nodes.
+/// Returns the zones that have exit nodes, whatever their type. So far only EVPN has them.
 pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
     let config = Value::Object(parse_object(text)?);
 
@@ -20,7 +20,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<RoutedZone>>, Unreadable> {
         let exits = object_entries_at(zone, "/exitnodes")
             .filter_map(|(name, _)| NodeName::new(name.as_str()).ok());
         let exit_nodes = Vec::from_iter(exits.take(MAX_ENTRIES));
-        if !has_string_value(zone, "type", "evpn") || exit_nodes.is_empty() {
+        if exit_nodes.is_empty() {
             continue;
         }
 
@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keeps_only_evpn_zones_with_exit_nodes() {
+    fn keeps_only_zones_with_exit_nodes() {
         let text = r#"{"version":3,
             "zones":{"ids":{"out":{"type":"evpn","exitnodes":{"pve-01":1}},
                 "closed":{"type":"evpn"},"tagged":{"type":"vlan","nodes":{"pve-02":1}}}},
@@ -65,6 +65,10 @@ mod tests {
             exit_nodes: vec![NodeName::new("pve-01").unwrap()],
         };
         assert_eq!(parse(text).unwrap().value, [zone]);
+        assert_eq!(
+            parse(&text.replace("evpn", "novel")).unwrap().value.len(),
+            1
+        );
         assert!(parse("{}").unwrap().value.is_empty());
         assert!(parse("cat: no such file").is_err());
     }

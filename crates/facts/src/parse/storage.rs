@@ -26,6 +26,7 @@ pub const READ_OPTIONS: &[&str] = &[
     "server",
     "monhost",
     "portal",
+    "portals",
     "path",
     "base",
     "content-dirs",
@@ -46,7 +47,7 @@ pub fn parse(text: &str) -> Result<Parsed<Vec<StorageConfig>>, Unreadable> {
 
 fn read_storage(section: &Section<'_>, bad_lines: &mut BadLines) -> StorageConfig {
     let nodes = section.nodes("nodes", bad_lines);
-    let server = ["server", "monhost", "portal"]
+    let server = ["server", "monhost", "portal", "portals"]
         .iter()
         .find_map(|key| section.text(key));
     let content = section.text("content").unwrap_or_default();
@@ -293,6 +294,7 @@ mod tests {
             hosts("monhost 10.0.0.1:6789;[fd00::2]:6789, mon3"),
             "10.0.0.1 fd00::2 mon3"
         );
+        assert_eq!(hosts("portals 10.0.0.1,[fd00::2]:4421"), "10.0.0.1 fd00::2");
         assert_eq!(hosts("pool rbd"), "");
     }
 

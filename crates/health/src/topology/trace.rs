@@ -162,6 +162,11 @@ impl Tracer<'_, '_> {
 
     /// Creates a need with the paths to a storage's servers, or to all portals of its iSCSI target.
     fn need_to_storage(&self, purpose: Purpose, storage: &StorageConfig) -> Need {
+        // The server of an unknown plugin can be just the address at which it is managed.
+        if matches!(storage.kind, StorageKind::Other(_)) {
+            return self.need_with_unknown_path(purpose);
+        }
+
         if let Some(portal) = storage.hosts().find_map(|host| self.view.resolve(host))
             && let Some(report) = self.node.storage()
             && let Some(portals) = report.portals_of(storage, portal)

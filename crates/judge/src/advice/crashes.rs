@@ -91,6 +91,7 @@ fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
         | Cause::Lossy(..)
         | Cause::Mtu { .. }
         | Cause::Replication
+        | Cause::UnknownWord(_)
         | Cause::Unknown(_) => None,
         // A node can lack a bridge on purpose, but a VLAN that is missing on one is a fault.
         Cause::Absent(Purpose::Guests { bridge, .. }) => scene

@@ -186,6 +186,13 @@ impl Fit<'_> {
             found.push(self.check_card(card));
         }
         found.push(self.check_machine(config));
+
+        // A guest that runs with a key has shown that its own node can start it so.
+        if let Some(key) = &config.unknown_key
+            && !(self.stays_on_own_node() && config.unknown_key == self.current.unknown_key)
+        {
+            found.push(Some((Cause::UnknownWord(key.clone()), Possible)));
+        }
         found
     }
 
@@ -297,6 +304,9 @@ impl Fit<'_> {
         let settings = self.placement.storage_config(self.from, id)?;
         if !settings.forbids(content) {
             return None;
+        }
+        if let Some(word) = settings.unknown_content() {
+            return Some((Cause::UnknownWord(format!("content {word}")), Possible));
         }
 
         let storage = id.clone();
@@ -455,14 +465,13 @@ impl Fit<'_> {
             return Some((Cause::Absent(Purpose::Storage(id.clone())), Refused));
         }
 
-        let sends_snapshots = matches!(
-            self.local_storage(disk)?.kind,
-            StorageKind::Zfs | StorageKind::Btrfs
-        );
+        let kind = &self.local_storage(disk)?.kind;
+        let sends_snapshots = matches!(kind, StorageKind::Zfs | StorageKind::Btrfs);
         let impact = match self.transfer {
             _ if disk.cdrom => Refused,
             Transfer::Live if self.replication_job(disk).is_some() => return None,
             Transfer::Offline if sends_snapshots => return None,
+            Transfer::Offline if matches!(kind, StorageKind::Other(_)) => Possible,
             // A qcow2 file carries its snapshots, and the format is unknown.
             Transfer::Offline if is_machine => Possible,
             _ => Refused,

@@ -51,6 +51,8 @@ pub enum Cause {
         storage: String,
         content: &'static str,
     },
+    /// A key of the guest, or a content type of its storage, that this version does not know.
+    UnknownWord(String),
     /// A local volume belongs to another guest.
     ForeignDisk {
         slot: String,
@@ -160,6 +162,7 @@ impl fmt::Display for Obstacle {
             Cause::ContentType { storage, content } => {
                 write!(f, "storage {storage} lacks content type {content}")
             }
+            Cause::UnknownWord(word) => write!(f, "Quorate does not know the setting `{word}`"),
             Cause::ForeignDisk { slot, owner } => {
                 write!(f, "its local disk {slot} belongs to guest {owner}")
             }

@@ -85,6 +85,7 @@ impl Obstacle {
             Cause::Pinned | Cause::KeptApart(_) => {
                 "Disable the rule, or allow another node.".to_owned()
             }
+            Cause::UnknownWord(_) => "Check what it does. A newer Quorate may know it.".to_owned(),
             Cause::Unknown(_) => {
                 format!("`quorate-agent snapshot` on {node} shows what its agent reads.")
             }

@@ -1,14 +1,13 @@
-//! Finds the settings of HA that can affect a service, but that the simulation does not understand.
+//! Finds the settings and states of HA that can affect a service, but that the simulation does not understand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use facts::ha::{Ha, ServiceState};
-use facts::ha_config::HaConfig;
+use facts::ha::{FencingState, Ha, HaNodeState, HaService, LrmMode, LrmState, ServiceState};
 use facts::name::NodeName;
 use health::ha_rules::HaRules;
 
-/// A key, type or value in HA's configuration that is not understood.
+/// A key, type or value in HA's configuration or status that is not understood.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UnknownSetting<'a> {
     place: SettingPlace<'a>,
@@ -21,6 +20,7 @@ enum SettingPlace<'a> {
     Group(&'a str),
     Resources,
     Datacenter,
+    Status,
 }
 
 impl fmt::Display for UnknownSetting<'_> {
@@ -31,6 +31,7 @@ impl fmt::Display for UnknownSetting<'_> {
             SettingPlace::Group(id) => write!(f, "HA group {id}"),
             SettingPlace::Resources => f.write_str("resources.cfg"),
             SettingPlace::Datacenter => f.write_str("datacenter.cfg"),
+            SettingPlace::Status => f.write_str("the status of HA"),
         }
     }
 }
@@ -49,7 +50,7 @@ pub fn unknown_settings<'a>(
             .as_ref()
             .is_none_or(|node| nodes.contains(node));
         if is_here && service.state != Some(ServiceState::Stopped) {
-            for setting in unknown_settings_of_service(&ha.config, &rules, id) {
+            for setting in unknown_settings_of_service(ha, &rules, id, service) {
                 settings.entry(setting).or_default().push(id);
             }
         }
@@ -57,11 +58,38 @@ pub fn unknown_settings<'a>(
     settings
 }
 
+/// Returns the unknown states of the service, of fencing, and of any node, which HA might choose.
+fn unknown_states<'a>(ha: &'a Ha, service: &'a HaService) -> Vec<&'a String> {
+    let mut words = Vec::new();
+    if let Some(ServiceState::Other(word)) = &service.state {
+        words.push(word);
+    }
+    if let Some(FencingState::Other(word)) = ha.fencing_state() {
+        words.push(word);
+    }
+
+    for node in ha.nodes() {
+        if let Some(HaNodeState::Other(word)) = ha.node_state(node) {
+            words.push(word);
+        }
+    }
+    for lrm in ha.lrm.values() {
+        if let (Some(LrmMode::Other(word)), _) | (_, Some(LrmState::Other(word))) =
+            (&lrm.mode, &lrm.state)
+        {
+            words.push(word);
+        }
+    }
+    words
+}
+
 fn unknown_settings_of_service<'a>(
-    config: &'a HaConfig,
+    ha: &'a Ha,
     rules: &HaRules<'a>,
     service: &'a str,
+    status: &'a HaService,
 ) -> BTreeSet<UnknownSetting<'a>> {
+    let config = &ha.config;
     let mut places = Vec::new();
     if let Some(datacenter) = &config.datacenter {
         places.push((SettingPlace::Datacenter, &datacenter.unknown));
@@ -82,6 +110,10 @@ fn unknown_settings_of_service<'a>(
     }
 
     let mut settings = BTreeSet::new();
+    for quote in unknown_states(ha, status) {
+        let place = SettingPlace::Status;
+        settings.insert(UnknownSetting { place, quote });
+    }
     for (place, quotes) in places {
         settings.extend(quotes.iter().map(|quote| UnknownSetting { place, quote }));
     }

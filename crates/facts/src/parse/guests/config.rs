@@ -16,7 +16,7 @@ use crate::guests::{
 };
 use crate::name::VlanId;
 use crate::parse::section_config::{flag, properties, property};
-use crate::text::{BadLine, BadLines, Line, Parsed, lines};
+use crate::text::{BadLine, BadLines, Line, Parsed, excerpt, lines};
 
 /// The maximum number of disks, of network cards and of host devices parsed per guest.
 const MAX_DEVICES: usize = 300;
@@ -45,6 +45,14 @@ const PLAIN: &[&str] = &[
     "vcpus",
     "vga",
 ];
+/// The other keys of qemu-server and pve-container, without their numbers. They do not affect a move,
+/// or a verdict lists them as not checked.
+const UNREAD: &str = "acpi agent allow-ksm args audio autostart balloon bios boot bootdisk cipassword \
+    citype ciupgrade ciuser cmode console cpulimit cpuunits debug description entrypoint env features \
+    freeze keephugepages keyboard localtime meta migrate_downtime migrate_speed nameserver numa ostype \
+    parent protection reboot rng running-nets-host-mtu runningcpu runningmachine scsihw searchdomain \
+    shares smbios smp snapstate snaptime spice_enhancements sshkeys startdate startup swap tablet tags \
+    tdf timezone tty unprivileged vmgenid vmstate vmstatestorage watchdog";
 /// The paths that every node has, with all below them. Binding one ties no container to its node.
 const ON_EVERY_NODE: &[&str] = &[
     "/dev/console",
@@ -88,6 +96,15 @@ pub fn is_read(key: &str) -> bool {
         || key == "rootfs"
         || key.starts_with(IP_CONFIG)
         || device_key_prefix(key).is_some()
+}
+
+/// Whether this is a key of a newer Proxmox VE. Comments and LXC's own keys have other characters.
+fn is_unknown(key: &str) -> bool {
+    let word = key.trim_end_matches(|sign: char| sign.is_ascii_digit());
+    let is_key = word
+        .chars()
+        .all(|sign| matches!(sign, 'a'..='z' | '0'..='9' | '-' | '_'));
+    is_key && !word.is_empty() && !is_read(key) && !UNREAD.split(' ').any(|known| known == word)
 }
 
 /// Returns the prefix of a disk, network card or device key: `scsi` for `scsi0`.
@@ -363,6 +380,7 @@ fn apply_entry(
                     push_limited(&mut config.passthrough, device, line, bad_lines);
                 }
             }
+            None if is_unknown(key) => config.unknown_key = Some(excerpt(key)),
             None => {}
         },
     }

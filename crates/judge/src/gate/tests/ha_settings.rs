@@ -134,3 +134,36 @@ fn negative_node_affinity_allows_the_other_nodes() {
         .unwrap();
     assert_eq!(moves.evidence[0].words, "vm:101 to pve-03");
 }
+
+#[test]
+fn unknown_states_are_quoted() {
+    fn novel<T: From<String>>() -> T {
+        "novel".to_owned().into()
+    }
+    let edits: [fn(&mut facts::ha::Ha); 5] = [
+        |ha| ha.lrm.get_mut(&name("pve-01")).unwrap().mode = Some(novel()),
+        |ha| ha.lrm.get_mut(&name("pve-02")).unwrap().state = Some(novel()),
+        |ha| {
+            let nodes = &mut ha.manager.as_mut().unwrap().node_status;
+            nodes.insert(name("pve-03"), novel());
+        },
+        |ha| {
+            let services = ha.manager.as_mut().unwrap().service_status.as_mut();
+            services.unwrap().get_mut("vm:101").unwrap().state = Some(novel());
+        },
+        |ha| {
+            ha.manager.as_mut().unwrap().disarm = Some(facts::ha::Disarm {
+                mode: None,
+                state: Some(novel()),
+            });
+        },
+    ];
+
+    for edit in edits {
+        let mut fixture = migrating(stock(3));
+        edit_ha(&mut fixture, edit);
+        let verdict = reboot(&fixture, "pve-01");
+        expect(&verdict, Answer::Warn, ReasonKind::HaSettingUnknown);
+        assert!(verdict.summary.contains("`novel`"), "{}", verdict.summary);
+    }
+}

@@ -119,6 +119,20 @@ fn storage_name_that_does_not_resolve_can_be_behind_any_switch() {
 }
 
 #[test]
+fn only_known_storage_types_are_traced() {
+    for (kind, answers) in [
+        ("nvmeof", [Answer::NoGo, Answer::Go]),
+        ("novel", [Answer::Warn; 2]),
+    ] {
+        let mut fixture = separate();
+        fixture.edit_all(|_, report| storage_config(report, "nas").kind = kind.to_owned().into());
+
+        let found = ["sw-s", "sw-c"].map(|switch| take_down(&fixture, switch).answer);
+        assert_eq!(found, answers, "{kind}");
+    }
+}
+
+#[test]
 fn bridge_without_ports_is_internal() {
     let text = format!("{STOCK}\nauto vmbr9\niface vmbr9 inet manual\n bridge-ports none\n");
     let mut fixture = layout(3, &text, &["10.10.0"], &[]);

@@ -258,3 +258,41 @@ fn limits_are_named_only_if_guests_move_or_start() {
             .contains("custom options")
     );
 }
+
+#[test]
+fn newer_content_types() {
+    for (content, machine, container) in [
+        ("vm-vol", Go, NoGo),
+        ("vm-vol,ct-vol", Go, Go),
+        ("images,novel", Go, Warn),
+        ("novel", Warn, Warn),
+        ("vm-state", NoGo, NoGo),
+    ] {
+        let mut fixture = migrating(stock(3));
+        fixture.edit_all(|_, report| {
+            storage_config(report, "nas").content = content.split(',').map(str::to_owned).collect();
+        });
+
+        assert_answers(
+            &fixture,
+            "vm:110",
+            &[("scsi0: nas:110/a.raw", [machine; 3])],
+        );
+        assert_answers(
+            &fixture,
+            "ct:110",
+            &[("rootfs: nas:110/a.raw", [container; 3])],
+        );
+    }
+}
+
+#[test]
+fn unknown_key_warns_where_it_is_untried() {
+    let cases = [
+        ("accel0: card", [Go, Warn, Warn]),
+        ("[PENDING]\naccel0: card", [Warn, Go, Warn]),
+        ("accel0: card\nivshmem: 1", [Go, NoGo, Warn]),
+        ("#note: a\nsmbios1: uuid=1\nnuma0: cpus=0\ntags: a", [Go; 3]),
+    ];
+    assert_answers(&migrating(stock(3)), "vm:110", &cases);
+}
