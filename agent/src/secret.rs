@@ -64,7 +64,7 @@ pub(crate) fn redact_file<'a>(path: &str, text: &'a str) -> (Cow<'a, str>, usize
     }
 
     let holds_options = path.starts_with("etc/network/")
-        || path.ends_with("corosync.conf")
+        || path.contains("corosync.conf")
         || path.ends_with("ceph.conf")
         || path.starts_with("commands/corosync-cmapctl");
     if holds_options {

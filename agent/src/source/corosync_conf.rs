@@ -7,7 +7,7 @@ use std::io::Read as _;
 use std::sync::Mutex;
 
 use facts::corosync_conf::{
-    ConfCopy, CorosyncConf, CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart,
+    ConfCopy, CorosyncConf, CorosyncConfFiles, Draft, HostName, KeyFile, KeyState, NextStart,
     QDEVICE_DATABASE, encryption, link_endpoint, setting,
 };
 use facts::parse::{corosync_conf, corosync_test, proc};
@@ -22,7 +22,8 @@ use crate::source::reading_builder::ReadingBuilder;
 
 const CLUSTER: &str = "etc/pve/corosync.conf";
 pub(super) const LOCAL: &str = "etc/corosync/corosync.conf";
-pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL];
+const DRAFT: &str = "etc/pve/corosync.conf.new";
+pub(crate) const FILES: &[&str] = &[CLUSTER, LOCAL, DRAFT];
 const DEFAULT_KEY: &str = "/etc/corosync/authkey";
 const PMXCFS: &str = "usr/bin/pmxcfs";
 const PID_FILE: &str = "run/corosync.pid";
@@ -83,6 +84,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
         cluster: parse_copy(cluster.as_ref(), &mut builder),
         local: parse_copy(local.as_ref(), &mut builder),
         start: None,
+        draft: None,
     };
 
     let cluster = cluster.as_ref().map(|raw| raw.text.as_str());
@@ -105,10 +107,24 @@ pub(crate) fn collect(host: &Host) -> Reading<Box<CorosyncConfFiles>> {
             start.errors.push(format!("/{LOCAL} cannot be read"));
         }
         files.start = Some(start);
+        files.draft = cluster.and_then(|live| check_draft(host, live));
     }
 
     let value = (files.cluster.is_some() || files.local.is_some()).then_some(files);
     builder.finish(value.map(Box::new))
+}
+
+/// Checks the draft, if it differs from the `live` text. A bad one is no problem of the reading.
+fn check_draft(host: &Host, live: &str) -> Option<Box<Draft>> {
+    let text = host.read(DRAFT).ok()?.filter(|raw| raw.text != live)?.text;
+    let conf = corosync_conf::parse(&text).ok().map(|parsed| parsed.value);
+
+    let mut start = NextStart {
+        copy: ConfCopy::Cluster,
+        ..NextStart::default()
+    };
+    check_next_start(host, &text, conf.as_ref(), true, &mut start);
+    Some(Box::new(Draft { conf, start }))
 }
 
 fn parse_copy(raw: Option<&RawText>, builder: &mut ReadingBuilder) -> Option<CorosyncConf> {
@@ -360,7 +376,7 @@ mod tests {
 
     /// Checks a node with these files. The key has an old modification time, as after `cp -p`. The
     /// files before it are old too, and those after it are newer than its real change.
-    fn start(files: &[(&str, &str)]) -> NextStart {
+    fn read(files: &[(&str, &str)]) -> Box<CorosyncConfFiles> {
         let root = tempfile::tempdir().unwrap();
         let mut time = SystemTime::UNIX_EPOCH + Duration::from_secs(1);
         for (path, text) in files {
@@ -374,7 +390,24 @@ mod tests {
             }
         }
         let host = Host::live_below(root.path(), &Timeouts::new(Duration::from_secs(600)));
-        collect(&host).known().unwrap().start.clone().unwrap()
+        collect(&host).known().unwrap().clone()
+    }
+
+    fn start(files: &[(&str, &str)]) -> NextStart {
+        read(files).start.unwrap()
+    }
+
+    #[test]
+    fn draft_is_checked_apart_from_the_live_file() {
+        let plain = CONF.replace("secauth: on", "secauth: off");
+        let files = read(&[(CLUSTER, &plain), (DRAFT, CONF)]);
+        assert_eq!(files.start.unwrap().key, None);
+        assert_eq!(
+            files.draft.unwrap().start.key.unwrap().state,
+            KeyState::Missing
+        );
+
+        assert_eq!(read(&[(CLUSTER, CONF), (DRAFT, CONF)]).draft, None);
     }
 
     #[test]

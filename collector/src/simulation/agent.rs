@@ -111,6 +111,7 @@ impl Agent {
             cluster: Some(conf.clone()),
             local: Some(conf),
             start: None,
+            draft: None,
         };
         self.forge(Fact::CorosyncConf(Reading::Known {
             value: Box::new(files),

@@ -28,6 +28,17 @@ pub struct CorosyncConfFiles {
     /// `None` in a captured tree.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<NextStart>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub draft: Option<Box<Draft>>,
+}
+
+/// `/etc/pve/corosync.conf.new`, in which Proxmox's manual prepares an edit. No boot applies it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Draft {
+    /// `None` if it cannot be parsed.
+    pub conf: Option<CorosyncConf>,
+    /// The conditions that a start with this file would find.
+    pub start: NextStart,
 }
 
 impl CorosyncConfFiles {

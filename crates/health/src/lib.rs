@@ -21,3 +21,5 @@ pub mod unknown_name;
 pub mod whatif;
 pub mod words;
 pub mod world;
+
+pub use detect::rejoin::draft_risks;

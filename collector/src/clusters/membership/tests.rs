@@ -93,6 +93,7 @@ fn node(reported: &NodeReport) -> Arc<NodeView> {
             cluster: Some(conf),
             local: None,
             start: None,
+            draft: None,
         }),
         at: Timestamp::UNIX_EPOCH,
         problems: reported.problems.clone(),

@@ -4,6 +4,7 @@
 //! months. The file of the next boot is compared with what the quorate nodes run with.
 
 use core::net::IpAddr;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::cmap::Cmap;
@@ -71,7 +72,11 @@ fn rejoin_risks(world: &World<'_>) -> Vec<RejoinRisk> {
     let (cluster, nodes) = (world.cluster, &world.nodes);
     let search = || {
         let running = RunningConfig::new(nodes);
-        let mut risks = Vec::from_iter(nodes.iter().filter_map(|node| rejoin_risk(node, &running)));
+        let mut risks = Vec::from_iter(
+            nodes
+                .iter()
+                .filter_map(|node| rejoin_risk(node, node.corosync_conf()?, &running)),
+        );
         for node in cluster.nodes.values() {
             if !node.is_reporting(world.now) {
                 risks.extend(rejoin_risk_while_down(node, &running));
@@ -87,6 +92,24 @@ fn rejoin_risks(world: &World<'_>) -> Vec<RejoinRisk> {
     cluster
         .cache
         .search("rejoin", nodes, &INPUTS, addresses, search)
+}
+
+/// Returns the risks that the nodes would have if `corosync.conf.new` replaced the cluster's file.
+pub fn draft_risks(world: &World<'_>) -> Vec<RejoinRisk> {
+    let running = LazyCell::new(|| RunningConfig::new(&world.nodes));
+    let mut risks = Vec::new();
+    for node in &world.nodes {
+        if let Some(draft) = node.corosync_conf().and_then(|files| files.draft.as_ref()) {
+            let files = CorosyncConfFiles {
+                cluster: draft.conf.clone(),
+                local: None,
+                start: Some(draft.start.clone()),
+                draft: None,
+            };
+            risks.extend(rejoin_risk(node, &files, &running));
+        }
+    }
+    risks
 }
 
 fn protocol_from_settings<'a>(setting: impl Fn(&str) -> Option<&'a str>) -> Protocol {
@@ -323,8 +346,11 @@ struct Problems {
 }
 
 /// Checks whether a reporting node would rejoin after a boot. Certain problems hide possible ones.
-fn rejoin_risk(node: &FreshNode<'_>, running: &RunningConfig<'_>) -> Option<RejoinRisk> {
-    let files = node.corosync_conf()?;
+fn rejoin_risk(
+    node: &FreshNode<'_>,
+    files: &CorosyncConfFiles,
+    running: &RunningConfig<'_>,
+) -> Option<RejoinRisk> {
     let start = files.start.as_ref();
 
     let mut found = Problems::default();
@@ -382,6 +408,7 @@ fn check_conf_for_next_start(
     if let Some(own) = nodelist_entry(conf, name) {
         let links = LinkCheck {
             node,
+            start: files.start.as_ref(),
             conf,
             own,
             running,
@@ -513,6 +540,7 @@ fn explicit_node_ids(conf: &CorosyncConf) -> Option<BTreeSet<u32>> {
 /// Compares the ring addresses in one node's file with those that the cluster runs with.
 struct LinkCheck<'a> {
     node: &'a FreshNode<'a>,
+    start: Option<&'a NextStart>,
     conf: &'a CorosyncConf,
     /// The node's own entry in `conf`.
     own: &'a ConfNode,
@@ -571,7 +599,7 @@ impl LinkCheck<'_> {
     ) -> Option<Problem> {
         let file = match address.parse::<IpAddr>() {
             Ok(literal) => literal,
-            Err(_) => (*next_start(self.node)?.ring_names.get(address)?)?,
+            Err(_) => (*self.start?.ring_names.get(address)?)?,
         };
 
         if let Some(id) = entry.node_id

@@ -554,3 +554,27 @@ pub(super) fn pool_min_size_is_safe(setup: &Setup<'_>) -> Option<Outcome> {
     let pool = pools.iter().find(|pool| pool.min_size < 2);
     Some(pool.map_or(Outcome::Passed, |pool| Outcome::failed(&pool.pool_name)))
 }
+
+/// Gives `corosync.conf.new` the checks of the live file, and names the worst problem.
+pub(super) fn draft_is_sound(setup: &Setup<'_>) -> Option<Outcome> {
+    let mut risks = health::draft_risks(setup.world);
+    risks.sort_by_key(|risk| !risk.is_certain);
+    if let Some(problem) = risks.first().and_then(|risk| risk.problems.first()) {
+        let affected = risks.iter().filter(|risk| risk.problems.contains(problem));
+        return Some(Outcome::Failed {
+            nodes: affected.map(|risk| risk.node.clone()).collect(),
+            values: format!("once it is in place, {problem}"),
+        });
+    }
+
+    let files = setup.nodes.iter().filter_map(|node| node.corosync_conf());
+    for draft in files.filter_map(|files| files.draft.as_ref()) {
+        if let Some(why) = draft.start.errors.first() {
+            return Some(Outcome::failed(format!("it cannot be checked: {why}")));
+        }
+        if draft.conf.as_ref()?.totem.config_version <= setup.conf.totem.config_version {
+            return Some(Outcome::failed("its config_version is not raised"));
+        }
+    }
+    Some(Outcome::Passed)
+}

@@ -70,6 +70,15 @@ pub const MARGIN: RuleId = rule!("corosync-margin", "the cluster has at least th
 
 pub(super) const ROWS: &[Row] = &[
     Row {
+        rule: rule!("corosync-draft", "no faulty corosync.conf.new is waiting"),
+        headline: "corosync.conf.new is not ready to be applied",
+        why: "",
+        fix: "Correct or remove /etc/pve/corosync.conf.new. `quorate doctor` checks it again.",
+        section: "",
+        inputs: CONF,
+        check: checks::draft_is_sound,
+    },
+    Row {
         rule: HA_CANNOT_RECOVER,
         headline: "HA might not recover every guest after a crash",
         why: "",

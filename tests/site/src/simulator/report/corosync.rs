@@ -225,6 +225,7 @@ impl Sources<'_> {
             cluster: Some(conf.clone()),
             local: Some(conf),
             start: Some(start),
+            draft: None,
         }))
     }
 

@@ -550,3 +550,39 @@ fn fault_is_not_over_for_lack_of_evidence() {
         (State::Working, State::Broken)
     );
 }
+
+#[test]
+fn draft_gets_the_checks_of_the_live_file() {
+    let edits: [fn(&mut CorosyncConf, &mut NextStart); 5] = [
+        |_, _| {},
+        |conf, _| *conf.totem.config_version.as_mut().unwrap() -= 1,
+        |conf, _| drop(conf.nodes[1].addresses.insert(1, "10.1.0.99".into())),
+        |_, start| start.rejection = Some("line 3".to_owned()),
+        |_, start| start.errors.push("timeout".to_owned()),
+    ];
+
+    let lines = edits.map(|edit| {
+        let mut fixture = cluster();
+        fixture.edit_all(|_, report| {
+            let mut start = start(report).clone();
+            let files = value(&mut report.corosync_conf);
+            let mut conf = files.cluster.clone().unwrap();
+            *conf.totem.config_version.as_mut().unwrap() += 1;
+            edit(&mut conf, &mut start);
+
+            let conf = Some(conf);
+            files.draft = Some(Box::new(facts::corosync_conf::Draft { conf, start }));
+        });
+        assert_eq!(answers(&fixture), [Answer::Go; 3]);
+
+        let mut reasons = reboot(&fixture, "pve-02").reasons.into_iter();
+        let advice = reasons.find(|reason| reason.text.headline.contains("conf.new"));
+        advice.map_or("sound".to_owned(), |reason| reason.text.to_string())
+    });
+    expect_test::expect![[r#"
+        sound
+        corosync.conf.new is not ready to be applied: its config_version is not raised
+        corosync.conf.new is not ready to be applied: on pve-01..03; once it is in place, corosync.conf gives pve-02 the address 10.1.0.99 on link 1, and the cluster runs with 10.1.0.2
+        corosync.conf.new is not ready to be applied: on pve-01..03; once it is in place, corosync rejects /etc/pve/corosync.conf: line 3
+        corosync.conf.new is not ready to be applied: it cannot be checked: timeout"#]].assert_eq(&lines.join("\n"));
+}
