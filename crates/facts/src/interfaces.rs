@@ -75,6 +75,15 @@ impl Configuration {
         details.any(|details| !details.unjudged.is_empty())
     }
 
+    /// Whether every reload runs something whose effect is not predicted: a hook, which might restart
+    /// a routing daemon, or Open vSwitch's commands.
+    pub fn runs_commands(&self) -> bool {
+        self.interfaces.iter().any(|own| {
+            let mut options = own.details.iter().flat_map(|details| &details.unjudged);
+            own.is_ovs || options.any(ConfOption::is_command)
+        })
+    }
+
     pub fn interface(&self, name: &str) -> Option<&Interface> {
         self.interfaces.iter().find(|known| known.name == name)
     }

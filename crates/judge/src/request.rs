@@ -92,6 +92,10 @@ impl Request {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.nodes.is_empty() && self.elements.is_empty()
+    }
+
     /// All parts that go down.
     pub fn parts(&self) -> impl Iterator<Item = Element> {
         let nodes = self.nodes.iter().cloned().map(Element::Node);

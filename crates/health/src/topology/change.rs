@@ -25,6 +25,10 @@ pub struct Change {
     /// Ports that the files name and that do not exist, each after its bond or bridge.
     pub missing_ports: Vec<(String, String)>,
     pub doubts: Vec<Doubt>,
+    /// The addresses in the files that the node does not have now.
+    pub new_addresses: Vec<IpAddr>,
+    /// Whether a reload leaves the running interfaces and paths as they are.
+    pub(super) only_adds: bool,
 }
 
 /// The harm that a change does to one need.
@@ -183,6 +187,15 @@ impl fmt::Display for HarmKind {
 }
 
 impl Change {
+    /// Whether a reload is known to interrupt nothing, not even for a moment.
+    pub fn is_seamless(&self) -> bool {
+        self.only_adds
+            && self.harms.is_empty()
+            && self.conflicts.is_empty()
+            && self.missing_ports.is_empty()
+            && self.doubts.is_empty()
+    }
+
     /// Describes the fatal or the other harms, one clause for each cause:
     /// `bond0 does not carry VLAN 30 (guest VLAN 30 on vmbr0)`.
     pub fn describe(&self, is_fatal: bool) -> Vec<String> {
@@ -237,8 +250,8 @@ impl Change {
     }
 
     /// Adds a harm for each need of any node whose server or router has one of these addresses.
-    pub(super) fn add_taken_addresses(&mut self, graph: &Graph, name: &NodeName, new: &[IpAddr]) {
-        for &address in new {
+    pub(super) fn add_taken_addresses(&mut self, graph: &Graph, name: &NodeName) {
+        for &address in &self.new_addresses {
             for (owner, node) in &graph.nodes {
                 for need in node
                     .needs
@@ -295,6 +308,27 @@ pub(super) fn new_addresses(before: &[Link], after: &NodeView<'_>) -> Vec<IpAddr
     planned
         .filter(|address| !running.contains(address))
         .collect()
+}
+
+/// Whether each need keeps its paths. A guest network that is missing now may be added.
+pub(super) fn keeps_paths(before: &[Need], after: &[Need]) -> bool {
+    before.iter().all(|need| {
+        let is_missing = need.stacks().all(|stack| stack.defect.is_some());
+        after.contains(need) || (is_missing && need.purpose.is_guest_network())
+    })
+}
+
+/// Whether each interface that is up stays as it is. A new MTU, for one, can reset a card.
+pub(super) fn keeps_links(before: &[Link], after: &NodeView<'_>) -> bool {
+    let mut up = before.iter().filter(|link| link.admin_up != Some(false));
+    up.all(|old| {
+        after.link(old.name.as_str()).is_some_and(|new| {
+            new.admin_up != Some(false)
+                && new.master == old.master
+                && new.mtu_bytes == old.mtu_bytes
+                && new.vlan_filtering.unwrap_or(false) == old.vlan_filtering.unwrap_or(false)
+        })
+    })
 }
 
 fn has_server_or_gateway(need: &Need, address: IpAddr) -> bool {

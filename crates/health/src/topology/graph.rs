@@ -1,6 +1,5 @@
 //! The graph of all nodes' needs and paths, and its cache.
 
-use core::net::IpAddr;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -309,7 +308,6 @@ struct Prediction {
     needs: Arc<Vec<Need>>,
     /// The change without the harms that depend on the other nodes' paths.
     change: Change,
-    new_addresses: Vec<IpAddr>,
 }
 
 impl Prediction {
@@ -318,7 +316,7 @@ impl Prediction {
         let mut change = self.change.clone();
         let harms = change::compare(graph, name, &self.needs, &change.doubts)?;
         change.harms.extend(harms);
-        change.add_taken_addresses(graph, name, &self.new_addresses);
+        change.add_taken_addresses(graph, name);
         Some(change)
     }
 }
@@ -394,18 +392,19 @@ impl NodeTrace {
         change.add_lost_tags(&self.needs, links, &view);
         change.missing_ports.clone_from(&planned.missing_ports);
         change.doubts.clone_from(&planned.doubts);
+        change.new_addresses = change::new_addresses(links, &view);
 
         let needs = self.trace_needs(node, &view, directory);
+        change.only_adds = !next.runs_commands()
+            && change::keeps_links(links, &view)
+            && change::keeps_paths(&self.needs, &needs);
+
         // The files of most nodes change nothing, so one copy is enough.
         let needs = match needs == *self.needs {
             true => Arc::clone(&self.needs),
             false => Arc::new(needs),
         };
-        Some(Prediction {
-            needs,
-            change,
-            new_addresses: change::new_addresses(links, &view),
-        })
+        Some(Prediction { needs, change })
     }
 }
 

@@ -37,8 +37,8 @@ pub(super) struct Case<'a> {
     pub(super) fresh_nodes: Vec<FreshNode<'a>>,
     /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
-    found: &'a [Finding],
-    unreported: Vec<Finding>,
+    pub(super) found: &'a [Finding],
+ unreported: Vec<Finding>,
     what_if: OnceCell<Result<WhatIf, NotKnown>>,
     evacuations: OnceCell<Vec<Evacuation>>,
 }

@@ -11,6 +11,10 @@ use health::purpose::Purpose;
 use health::topology::{ServicePlace, SharedService, claims, place};
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
+    if case.request.is_empty() {
+        return;
+    }
+
     reasons.extend(collector_location_reason(case));
     evaluate_local(case, reasons);
 }

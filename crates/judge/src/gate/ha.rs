@@ -346,7 +346,7 @@ fn armed_watchdog_warning(
     name: &NodeName,
     HaReport { witness, .. }: HaReport<'_>,
 ) -> Option<Reason> {
-    if case.scene.world().watchdog(name) == Armed::No {
+    if case.scene.world().watchdog(name) == Armed::No || super::reload::stays_up(case, name) {
         return None;
     }
     let text = Text::new(

@@ -26,6 +26,7 @@ mod problems;
 mod promises;
 mod qdevice;
 mod reliance;
+mod reload;
 mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -132,15 +133,18 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
 
 fn run_all_checks(case: &Case<'_>) -> Verdict {
     let (scene, request) = (case.scene, case.request);
+    let outage = reload::outage(case);
+    let outage = &Case::new(scene, case.found, &outage, case.is_holder);
+
     let mut reasons = unknown_node_reasons(request, scene);
     let leases = leases::evaluate(case, &mut reasons);
-    let votes = votes::evaluate(case, &mut reasons);
-    let members = members::evaluate(case, &mut reasons);
+    let votes = votes::evaluate(outage, &mut reasons);
+    let members = members::evaluate(outage, &mut reasons);
     let returns = next_boot::evaluate(case, &mut reasons);
     let tasks = tasks::evaluate(case, &mut reasons);
     let ha = ha::evaluate(case, &mut reasons);
-    let ceph = ceph::evaluate(case, &mut reasons);
-    dependencies::evaluate(case, &mut reasons);
+    let ceph = ceph::evaluate(outage, &mut reasons);
+    dependencies::evaluate(outage, &mut reasons);
     guests::evaluate(case, &mut reasons);
     backups::evaluate(case, &mut reasons);
     canary::evaluate(case, &mut reasons);

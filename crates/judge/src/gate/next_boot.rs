@@ -42,6 +42,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
         reasons.extend(unchecked_edits_note(node));
         reasons.extend(stopped_firewall_warning(case, node));
     }
+    super::reload::evaluate(case, reasons);
     reasons.extend(undo_note(case));
 
     // A request for a switch or a network passes this check, because Quorate cannot know whether it
@@ -232,7 +233,7 @@ fn undo_note(case: &Case<'_>) -> Option<Reason> {
 }
 
 /// Notes that an edit may have changed options that are not judged, and nobody knows which.
-fn unchecked_edits_note(node: &FreshNode<'_>) -> Option<Reason> {
+pub(super) fn unchecked_edits_note(node: &FreshNode<'_>) -> Option<Reason> {
     let current = node.interfaces()?.current.as_ref()?;
     if current.last_applied != LastApplied::Unknown || !current.has_unjudged_options() {
         return None;

@@ -79,7 +79,7 @@ pub(super) fn evaluate(
 fn network_kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer_for_loss(case, group.first) == Answer::Go;
     let text = match losses {
-        [] if case.request.elements.is_empty() => {
+        [] if case.request.elements.is_empty() && !case.request.is_empty() => {
             format!("no other node depends on {}", case.request.names())
         }
         [] => "every node keeps a path to its storages and networks".to_owned(),

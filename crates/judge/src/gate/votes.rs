@@ -116,7 +116,7 @@ fn simulate_request(
 
     // Quorum can survive with fewer votes than needed if `auto_tie_breaker` favours the remaining
     // nodes.
-    if kept.votes <= kept.needed {
+    if kept.votes <= kept.needed && !case.request.is_empty() {
         reasons.push(no_spare_vote_reason(case, &enough, kept.expected));
     }
     let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::daemons::DaemonList;
 use crate::gate::Request;
 use crate::gate::case::Case;
+use crate::gate::reload::outage;
 use crate::scene::{CephAnswer, CephQuestion, Scene};
 use facts::ceph::OkToStop;
 use facts::name::NodeName;
@@ -30,7 +31,7 @@ pub struct CephQuestions {
 /// no node can answer.
 pub fn ceph_questions(scene: &Scene<'_>, request: &Request) -> Option<CephQuestions> {
     let case = Case::new(scene, &[], request, false);
-    let mut questions = DaemonList::from_case(&case).questions(&request.nodes);
+    let mut questions = DaemonList::from_case(&case).questions(&outage(&case).nodes);
     questions.retain(|question| question.ids.len() <= MAX_DAEMONS);
     let of: Vec<NodeName> = nodes_with_ceph(&case).cloned().collect();
     (!questions.is_empty() && !of.is_empty()).then_some(CephQuestions { questions, of })

@@ -2,8 +2,8 @@
 //! asked at that moment. [`ceph_questions`] lists the questions, the caller puts the answers into the
 //! `Scene`, and this module judges them.
 //!
-//! A network change is judged like a reboot, because unreachable daemons are as lost as stopped
-//! ones.
+//! A network change that can interrupt a node is judged like a reboot, because unreachable daemons
+//! are as lost as stopped ones.
 
 mod answers;
 mod daemons;

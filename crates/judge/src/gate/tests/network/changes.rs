@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::boot_testing::healthy_kernels;
+use crate::gate::tests::guests::migrating;
 use facts::kernel::{Loader, Naming};
 use facts::network_tests::Delivery;
 use facts::packages::Packages;
@@ -311,4 +312,81 @@ fn change_that_follows_the_other_nodes_is_a_repair() {
     });
     let (answer, why) = judge(fixture, &TRUNK.replace("{mode}", LACP), &[]);
     assert_eq!(answer, Answer::Go, "{why}");
+}
+
+const ALL: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
+
+/// Prepares the same edit on all nodes of a cluster with HA.
+fn prepared(edit: (&str, &str)) -> ClusterFixture {
+    let text = edited(&TRUNK.replace("{mode}", LACP), &[edit]);
+    let mut fixture = migrating(trunk(LACP));
+    for (node, number) in ALL.into_iter().zip(1..) {
+        fixture.edit(node, |report| {
+            value(&mut report.interfaces).pending = Some(configuration(&text, number))
+        });
+    }
+    fixture
+}
+
+#[test]
+fn only_a_change_that_can_interrupt_counts_as_an_outage() {
+    use Answer::{Go, NoGo, Warn};
+
+    let vlan = "auto bond0.50\niface bond0.50 inet static\n address 10.50.0.{n}/24\nauto bond0.40";
+    let same_address = vlan.replace("{n}", "1");
+    for (edit, expected) in [
+        (("20 30 31", "20 30 31 50"), [Go, Go]),
+        (("auto bond0.40", vlan), [Go, Go]),
+        (("auto bond0.40", &same_address), [Go, Warn]),
+        (("bond-lacp-rate 1", "bond-lacp-rate 0"), [Warn, NoGo]),
+        (("mtu 9000", "mtu 9100"), [Warn, NoGo]),
+        (("nic0 nic1", "nic0"), [Warn, NoGo]),
+        (("20 30 31", "50"), [NoGo, NoGo]),
+    ] {
+        let fixture = prepared(edit);
+        for (nodes, answer) in [&ALL[..1], &ALL].into_iter().zip(expected) {
+            let verdict = judged(&fixture, nodes, Action::Network);
+            assert_eq!(verdict.answer, answer, "{edit:?}: {}", verdict.sentence());
+        }
+    }
+}
+
+#[test]
+fn added_vlan_costs_no_vote() {
+    let verdict = judged(&prepared(("30 31", "30 31 50")), &ALL, Action::Network);
+    expect!["GO - safe to change the network of pve-01, pve-02 and pve-03: 3 of 3 votes remain, 2 needed"].assert_eq(&verdict.sentence());
+}
+
+#[test]
+fn unchanged_hook_runs_again() {
+    let mut fixture = prepared(("30 31", "30 31\n post-up systemctl restart frr"));
+    fixture.edit_all(|_, report| {
+        let files = value(&mut report.interfaces);
+        files.current = files.pending.clone();
+    });
+    expect(
+        &judged(&fixture, &ALL, Action::Network),
+        Answer::NoGo,
+        ReasonKind::VotesShort,
+    );
+}
+
+#[test]
+fn reload_of_all_nodes_finds_a_forgotten_file() {
+    let mut fixture = migrating(trunk(LACP));
+    expect(
+        &judged(&fixture, &ALL, Action::Network),
+        Answer::Warn,
+        ReasonKind::NetworkWaits,
+    );
+
+    let text = edited(TRUNK, &[("{mode}", LACP), ("20 30 31", "50")]);
+    fixture.edit("pve-02", |report| {
+        value(&mut report.interfaces).pending = Some(configuration(&text, 2))
+    });
+    expect(
+        &judged(&fixture, &ALL, Action::Network),
+        Answer::NoGo,
+        ReasonKind::WouldNotReturn,
+    );
 }
