@@ -292,6 +292,11 @@ impl Lease {
     /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
     /// or has settled.
     pub fn expects_downtime(&self) -> bool {
+        // A network change of several nodes should interrupt none, and must not silence a cluster.
+        if self.grant.action == Action::Network && self.grant.nodes.len() > 1 {
+            return false;
+        }
+
         let is_at_work = matches!(
             self.state,
             LeaseState::Granted | LeaseState::Departed | LeaseState::Back

@@ -165,3 +165,15 @@ fn reports_broken_lease_for_ten_minutes() {
     fixture.advance_s(600);
     assert!(fixture.found(LEASE_BROKEN).is_empty());
 }
+
+#[test]
+fn network_change_of_several_nodes_expects_no_downtime() {
+    let mut fixture = ClusterFixture::with_nodes(3);
+    take(&mut fixture, "pve-02");
+    let mut lease = fixture.leases.as_ref().unwrap().current().unwrap().clone();
+    lease.grant.action = crate::request::Action::Network;
+    assert!(lease.expects_downtime());
+
+    lease.grant.nodes.insert(name("pve-03"));
+    assert!(!lease.expects_downtime());
+}
