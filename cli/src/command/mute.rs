@@ -38,7 +38,7 @@ pub(crate) struct Args {
     /// How long: 90m, 2h, 30d, 2w; at most 366d
     #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = parse_expiry)]
     until: Option<Timestamp>,
-    /// Also turn its warnings into notes, so that `check` can say GO
+    /// Also make it a mere note in verdicts, so that `check` can say GO
     #[arg(long, requires = "until", conflicts_with = "end")]
     accept: bool,
     /// A note for your colleagues

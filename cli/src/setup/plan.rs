@@ -395,13 +395,9 @@ fn collector_placement_warning(site: &Site) -> Option<String> {
 
     if matches!(site.collector, Some(CollectorPlace::Inside(_))) {
         let check = shell!("quorate check {}", name);
-        let accept = shell!(
-            "quorate mute {} --accept=collector-here --for 365d --reason TEXT",
-            name
-        );
         return Some(format!(
             "The collector runs inside the cluster. While {name} is down or cut off, you get no alerts, no page \
-             and no GO. `{check}` says NO-GO until you run `{accept}`."
+             and no GO. `{check}` says NO-GO until you accept that, and shows how."
         ));
     }
     if host.survey.is_virtual {

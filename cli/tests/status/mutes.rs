@@ -50,7 +50,6 @@ impl Alerts for Words {
                 by: "anna".to_owned(),
                 ..v1::Mute::default()
             }],
-            acceptances: Vec::new(),
         }))
     }
 }

@@ -15,7 +15,6 @@ use tonic::{Request, Response, Status};
 use views::convert::IntoMessage as _;
 
 use crate::authorization::role::{AuthorizedCaller, authorized_caller};
-use crate::grpc::accepted;
 use crate::grpc::gate::GateService;
 use crate::grpc::lease::{LeaseView, parse_single_line};
 use crate::grpc::requests::{LoggedResult, log_request};

@@ -415,9 +415,12 @@ impl KeeperState {
     /// Runs the rules, and queues the resulting incident, lease and alert changes for the ledger.
     fn evaluate(&mut self, now: Now) {
         let (incidents, leases) = (self.events.incidents(), self.events.leases());
-        let decided = self
-            .rules
-            .evaluate(incidents, self.events.alerts(), leases, now);
+        let decided = self.rules.evaluate(
+            incidents,
+            self.events.alerts().map(Arc::as_ref),
+            leases,
+            now,
+        );
         if !decided.incidents.is_empty() {
             self.rules.schedule.stay_awake(now.mono_ms);
         }

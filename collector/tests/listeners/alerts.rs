@@ -146,7 +146,7 @@ async fn operator_can_mute_accept_and_unmute() {
         .await
         .unwrap()
         .into_inner();
-    assert_eq!((list.mutes, list.acceptances), (vec![shown], vec![]));
+    assert_eq!(list.mutes, [shown]);
 
     let accepting = v1::MuteRequest {
         accept: true,
@@ -155,11 +155,11 @@ async fn operator_can_mute_accept_and_unmute() {
     };
     check(anna.mute(accepting.clone()).await, Done);
     check(anna.mute(mute(number)).await, Done);
-    assert_eq!(mutes(&mut anna).await.acceptances, []);
+    assert!(!mutes(&mut anna).await.mutes[0].accepts);
 
     check(anna.mute(accepting).await, Done);
     let list = mutes(&mut anna).await;
-    assert_eq!((list.mutes.len(), list.acceptances.len()), (1, 1));
+    assert_eq!((list.mutes.len(), list.mutes[0].accepts), (1, true));
 
     check(anna.unmute(unmute(number)).await, Done);
     assert_eq!(mutes(&mut anna).await, v1::ListMutesResponse::default());
@@ -208,6 +208,11 @@ async fn only_operators_can_mute() {
 
     let mut node = alerts(&fixture, &agent).await;
     check_not_allowed(node.mute(as_root(mute(1))).await);
+    let accepting = v1::MuteRequest {
+        accept: true,
+        ..mute(1)
+    };
+    check_not_allowed(node.mute(as_root(accepting)).await);
     check_not_allowed(node.unmute(as_root(unmute(1))).await);
     fixture
         .log

@@ -122,14 +122,6 @@ async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own
 }
 
 #[tokio::test]
-async fn node_root_cannot_accept_warnings() {
-    let fixture = Fixture::open().await;
-    let mut gate = fixture.gate(&fixture.agent("pve-01").await).await;
-    let refused = gate.accept(as_root(v1::AcceptRequest::default())).await;
-    assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
-}
-
-#[tokio::test]
 async fn agent_cannot_call_the_gate() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;

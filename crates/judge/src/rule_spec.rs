@@ -29,8 +29,8 @@ impl Rule {
         first.trim_start_matches("# ")
     }
 
-    /// Returns the rule's documentation page, plus a generated section on how the rule affects
-    /// alerts and verdicts.
+    /// Returns the rule's documentation page, plus a generated section on when it alerts and
+    /// whether it can be accepted.
     pub fn documentation(&self) -> String {
         let alert = match self.urgency {
             Urgency::AtOnce => "sent at once",

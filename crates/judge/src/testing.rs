@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::finding::Acceptance;
 use crate::finding::{Finding, Severity};
 use crate::gate::CephAnswer;
 use crate::lease::Leases;
@@ -21,6 +22,8 @@ pub struct ClusterFixture {
     pub leases: Option<Leases>,
     /// Ceph's answers to `ok-to-stop` queries, which ask whether daemons are safe to stop.
     pub ceph_answers: Vec<CephAnswer>,
+    /// The findings that an operator has accepted.
+    pub accepted: Vec<(RuleId, Element)>,
 }
 
 impl From<Base> for ClusterFixture {
@@ -29,6 +32,7 @@ impl From<Base> for ClusterFixture {
             base,
             leases: Some(Leases::default()),
             ceph_answers: Vec::new(),
+            accepted: Vec::new(),
         }
     }
 }
@@ -116,6 +120,26 @@ impl ClusterFixture {
         Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
             .with_leases(self.leases.as_ref())
             .with_ceph_answers(&self.ceph_answers)
+    }
+
+    /// Returns all findings with numbers and acceptances, as if each had an incident of its own.
+    pub fn incidents(&self) -> Vec<Finding> {
+        let mut all = crate::rule::findings(&self.scene());
+        for (number, found) in (1..).zip(&mut all) {
+            found.incident = Some(number);
+            if self.accepted.contains(&(found.rule, found.subject.clone())) {
+                found.acceptance = Some(self.acceptance());
+            }
+        }
+        all
+    }
+
+    pub fn acceptance(&self) -> Acceptance {
+        Acceptance {
+            by: "operator anna".to_owned(),
+            reason: "it is known".to_owned(),
+            until_unix_ms: self.now.unix_ms + 30 * 86_400_000,
+        }
     }
 
     /// Returns the severity and subject of each finding of a rule: `critical pve-03/bond0`.

@@ -1191,7 +1191,7 @@ pub struct PreviewResponse {
 pub struct RebootPreview {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
-    /// Not set if the answer depends on Ceph, which only `Check` asks.
+    /// Not set if only `Check` can tell, because Ceph has to be asked.
     #[prost(enumeration = "Answer", optional, tag = "2")]
     #[serde(
         rename = "answer",
@@ -1317,9 +1317,9 @@ pub struct Reason {
         serialize_with = "crate::json::field::word::<crate::v1::Visibility, _>"
     )]
     pub visibility: i32,
-    /// This reason and the same one on other nodes, as one. If it is set, show it instead.
-    #[prost(message, optional, boxed, tag = "21")]
-    pub merged: ::core::option::Option<::prost::alloc::boxed::Box<Reason>>,
+    /// The open incident that causes it. If it can be accepted, then by this number.
+    #[prost(uint64, optional, tag = "13")]
+    pub incident: ::core::option::Option<u64>,
 }
 /// A reading that supports a reason or an incident.
 #[derive(serde::Serialize)]
@@ -1340,7 +1340,7 @@ pub struct Evidence {
     #[prost(uint64, optional, tag = "4")]
     pub age_ms: ::core::option::Option<u64>,
 }
-/// The result of a request that changes something: a lease, an acceptance or a mute.
+/// The result of a request that changes something: a lease or a mute.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -1543,59 +1543,6 @@ pub struct PendingRecovery {
     #[prost(string, tag = "1")]
     pub node: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
-    pub sentence: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct AcceptRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// The kind of the reason, such as node-down or redundancy.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    /// The label of the reason's subject. For a guest, its number is enough.
-    #[prost(string, tag = "3")]
-    pub subject: ::prost::alloc::string::String,
-    /// At most 366 days from now.
-    #[prost(int64, tag = "4")]
-    pub until_unix_ms: i64,
-    #[prost(string, tag = "5")]
-    pub reason: ::prost::alloc::string::String,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct RevokeAcceptanceRequest {
-    #[prost(string, tag = "1")]
-    pub cluster: ::prost::alloc::string::String,
-    /// Both as in AcceptRequest.
-    #[prost(string, tag = "2")]
-    pub kind: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub subject: ::prost::alloc::string::String,
-}
-/// The answer to Accept and RevokeAcceptance.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, ::prost::Message)]
-pub struct AcceptanceResponse {
-    #[prost(message, optional, tag = "1")]
-    pub outcome: ::core::option::Option<Outcome>,
-}
-/// A known problem that counts as a note until a date.
-#[derive(serde::Serialize)]
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Acceptance {
-    /// The kind of the reason.
-    #[prost(string, tag = "1")]
-    pub kind: ::prost::alloc::string::String,
-    #[prost(message, optional, tag = "2")]
-    pub subject: ::core::option::Option<Subject>,
-    #[prost(string, tag = "3")]
-    pub by: ::prost::alloc::string::String,
-    #[prost(string, tag = "4")]
-    pub reason: ::prost::alloc::string::String,
-    #[prost(int64, tag = "5")]
-    #[serde(rename = "until", serialize_with = "crate::json::field::unix_ms")]
-    pub until_unix_ms: i64,
-    /// The acceptance in one sentence.
-    #[prost(string, tag = "6")]
     pub sentence: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1954,7 +1901,7 @@ impl Promise {
         }
     }
 }
-/// Whether to show a reason below the lines of the promises. Only notes and merged reasons are ever left out.
+/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -1969,9 +1916,6 @@ pub enum Visibility {
     /// Another line of the verdict says the same.
     #[serde(rename = "covered")]
     Covered = 3,
-    /// The same reason on another node. An earlier reason includes it in `merged`.
-    #[serde(rename = "merged")]
-    Merged = 4,
 }
 impl Visibility {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1984,7 +1928,6 @@ impl Visibility {
             Self::Shown => "VISIBILITY_SHOWN",
             Self::Detail => "VISIBILITY_DETAIL",
             Self::Covered => "VISIBILITY_COVERED",
-            Self::Merged => "VISIBILITY_MERGED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1994,7 +1937,6 @@ impl Visibility {
             "VISIBILITY_SHOWN" => Some(Self::Shown),
             "VISIBILITY_DETAIL" => Some(Self::Detail),
             "VISIBILITY_COVERED" => Some(Self::Covered),
-            "VISIBILITY_MERGED" => Some(Self::Merged),
             _ => None,
         }
     }
@@ -2583,53 +2525,6 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "AddNote"));
             self.inner.unary(req, path, codec).await
         }
-        /// Turns a current warning or blocker into a note, until a date. Operators only.
-        pub async fn accept(
-            &mut self,
-            request: impl tonic::IntoRequest<super::AcceptRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AcceptanceResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Accept");
-            let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Accept"));
-            self.inner.unary(req, path, codec).await
-        }
-        /// Revokes an acceptance, so that its warning counts again. Operators only.
-        pub async fn revoke_acceptance(
-            &mut self,
-            request: impl tonic::IntoRequest<super::RevokeAcceptanceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AcceptanceResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/RevokeAcceptance",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "RevokeAcceptance"));
-            self.inner.unary(req, path, codec).await
-        }
         /// Starts the active network tests, or returns their progress and results.
         pub async fn test_network(
             &mut self,
@@ -2756,22 +2651,6 @@ pub mod gate_server {
             &self,
             request: tonic::Request<super::AddNoteRequest>,
         ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status>;
-        /// Turns a current warning or blocker into a note, until a date. Operators only.
-        async fn accept(
-            &self,
-            request: tonic::Request<super::AcceptRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AcceptanceResponse>,
-            tonic::Status,
-        >;
-        /// Revokes an acceptance, so that its warning counts again. Operators only.
-        async fn revoke_acceptance(
-            &self,
-            request: tonic::Request<super::RevokeAcceptanceRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::AcceptanceResponse>,
-            tonic::Status,
-        >;
         /// Starts the active network tests, or returns their progress and results.
         async fn test_network(
             &self,
@@ -3172,94 +3051,6 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/Accept" => {
-                    #[allow(non_camel_case_types)]
-                    struct AcceptSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::AcceptRequest>
-                    for AcceptSvc<T> {
-                        type Response = super::AcceptanceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::AcceptRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Gate>::accept(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = AcceptSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Gate/RevokeAcceptance" => {
-                    #[allow(non_camel_case_types)]
-                    struct RevokeAcceptanceSvc<T: Gate>(pub Arc<T>);
-                    impl<
-                        T: Gate,
-                    > tonic::server::UnaryService<super::RevokeAcceptanceRequest>
-                    for RevokeAcceptanceSvc<T> {
-                        type Response = super::AcceptanceResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::RevokeAcceptanceRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Gate>::revoke_acceptance(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = RevokeAcceptanceSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
                 "/quorate.v1.Gate/TestNetwork" => {
                     #[allow(non_camel_case_types)]
                     struct TestNetworkSvc<T: Gate>(pub Arc<T>);
@@ -3474,8 +3265,6 @@ pub struct ListMutesResponse {
     /// Also those whose incident is over, or is worse at the moment.
     #[prost(message, repeated, tag = "1")]
     pub mutes: ::prost::alloc::vec::Vec<Mute>,
-    #[prost(message, repeated, tag = "2")]
-    pub acceptances: ::prost::alloc::vec::Vec<Acceptance>,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -3494,6 +3283,9 @@ pub struct Mute {
     /// It can be empty.
     #[prost(string, tag = "5")]
     pub reason: ::prost::alloc::string::String,
+    /// Whether verdicts accept the incident too.
+    #[prost(bool, tag = "6")]
+    pub accepts: bool,
 }
 /// Generated client implementations.
 pub mod alerts_client {
@@ -3605,7 +3397,7 @@ pub mod alerts_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Mute"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends a mute early, and revokes the acceptances that were made with it. Operators only.
+        /// Ends a mute early, and with it its acceptance. Operators only.
         pub async fn unmute(
             &mut self,
             request: impl tonic::IntoRequest<super::UnmuteRequest>,
@@ -3624,7 +3416,7 @@ pub mod alerts_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Alerts", "Unmute"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the mutes and acceptances that have not expired.
+        /// Lists the mutes that have not expired.
         pub async fn list_mutes(
             &mut self,
             request: impl tonic::IntoRequest<super::ListMutesRequest>,
@@ -3670,12 +3462,12 @@ pub mod alerts_server {
             &self,
             request: tonic::Request<super::MuteRequest>,
         ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status>;
-        /// Ends a mute early, and revokes the acceptances that were made with it. Operators only.
+        /// Ends a mute early, and with it its acceptance. Operators only.
         async fn unmute(
             &self,
             request: tonic::Request<super::UnmuteRequest>,
         ) -> std::result::Result<tonic::Response<super::MuteResponse>, tonic::Status>;
-        /// Lists the mutes and acceptances that have not expired.
+        /// Lists the mutes that have not expired.
         async fn list_mutes(
             &self,
             request: tonic::Request<super::ListMutesRequest>,

@@ -116,8 +116,6 @@ fn mistyped_name_prints_one_line_and_exits_3() {
         ("why pve-3", node),
         ("why pve-3 --events", node),
         ("status pve-3", node),
-        ("mute pve-3 --accept=node-down --for 1h --reason x", node),
-        ("mute pve-3 --accept=node-down --end", node),
     ] {
         let mut args: Vec<&str> = line.split(' ').collect();
         let output = super::ask(&cluster, &args);

@@ -332,49 +332,36 @@ fn terminated_guard_stops_its_command_and_keeps_the_lease() {
 #[ignore = "needs root"]
 fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
-    let accept = |node: &str| {
-        let args = [
-            "mute",
-            node,
-            "--accept=node-down",
-            "--for",
-            "30d",
-            "--reason",
-            "sold",
-        ];
-        ask(&cluster, &args)
+    let accept = |cluster: &TestCluster, number: &str| {
+        ask(
+            cluster,
+            &[
+                "mute", number, "--accept", "--for", "30d", "--reason", "sold",
+            ],
+        )
     };
-    let early = accept("pve-03");
+    let early = accept(&cluster, "4711");
     assert_eq!(early.status.code(), Some(2), "{}", text(&early));
     cluster.rack.stop_node("pve-03").unwrap();
-    let answer = |cluster: &TestCluster| {
+    let node_down = |cluster: &TestCluster| {
         let verdict = json(&ask(cluster, &["check", "pve-02", "--json"]));
         let reasons = verdict["reasons"].as_array().unwrap().iter();
         let mut down = reasons.filter(|reason| reason["kind"] == "node-down");
-        down.next().map(|reason| reason["answer"].clone())
+        down.next().cloned()
     };
-    wait_until("the node to be missed", TIMEOUT, || {
-        Ok(answer(&cluster).filter(|answer| *answer == "NO-GO"))
+    let number = wait_until("the node to be missed", TIMEOUT, || {
+        let refusal = node_down(&cluster).filter(|reason| reason["answer"] == "NO-GO");
+        Ok(refusal.and_then(|reason| reason["incident"].as_u64()))
     })
     .unwrap();
-    let args = [
-        "mute",
-        "pve-03",
-        "--accept=node-down",
-        "--for",
-        "30d",
-        "--reason",
-        "sold",
-    ];
-    let accepted = ask(&cluster, &args);
+    let accepted = accept(&cluster, &number.to_string());
     assert_eq!(accepted.status.code(), Some(0), "{}", text(&accepted));
-    let list =
-        |cluster: &TestCluster| json(&ask(cluster, &["mute", "--json"]))["acceptances"].clone();
+    let list = |cluster: &TestCluster| json(&ask(cluster, &["mute", "--json"]))["mutes"].clone();
     assert_eq!(list(&cluster)[0]["reason"], "sold");
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
     wait_until("what is accepted to be a note", TIMEOUT, || {
-        Ok(answer(&cluster).filter(|answer| *answer == "GO"))
+        Ok(node_down(&cluster).filter(|reason| reason["answer"] == "GO"))
     })
     .unwrap();
 
@@ -387,9 +374,22 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
 
     cluster.rack.start_node("pve-03").unwrap();
     wait_until("it to be over", TIMEOUT, || {
-        Ok(list(&cluster).as_array().unwrap().is_empty().then_some(()))
+        let listing = json(&ask(&cluster, &["--json"]));
+        let mut open = listing["clusters"][0]["incidents"]
+            .as_array()
+            .unwrap()
+            .iter();
+        Ok(open
+            .all(|incident| incident["number"] != number)
+            .then_some(()))
     })
     .unwrap();
+
+    cluster.rack.stop_node("pve-03").unwrap();
+    let again = wait_until("the next outage", TIMEOUT, || {
+        Ok(node_down(&cluster).filter(|reason| reason["incident"].is_u64()))
+    });
+    assert_eq!(again.unwrap()["answer"], "NO-GO");
 }
 
 /// Exports the latest verdict with and without its names, and judges it again.

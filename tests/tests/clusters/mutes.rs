@@ -57,7 +57,7 @@ fn mute_lasts_until_ended() {
         &ask(&cluster, &[&mute[..], &["--accept"]].concat()),
         0,
         "DONE",
-        "node-down",
+        "accepted",
     );
 
     cluster.collector.kill().unwrap();

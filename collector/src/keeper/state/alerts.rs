@@ -7,6 +7,7 @@ use alerts::alert::{
 };
 
 use super::{KeeperState, Output};
+use crate::authority::Claim;
 use crate::keeper::Now;
 use crate::keeper::events::StepOutcome;
 
@@ -130,6 +131,9 @@ impl KeeperState {
         else {
             return not_now("another member has taken over the cluster");
         };
+        if matches!(ask, MuteRequest::Begin(new) if new.accepts) && self.claim() != Claim::Held {
+            return not_now("it is not settled which collector decides for the cluster");
+        }
         if let Some(why) = self.events.write_error(now) {
             return not_now(&format!("cannot write the ledger: {why}"));
         }

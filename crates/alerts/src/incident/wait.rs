@@ -242,9 +242,11 @@ fn hurts_guests(finding: &Finding) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::incident::{IncidentWatch, Incidents};
     use judge::rule;
-    use judge::testing::{ClusterFixture, name, value};
+    use judge::rule::faults::KNET_LINK_FLAPPING;
+    use judge::testing::{ClusterFixture, finding_of, iface, name, value};
 
     /// Returns whether an unsynchronised clock has an incident after 100 s.
     fn opens(is_read_again: bool) -> bool {
@@ -278,15 +280,6 @@ mod tests {
         assert!(opens(true));
         assert!(!opens(false));
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use judge::rule::faults::KNET_LINK_FLAPPING;
-    use judge::testing::{ClusterFixture, finding_of, iface, name};
-
-    use super::*;
-    use crate::incident::IncidentWatch;
 
     #[test]
     fn fault_that_changes_its_subject_does_not_wait_again() {

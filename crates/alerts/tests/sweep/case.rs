@@ -7,6 +7,7 @@ use alerts::alert::MessageKind;
 use site::{Defect, Part, Site};
 
 use crate::lab::{Lab, Notification};
+use crate::promises::{Trial, Work};
 use crate::truth::{Relation, Truth};
 
 /// The time from the last defect to the repair.
@@ -53,6 +54,7 @@ pub(crate) struct Outcome {
     pub(crate) touches_need: bool,
     pub(crate) grade: Grade,
     pub(crate) repaired_ms: u64,
+    pub(crate) trials: Vec<Trial>,
     pub(crate) notifications: Vec<Notification>,
 }
 
@@ -150,6 +152,11 @@ impl Case {
             lab.play(&format!("{part} {defect}"));
         }
         lab.advance(BROKEN_MS);
+        let trials = Vec::from_iter(
+            Work::choose(&lab, self.seed())
+                .iter()
+                .map(|work| work.try_on(&lab)),
+        );
 
         let repaired_ms = lab.elapsed_ms();
         for (part, _) in &self.defects {
@@ -165,6 +172,7 @@ impl Case {
             touches_need: truths.iter().any(|truth| !truth.needs.is_empty()),
             grade: grade(&truths, &lab, repaired_ms),
             repaired_ms,
+            trials,
             notifications: lab.notifications,
         }
     }

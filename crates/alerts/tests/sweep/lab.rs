@@ -9,6 +9,7 @@ use alerts::alert::{
     Policy, Route,
 };
 use alerts::incident::{Fault, FaultId, IncidentWatch, Incidents};
+use facts::ceph::OkToStop;
 use facts::measure::{SendDelay, send_delay};
 use facts::report::{Fact, Family};
 use health::cluster::{Cluster, ConnectionState, HeldFact, NodeFacts, Now};
@@ -17,6 +18,7 @@ use health::thresholds::Thresholds;
 use health::topology;
 use health::world::votes;
 use judge::finding::{Finding, Severity};
+use judge::gate::{self, CephAnswer, Request, Verdict};
 use judge::lease::Leases;
 use judge::scene::Scene;
 use judge::testing::{START_UNIX_MS, name};
@@ -218,6 +220,36 @@ impl Lab {
             .iter()
             .map(|(family, source)| (*family, source.sent.clone()))
             .collect()
+    }
+
+    /// Ceph is not simulated, and agrees to everything.
+    pub(crate) fn check(&self, request: &Request) -> Verdict {
+        let (now, thresholds, leases) = (self.now(), Thresholds::default(), Leases::default());
+        let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared);
+        let scene = scene.with_leases(Some(&leases));
+
+        let mut answers = Vec::new();
+        let asked = gate::ceph_questions(&scene, request);
+        for question in asked.iter().flat_map(|asked| &asked.questions) {
+            let yes = OkToStop {
+                what: question.what.kind(),
+                ids: question.ids.iter().cloned().collect(),
+                ok: Some(true),
+                text: String::new(),
+                inactive_pgs: Vec::new(),
+            };
+            answers.extend(self.cluster.nodes.keys().map(|node| CephAnswer {
+                question: question.clone(),
+                node: node.clone(),
+                asked_at_ms: now.mono_ms,
+                said: Ok(yes.clone()),
+            }));
+        }
+
+        let mut findings = self.watch.clone().findings(&self.incidents, &scene);
+        self.alerts
+            .annotate(&mut findings, &self.incidents, now.unix_ms);
+        gate::check(&scene.with_ceph_answers(&answers), &findings, request)
     }
 
     fn evaluate(&mut self) {

@@ -9,6 +9,7 @@
 
 mod case;
 mod lab;
+mod promises;
 mod truth;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,11 +19,13 @@ use std::thread;
 
 use alerts::alert::MessageKind;
 use health::element::Element;
+use judge::gate::{Action, Answer, Promise, Request};
 use judge::testing::{iface, name};
 use site::{Defect, Node, Part, Port, Site};
 
 use case::{Case, Grade, Outcome};
 use lab::{Lab, Notification};
+use promises::{Trial, Work};
 use truth::Truth;
 
 /// The share of the defects that touch a need, which must be told rightly.
@@ -39,6 +42,34 @@ fn broken_storage_cable_is_named() {
     let outcomes = sweep(&cases);
     let grades = Vec::from_iter(outcomes.iter().map(|outcome| outcome.grade));
     assert_eq!(grades, [Grade::Exact; 4]);
+    assert_eq!(untrue_verdicts(&outcomes), 0);
+}
+
+#[test]
+fn work_against_a_refusal_breaks_promises() {
+    let mut lab = Lab::new(&Site::load("mlag").unwrap());
+    lab.play("switch sw-a is dead");
+    lab.advance(60_000);
+
+    let work = Work::TakeDown("sw-b".to_owned());
+    let verdict = work.try_on(&lab).verdict;
+    assert_eq!(verdict.answer, Answer::NoGo);
+    assert!(
+        work.broken_promises(&lab.simulator, &verdict)
+            .contains(&Promise::Network)
+    );
+
+    // The fix is the dead switch, and no third one.
+    let dead = lab
+        .check(&Request::of_nodes([name("pve-01")], Action::Reboot))
+        .reasons
+        .into_iter()
+        .find(|reason| matches!(reason.subject, Element::Switch(_)) && reason.incident.is_some());
+    assert_eq!(
+        verdict.reasons[0].incident,
+        dead.unwrap().incident,
+        "{verdict:#?}"
+    );
 }
 
 #[test]
@@ -91,6 +122,8 @@ fn wrong_messages_get_bad_grades() {
 fn every_defect_is_named() {
     let sites = Site::load_all().unwrap();
     let outcomes = sweep(&selected(sites.iter().flat_map(Case::singles)));
+
+    assert_eq!(untrue_verdicts(&outcomes), 0);
 
     let all = Tally::of(&outcomes);
     assert_eq!(
@@ -161,7 +194,21 @@ fn sweep(cases: &[Case]) -> Vec<Outcome> {
     print_table(&outcomes, |case| case.site.clone());
     print_table(&outcomes, kind_of);
     println!("{}", Tally::of(&outcomes).row("all"));
+
+    let mut answers = BTreeMap::<_, usize>::new();
+    for trial in outcomes.iter().flat_map(|outcome| &outcome.trials) {
+        *answers.entry(trial.verdict.answer).or_default() += 1;
+    }
+    println!(
+        "verdicts: {answers:?}; {} with an untrue line",
+        untrue_verdicts(&outcomes)
+    );
     outcomes
+}
+
+fn untrue_verdicts(outcomes: &[Outcome]) -> usize {
+    let trials = outcomes.iter().flat_map(|outcome| &outcome.trials);
+    trials.filter(|trial| !trial.untrue.is_empty()).count()
 }
 
 /// Prints one line for a miss, or all messages.
@@ -179,6 +226,16 @@ fn print_outcome(outcome: &Outcome, is_verbose: bool) {
     }
     if is_verbose || outcome.grade.is_miss() {
         println!("{text}");
+    }
+
+    for Trial { verdict, untrue } in &outcome.trials {
+        if !untrue.is_empty() {
+            println!(
+                "Untrue {untrue:?}: {}: {}",
+                outcome.case,
+                verdict.sentence()
+            );
+        }
     }
 }
 

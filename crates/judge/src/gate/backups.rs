@@ -21,7 +21,15 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let own = all.iter().filter(|(_, owner)| **owner == node.name());
         let ids = Vec::from_iter(own.map(|(id, _)| id.to_string()));
         if !ids.is_empty() {
-            let warning = missing_backups_warning(case, node, &ids);
+            let mut warning = missing_backups_warning(case, node, &ids);
+            // One incident stands for the guests of all nodes, and so does its acceptance.
+            if all.len() > ids.len() {
+                warning.text = warning.text.and(&format!(
+                    "nor of {} more on other nodes",
+                    all.len() - ids.len()
+                ));
+            }
+
             reasons.push(
                 case.unless_accepted(warning, case.finding(NO_BACKUP_SEEN, &Element::Cluster)),
             );

@@ -38,7 +38,7 @@ pub(super) struct Case<'a> {
     /// The agreed nodelist.
     pub(super) names: BTreeSet<(u32, NodeName)>,
     pub(super) found: &'a [Finding],
- unreported: Vec<Finding>,
+    unreported: Vec<Finding>,
     what_if: OnceCell<Result<WhatIf, NotKnown>>,
     evacuations: OnceCell<Vec<Evacuation>>,
 }

@@ -39,7 +39,7 @@ pub fn check_local(
     let inputs = inputs::evaluate(&case, &mut reasons);
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
-    problems::evaluate(&case, &mut reasons);
+    problems::evaluate(&case, &case.request.nodes, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),

@@ -149,7 +149,7 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
     backups::evaluate(case, &mut reasons);
     canary::evaluate(case, &mut reasons);
     let inputs = inputs::evaluate(case, &mut reasons);
-    problems::evaluate(case, &mut reasons);
+    problems::evaluate(outage, &request.nodes, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),

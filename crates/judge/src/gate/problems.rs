@@ -1,6 +1,9 @@
 //! The open problems in a verdict. One counts if the action relies on something that it has put at
 //! stake, and is otherwise one line. Each is weighed alone, so one more never improves an answer.
 
+use std::collections::BTreeSet;
+
+use facts::name::NodeName;
 use health::element::Element;
 use health::state::{Stake, State};
 use health::words::dispute_remedy;
@@ -13,8 +16,9 @@ use crate::finding::Finding;
 use crate::rule::{RuleId, Urgency};
 use crate::text::Text;
 
-pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let reliance = Reliance::new(case);
+/// `case` has only those of the `targets` that go down.
+pub(super) fn evaluate(case: &Case<'_>, targets: &BTreeSet<NodeName>, reasons: &mut Vec<Reason>) {
+    let reliance = Reliance::new(case, targets);
     let mut weighed = Vec::new();
     for found in case.problems() {
         if found.is_plan() || is_absence_of_others(case, found) {
@@ -62,11 +66,11 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
     }
 
     let (answer, consequence) = worst?;
-    let (kind, clause) = describe(&consequence, answer);
-    let mut text = found.text.clone();
-    if let Some(clause) = clause {
-        text.headline = format!("{}, and {clause}", text.headline);
-    }
+    let (kind, headline) = describe(&consequence, answer);
+    let text = match headline {
+        Some(headline) => found.text.under(headline),
+        None => found.text.clone(),
+    };
     let mut reason = case.with_finding_details(
         Reason::new(answer, kind, found.subject.clone(), text),
         found,
@@ -86,49 +90,49 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
 
     // To accept a fault does not bring back the votes that it has cost.
     Some(match consequence {
-        Consequence::GuestsStay | Consequence::SecondNodeDown => reason,
+        Consequence::GuestsStay(_) | Consequence::SecondNodeDown => reason,
         _ => case.unless_accepted(reason, Some(found)),
     })
 }
 
-/// Returns the kind of reason, and the clause that follows the problem's headline. The headline of a
-/// fault that waits for the next boot is its consequence.
+/// Returns the kind of reason, and its headline. A fault that waits for the next boot has its
+/// consequence in its own headline.
 fn describe(consequence: &Consequence, answer: Answer) -> (ReasonKind, Option<String>) {
     use ReasonKind::{
         BootRisk, Fault, GuestsStay, NodeGoing, NodeUnwell, Redundancy, WouldNotRejoin,
         WouldNotReturn,
     };
 
-    let (kind, clause) = match consequence {
+    let (kind, headline) = match consequence {
         Consequence::NoBoot if answer == Answer::NoGo => return (WouldNotReturn, None),
         Consequence::NoBoot => return (BootRisk, None),
         Consequence::NoRejoin => return (WouldNotRejoin, None),
-        Consequence::Unpredictable => (Fault, "no forecast is reliable".to_owned()),
-        Consequence::SecondNodeDown => (NodeGoing, "this could be a second outage".to_owned()),
-        Consequence::GuestsStay => (
+        Consequence::Unpredictable => (
+            Fault,
+            "the cluster might not survive another change".to_owned(),
+        ),
+        Consequence::SecondNodeDown => (NodeGoing, "another node could fail meanwhile".to_owned()),
+        Consequence::GuestsStay(node) => (
             GuestsStay,
-            "its guests might neither move nor start".to_owned(),
+            format!("the guests of {node} might neither move nor start"),
         ),
         Consequence::CouldDropOut(node) => {
             (NodeUnwell, format!("{node} could drop out of the cluster"))
         }
         Consequence::QuorumRests(node) => (NodeUnwell, format!("quorum would depend on {node}")),
         Consequence::FewerVotes => (Redundancy, "quorum would have less to spare".to_owned()),
-        Consequence::GuestArrives(guest, node) => {
-            (Redundancy, format!("HA can move {guest} to {node}"))
-        }
+        Consequence::GuestArrives(guest, node) => (
+            Redundancy,
+            format!("HA can move {guest} to {node}, which has a problem"),
+        ),
         Consequence::CephRests(node) => (Redundancy, format!("Ceph would depend on {node}")),
-        Consequence::TrafficMoves(node, purpose) => (
-            Redundancy,
-            format!("{node} would depend on that for {purpose}"),
-        ),
+        Consequence::TrafficMoves(node, purpose) => {
+            (Redundancy, format!("{node} could lose {purpose}"))
+        }
         Consequence::NoFailover => (Fault, "traffic might not fail over".to_owned()),
-        Consequence::NoFallback => (
-            Redundancy,
-            "a mistake would cut the node off sooner".to_owned(),
-        ),
+        Consequence::NoFallback => (Redundancy, "a mistake could cut the node off".to_owned()),
     };
-    (kind, Some(clause))
+    (kind, Some(headline))
 }
 
 /// Returns the line for a problem that the action does not make worse, unless a reason is about it.

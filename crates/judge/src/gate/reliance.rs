@@ -19,7 +19,7 @@ pub(super) enum Consequence {
     Unpredictable,
     SecondNodeDown,
     /// The target neither moves nor starts its guests.
-    GuestsStay,
+    GuestsStay(NodeName),
     CouldDropOut(NodeName),
     /// Quorum would be lost with the nodes that are unreliable or short of corosync links.
     QuorumRests(NodeName),
@@ -34,7 +34,9 @@ pub(super) enum Consequence {
 }
 
 pub(super) struct Reliance<'a> {
+    /// The case without the targets that stay up. The action relies on those as on any other node.
     case: &'a Case<'a>,
+    targets: &'a BTreeSet<NodeName>,
     /// The needs from which the action takes a path. `None` if that cannot be told.
     thinned: Option<BTreeSet<(NodeName, Purpose)>>,
     /// Whether quorum would be lost if all nodes failed whose votes are at stake.
@@ -42,7 +44,7 @@ pub(super) struct Reliance<'a> {
 }
 
 impl<'a> Reliance<'a> {
-    pub(super) fn new(case: &'a Case<'a>) -> Self {
+    pub(super) fn new(case: &'a Case<'a>, targets: &'a BTreeSet<NodeName>) -> Self {
         let mut weak = BTreeSet::new();
         for stake in case.problems().flat_map(|found| found.stakes.keys()) {
             if let Stake::Machine(name) | Stake::Need(name, Purpose::Corosync(_)) = stake
@@ -55,6 +57,7 @@ impl<'a> Reliance<'a> {
 
         Self {
             case,
+            targets,
             thinned: thinned_needs(case),
             needs_weak_votes: !weak.is_empty()
                 && why_quorum_needs(case, &Vec::from_iter(weak)).is_some(),
@@ -73,13 +76,13 @@ impl<'a> Reliance<'a> {
             Stake::Failover => {
                 (!case.request.elements.is_empty()).then_some(Consequence::NoFailover)
             }
-            Stake::Files(name) => case.is_target(name).then_some(Consequence::NoBoot),
+            Stake::Files(name) => self.targets.contains(name).then_some(Consequence::NoBoot),
             Stake::Boot(name) => restarts(name).then_some(Consequence::NoBoot),
             Stake::Rejoin(name) => restarts(name).then_some(Consequence::NoRejoin),
             Stake::Need(name, purpose) if case.is_target(name) => self.on_own_need(name, purpose),
             Stake::Need(name, purpose) => self.on_need(name, purpose),
             Stake::Vote(name) | Stake::Services(name) if case.is_target(name) => {
-                Some(Consequence::GuestsStay)
+                Some(Consequence::GuestsStay(name.clone()))
             }
             // The proof of the membership has a reason for each node that is out.
             Stake::Vote(name)

@@ -9,6 +9,7 @@ use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::interfaces::Configuration;
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::report::Facts as _;
 use health::element::Element;
 use health::topology::Change;
@@ -24,7 +25,7 @@ pub(super) fn outage(case: &Case<'_>) -> Request {
 /// Whether the request only reloads files that are known to interrupt nothing on this target.
 pub(super) fn stays_up(case: &Case<'_>, name: &NodeName) -> bool {
     // A change that is not written yet can do anything. On all nodes, it is SDN's Apply.
-    if case.request.action != Action::Network || !(is_prepared(case) || is_everywhere(case)) {
+    if case.request.action != Action::Network || !(is_prepared(case, name) || is_everywhere(case)) {
         return false;
     }
 
@@ -39,9 +40,9 @@ pub(super) fn stays_up(case: &Case<'_>, name: &NodeName) -> bool {
         && own.change.as_ref().is_some_and(Change::is_seamless)
 }
 
-fn is_prepared(case: &Case<'_>) -> bool {
-    let mut all = case.targets().filter_map(|node| node.interfaces());
-    all.any(|files| {
+fn is_prepared(case: &Case<'_>, name: &NodeName) -> bool {
+    let files = case.node(name).and_then(|node| node.interfaces());
+    files.is_some_and(|files| {
         files.pending.is_some() || files.current.as_ref().is_some_and(Configuration::is_edited)
     })
 }
@@ -53,9 +54,18 @@ fn is_everywhere(case: &Case<'_>) -> bool {
 /// Warns of what the files of no single target show.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let warning = |text| Reason::warning(ReasonKind::NetworkWaits, Element::Cluster, text);
-    if case.request.action == Action::Network && is_everywhere(case) && !is_prepared(case) {
+    let unprepared = Vec::from_iter(
+        case.request
+            .nodes
+            .iter()
+            .filter(|name| !is_prepared(case, name)),
+    );
+    if case.request.action == Action::Network && is_everywhere(case) && !unprepared.is_empty() {
         reasons.push(warning(Text::new(
-            "no change is prepared, so only a reload is judged",
+            format!(
+                "no change is prepared on {}, so only a reload is judged",
+                listed(unprepared)
+            ),
             "later edits, and those that SDN's Apply writes, could cut off all nodes",
         )));
     }

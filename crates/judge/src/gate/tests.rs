@@ -69,7 +69,7 @@ fn request(nodes: &[&str], action: Action) -> Request {
 
 fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
     let scene = fixture.scene();
-    let verdict = check(&scene, &rule::findings(&scene), &request(nodes, action));
+    let verdict = check(&scene, &fixture.incidents(), &request(nodes, action));
     for reason in &verdict.reasons {
         crate::testing::assert_short(&reason.text);
     }
@@ -413,6 +413,37 @@ fn running_tasks_and_locks_block_a_reboot() {
 }
 
 #[test]
+fn one_more_task_never_improves_an_answer() {
+    let mut tasks = Vec::new();
+    for node in ["pve-02", "pve-03"] {
+        for kind in [TaskKind::Backup, TaskKind::MigrateVm, TaskKind::Console] {
+            for to in [None, Some("pve-03"), Some("pve-04")] {
+                let mut running = task(kind.clone(), Some(true));
+                running.task.node = node.to_owned();
+                running.to = to.map(name);
+                tasks.push(running);
+            }
+        }
+    }
+
+    let answer = |running: &[&RunningTask]| {
+        let mut fixture = ordinary(4);
+        for &one in running {
+            fixture.edit(&one.task.node, |report| {
+                value(&mut report.tasks).running.push(one.clone())
+            });
+        }
+        check(&fixture.scene(), &[], &request(&["pve-03"], Action::Reboot)).answer
+    };
+    for first in &tasks {
+        for second in &tasks {
+            let alone = answer(&[first]).max(answer(&[second]));
+            assert!(answer(&[first, second]) >= alone, "{first:?} {second:?}");
+        }
+    }
+}
+
+#[test]
 fn partly_read_data_of_the_target_makes_the_verdict_unknown() {
     for family in ["power", "boot", "interfaces", "tasks", "guests", "ha"] {
         let mut fixture = ordinary(8);
@@ -532,18 +563,25 @@ fn unknown_ceph_state_or_collector_on_the_target_prevents_go() {
 }
 
 #[test]
-fn lost_link_is_a_warning_only_if_on_another_node() {
+fn lost_link_is_a_warning_only_where_guests_go() {
     let mut fixture = ordinary(8);
-    fixture.edit("pve-05", |report| {
+    let unplug = |report: &mut NodeReport| {
         value(&mut report.links)[1].carrier = Some(false);
-        value(&mut report.bonds)[0].slaves[0].mii_status = Some(facts::bond::MiiStatus::Down);
-    });
-    expect(
-        &reboot(&fixture, "pve-03"),
-        Answer::Warn,
-        ReasonKind::Redundancy,
-    );
+        value(&mut report.bonds)[0].slaves[1].mii_status = Some(facts::bond::MiiStatus::Down);
+    };
+    fixture.edit("pve-05", unplug);
+    expect(&reboot(&fixture, "pve-03"), Answer::Go, ReasonKind::Fault);
     assert_eq!(reboot(&fixture, "pve-05").answer, Answer::Go);
+
+    // HA takes the first of the idle nodes.
+    with_service(
+        &mut fixture,
+        Some(&ShutdownPolicy::Migrate),
+        &ServiceState::Started,
+    );
+    assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
+    fixture.edit("pve-01", unplug);
+    expect![""].assert_eq(&reboot(&fixture, "pve-03").sentence());
 }
 
 #[test]
@@ -592,7 +630,7 @@ fn without_these(fixture: &ClusterFixture, elements: &[Element]) -> Verdict {
     let mut request = request(&[], Action::Reboot);
     request.elements.extend(elements.iter().cloned());
 
-    let verdict = check(&scene, &rule::findings(&scene), &request);
+    let verdict = check(&scene, &fixture.incidents(), &request);
     lost_readings::check_refusal(&scene, &verdict);
     verdict
 }

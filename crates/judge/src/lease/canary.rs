@@ -44,6 +44,8 @@ pub struct Regression {
     pub packages: BTreeMap<String, String>,
     /// What happened to the node: `storage nas is not active`.
     pub damage: String,
+    /// Whether the node was running again. Otherwise what it comes back with replaces this record.
+    pub is_back: bool,
 }
 
 impl Regression {

@@ -544,6 +544,8 @@ impl Leases {
     }
 
     fn add_regression(&mut self, new: &Regression) {
+        self.regressions
+            .retain(|known| (known.lease, &known.node) != (new.lease, &new.node));
         self.regressions.push_back(new.clone());
         if self.regressions.len() > MAX_REGRESSIONS {
             self.regressions.pop_front();

@@ -1,6 +1,6 @@
-use super::accepted::Acceptance;
 use super::testing::granted;
 use super::*;
+use crate::finding::Acceptance;
 use crate::gate;
 use crate::testing::{ClusterFixture, name};
 
@@ -28,14 +28,6 @@ fn steps() -> Vec<LeaseStep> {
             by: private("breaker"),
             reason: private("excuse"),
         },
-        LeaseStep::Accepted(Box::new(Acceptance {
-            kind: ReasonKind::NoBackupSeen,
-            subject: Element::Guest(100),
-            findings: Vec::new(),
-            by: private("acceptor"),
-            reason: private("scratch"),
-            until_unix_ms: i64::MAX,
-        })),
     ]
 }
 
@@ -61,9 +53,18 @@ fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
 
     let scene = fixture.scene();
     let mut found = crate::rule::findings(&scene);
+    let mut accepted = found.clone();
+    for finding in &mut accepted {
+        finding.acceptance = Some(Acceptance {
+            by: format!("{PRIVATE}-acceptor"),
+            reason: format!("{PRIVATE}-scratch"),
+            until_unix_ms: i64::MAX,
+        });
+    }
+
     let request = |node| Request::of_nodes([name(node)], Action::Upgrade);
     let mut verdicts = [
-        gate::check(&scene, &found, &request("pve-01")),
+        gate::check(&scene, &accepted, &request("pve-01")),
         gate::check_as_holder(&scene, &found, &request("pve-02")),
     ];
     let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);

@@ -105,7 +105,8 @@ impl Timers {
             let mut known = leases.regressions();
             let is_up = reports_running(scene, name);
             let is_booting = !is_up && scene.node(name).is_some();
-            if is_booting || known.any(|known| known.lease == lease.number && known.node == *name) {
+            let known = known.find(|known| known.lease == lease.number && known.node == *name);
+            if is_booting || known.is_some_and(|known| known.is_back || !is_up) {
                 continue;
             }
             let Some(found) = regression(scene, lease, name) else {

@@ -101,6 +101,7 @@ fn attribute_to_update(
         kernel,
         packages,
         damage: damage()?,
+        is_back: scene.node(name).is_some(),
     })
 }
 
@@ -222,7 +223,9 @@ impl<'a> Comparison<'a> {
     /// console, unless an earlier node has shown them what to prepare.
     fn repaired_rename(&self) -> Option<String> {
         let mut known = self.scene.leases?.regressions();
-        if known.any(|known| known.kernel.is_some() && known.kernel == self.now.kernel) {
+        if known
+            .any(|known| known.is_back && known.kernel.is_some() && known.kernel == self.now.kernel)
+        {
             return None;
         }
 

@@ -1,13 +1,12 @@
 //! Tests of a rollout's progress, its canary and its commands.
 
 use expect_test::expect;
+use health::element::Element;
 
 use super::*;
 use crate::boot_testing::{healthy_kernels, install, kernels, next};
 use crate::gate::tests::ordinary;
-use crate::gate::{
-    self, AcceptRequest, Action, Answer, Reason, ReasonKind, Request, RequestOutcome,
-};
+use crate::gate::{self, Action, Answer, Reason, ReasonKind, Request, RequestOutcome};
 use crate::lease::rollout::Decision;
 use crate::lease::testing::{granted, step, take};
 use crate::lease::{LeaseStep, LeaseTransition, Leases};
@@ -76,7 +75,7 @@ impl Site {
         for seconds in [0, 0, seconds, 0, 0] {
             self.fixture.advance_s(seconds);
             let scene = self.fixture.scene();
-            let found = rule::findings(&scene);
+            let found = self.fixture.incidents();
             let steps = self.watch.update(scene.leases.unwrap(), &found, &scene);
             steps.iter().for_each(|step| self.store(step));
         }
@@ -130,7 +129,7 @@ impl Site {
 
     fn progress(&self) -> Progress<'_> {
         let scene = self.fixture.scene();
-        Progress::new(&scene, &rule::findings(&scene), self.leases())
+        Progress::new(&scene, &self.fixture.incidents(), self.leases())
     }
 
     fn status(&self, node: &str) -> Status {
@@ -145,7 +144,7 @@ impl Site {
 
     fn canary(&self, node: &str) -> Option<Reason> {
         let request = Request::of_nodes([name(node)], Action::Upgrade);
-        let verdict = gate::check(&self.fixture.scene(), &[], &request);
+        let verdict = gate::check(&self.fixture.scene(), &self.fixture.incidents(), &request);
         let mut reasons = verdict.reasons_for(gate::Answer::NoGo);
         let reason = reasons.find(|it| it.kind == ReasonKind::CanaryFailed)?;
         assert_eq!(verdict.answer, Answer::NoGo);
@@ -158,15 +157,9 @@ impl Site {
     }
 
     fn accept_canary(&mut self, node: &str) {
-        let request = AcceptRequest {
-            kind: "canary-failed".to_owned(),
-            subject: node.to_owned(),
-            until_unix_ms: self.fixture.now.unix_ms + 86_400_000,
-            reason: "I am at the console".to_owned(),
-            by: "anna".to_owned(),
-        };
-        let accepted = gate::accept(&self.fixture.scene(), &[], self.leases(), &request).unwrap();
-        self.store_step(LeaseStep::Accepted(Box::new(accepted)));
+        self.fixture
+            .accepted
+            .push((rule::faults::UPDATE_FAILED, Element::Node(name(node))));
     }
 
     fn differences(&self) -> String {
@@ -497,7 +490,7 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
         site.wait(30);
         let found = site.canary("pve-02").map(|it| it.text.headline);
         assert_eq!(found.as_deref(), headline);
-        assert!(site.leases().regressions().all(|it| it.damages.len() == 1));
+        assert!(site.leases().regressions().count() <= 1);
     }
 }
 
@@ -804,7 +797,11 @@ fn guest_without_ha_moves_to_an_updated_node_if_it_can() {
     site.update("pve-08", |_| ());
     site.wait(30);
     let listed = |site: &Site| {
-        let all = commands(&site.fixture.scene(), &site.progress());
+        let all = commands(
+            &site.fixture.scene(),
+            &site.fixture.incidents(),
+            &site.progress(),
+        );
         Vec::from_iter(all.into_iter().map(|step| step.command.to_string())).join("\n")
     };
     expect![[r#"
@@ -836,7 +833,11 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
     }];
     assert_eq!(site.progress().nodes[7].name, name("pve-01"));
     site.ask(RolloutChange::Start, &["pve-01"]);
-    let all = commands(&site.fixture.scene(), &site.progress());
+    let all = commands(
+        &site.fixture.scene(),
+        &site.fixture.incidents(),
+        &site.progress(),
+    );
     expect!["quorate mute pve-01 --accept=collector-here --for 1d --reason updates"]
         .assert_eq(&all[0].command.to_string());
 }

@@ -191,6 +191,26 @@ impl Simulator {
         Ok(touched)
     }
 
+    /// Returns the needs that worked before, and now lose all frames or the large ones. The traffic
+    /// from and to the `absent` node does not count.
+    pub fn needs_lost_since(&self, before: &Self, absent: Option<Node>) -> Result<BTreeSet<Need>> {
+        let (owners, now) = (before.owners(), self.needs()?);
+        let mut lost = BTreeSet::new();
+        for (key @ (need, _), earlier) in before.needs()? {
+            let is_of_absent = absent.is_some_and(|node| {
+                need.node == node || owners.get(&need.address) == Some(&Station::Node(node))
+            });
+            if !is_of_absent
+                && now
+                    .get(&key)
+                    .is_none_or(|passage| passage.bytes < earlier.bytes)
+            {
+                lost.insert(need);
+            }
+        }
+        Ok(lost)
+    }
+
     fn ports_in_bond_of(&self, port: &Port) -> Vec<Port> {
         let own = self.site.cards.get(&port.card);
         let Some(bond) = own.and_then(|card| card.bond.as_ref()) else {

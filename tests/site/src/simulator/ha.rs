@@ -1,6 +1,6 @@
 //! The guests, and HA: its status files, its watchdog, and the recovery of a dead node's guests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use facts::ha_config::ShutdownPolicy;
 
@@ -104,6 +104,11 @@ impl Ha {
 }
 
 impl Simulator {
+    pub fn running_guests(&self, node: Node) -> BTreeSet<usize> {
+        let running = self.ha.guests_on(node).filter(|guest| guest.is_running);
+        running.map(|guest| guest.id).collect()
+    }
+
     pub(super) fn update_ha(&mut self) {
         for node in self.site.nodes() {
             self.update_lrm(node);

@@ -122,7 +122,7 @@ impl Simulator {
     }
 
     /// Returns the addresses of nodes and hosts, and those of guests that serve the nodes.
-    fn owners(&self) -> BTreeMap<IpAddr, Station> {
+    pub(super) fn owners(&self) -> BTreeMap<IpAddr, Station> {
         let mut owners = BTreeMap::new();
         for (node, machine) in &self.machines {
             for address in machine.network.addresses() {

@@ -117,14 +117,27 @@ impl RolloutTrial {
         let victim = self.victim.context("the run stopped before the trouble")?;
         self.repair(victim)?;
         self.rig.idle(PAUSE)?;
-        let damage = match self.trouble {
-            Trouble::StaysDown => "failed boot",
-            Trouble::RenamedCard => "renamed nic2 to nic12",
-            Trouble::MissingStorage => "this update broke",
-            _ => return Ok(figures),
-        };
-        figures.push(self.expect_stop(NO_GO, damage)?);
-        let accept = format!("mute {victim} --accept=canary-failed --for 1d --reason repaired");
+        if matches!(self.trouble, Trouble::BrokenBoot | Trouble::NoReboot) {
+            return Ok(figures);
+        }
+        figures.push(self.expect_stop(
+            NO_GO,
+            &format!("{victim} did not recover after this update"),
+        )?);
+
+        let nodes = Vec::from_iter(self.rig.site.nodes().map(|node| node.to_string()));
+        let verdict = ask(
+            &self.rig,
+            &format!("check {} --action upgrade", nodes.join(" ")),
+        )?;
+        let mut reasons = verdict["reasons"].as_array().into_iter().flatten();
+        let canary = reasons
+            .find(|reason| reason["kind"] == "canary-failed")
+            .context("the update is not refused")?;
+        let accept = format!(
+            "mute {} --accept --for 1d --reason repaired",
+            canary["incident"]
+        );
         println!("{}", ask(&self.rig, &accept)?);
         Ok(figures)
     }

@@ -35,6 +35,24 @@ impl AlertHarness {
         harness
     }
 
+    fn accept(&mut self, incident: Number) -> Result<(), MuteRefusal> {
+        self.request(&MuteRequest::Begin(NewMute {
+            incident,
+            until_unix_ms: self.now + 60 * MIN,
+            accepts: true,
+            ..NewMute::default()
+        }))
+    }
+
+    /// Returns the subjects of the faults that verdicts accept.
+    fn accepted(&self) -> Vec<Element> {
+        let mut findings = self.findings();
+        self.alerts
+            .annotate(&mut findings, &self.incidents, self.now);
+        findings.retain(|found| found.accepted_at(self.now).is_some());
+        findings.into_iter().map(|found| found.subject).collect()
+    }
+
     fn change(&mut self, edit: fn(&mut IncidentDetails)) {
         let mut said = self.incidents.get(1).unwrap().said.clone();
         edit(&mut said);
@@ -191,4 +209,64 @@ fn invalid_requests_are_refused() {
 
     harness.change(predict_reset);
     assert_eq!(harness.mute(1, MIN), Err(MuteRefusal::ResetPending(1)));
+}
+
+#[test]
+fn acceptance_ends_with_time_growth_or_repair() {
+    let endings: [fn(&mut AlertHarness); 6] = [
+        |harness| harness.now += 60 * MIN,
+        |harness| harness.request(&MuteRequest::End { incident: 1 }).unwrap(),
+        |harness| harness.change(|details| details.severity = Severity::Critical),
+        |harness| harness.change(|details| details.nodes.extend([node("pve-02")])),
+        |harness| {
+            harness.closes(1);
+            harness.after(2 * MIN).comes_back(1);
+        },
+        |harness| {
+            harness.closes(1);
+            harness.after(30 * MIN).degrades(2, "pve-01");
+        },
+    ];
+    for (index, end) in endings.into_iter().enumerate() {
+        let mut harness = AlertHarness::muted();
+        assert_eq!(harness.accepted(), []);
+
+        harness.accept(1).unwrap();
+        harness.change(|details| details.text.headline = "other words".to_owned());
+        assert_eq!(harness.accepted(), [bond("pve-01")]);
+
+        end(&mut harness);
+        assert_eq!(harness.accepted(), [], "{index}");
+    }
+}
+
+#[test]
+fn accepting_a_cause_covers_only_its_present_effects() {
+    let mut harness = AlertHarness::one();
+    harness.opens(
+        1,
+        "switch-down",
+        Element::Switch("sw-a".to_owned()),
+        Severity::Warning,
+    );
+    harness.degrades(2, "pve-01");
+    harness.under(2, 1);
+    harness.accept(1).unwrap();
+
+    harness.degrades(3, "pve-02");
+    harness.under(3, 1);
+    assert!(harness.accepted().contains(&bond("pve-01")));
+    assert!(!harness.accepted().contains(&bond("pve-02")));
+}
+
+#[test]
+fn lost_quorum_cannot_be_accepted() {
+    let mut harness = AlertHarness::one();
+    harness.opens(
+        1,
+        "corosync-quorum-lost",
+        Element::Cluster,
+        Severity::Critical,
+    );
+    assert_eq!(harness.accept(1), Err(MuteRefusal::NotAcceptable(1)));
 }

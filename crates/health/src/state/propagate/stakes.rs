@@ -144,7 +144,7 @@ impl Health<'_> {
         }
 
         let mut stakes = Stakes::new();
-        for (name, need) in needs {
+        for &(name, need) in &needs {
             stakes.insert(
                 Stake::Need(name.clone(), need.purpose.clone()),
                 State::Degraded,
@@ -155,16 +155,32 @@ impl Health<'_> {
 
             // Corosync needs seconds to notice that a node has lost its last link. One that only
             // stumbles holds up the token for everybody.
-            let mut links = self.needs_of(name).filter(|need| need.is_corosync());
-            if links.all(|link| self.world.graph.state(name, link) == PathState::Down) {
+            let mut links = Vec::from_iter(self.needs_of(name).filter(|need| need.is_corosync()));
+            links.retain(|link| self.world.graph.state(name, link) != PathState::Down);
+            let has_spare = links.iter().any(|link| !needs.contains(&(name, *link)));
+            if links.is_empty() {
                 stakes.insert(Stake::Vote(name.clone()), State::Degraded);
-            } else if problem.severity == Severity::Critical
-                && matches!(fault.kind, Kind::Path(_) | Kind::Knet(_))
-            {
+            } else if !has_spare && makes_corosync_stumble(problem) {
                 stakes.insert(Stake::Regrouping(name.clone()), State::Degraded);
             }
         }
         stakes
+    }
+}
+
+/// Whether a problem on a corosync link can cost packets now, and not only redundancy or a little time.
+fn makes_corosync_stumble(problem: &Problem<'_>) -> bool {
+    match &problem.fault.kind {
+        Kind::Knet(KnetFault {
+            trouble: KnetTrouble::Slow { .. },
+            ..
+        }) => problem.severity == Severity::Critical,
+        Kind::Knet(_) | Kind::Network(NetworkFault::Mtu(_)) => true,
+        Kind::Path(_) => {
+            let mut in_use = problem.lost_needs.iter().chain(&problem.impaired_needs);
+            in_use.any(|(_, need)| need.is_corosync())
+        }
+        _ => false,
     }
 }
 

@@ -385,6 +385,7 @@ fn complains(fixture: &mut ClusterFixture, name: &str, severity: &HealthStatus, 
         let check = HealthCheck {
             severity: severity.clone(),
             summary: HealthSummary {
+                count: None,
                 message: summary.to_owned(),
             },
             muted: false,
@@ -491,7 +492,8 @@ fn acceptance_covers_one_check_while_it_is_a_warning() {
         &HealthStatus::Warn,
         "1 pool",
     );
-    super::accepting::accepted(&mut fixture, "ceph-health", "POOL_NO_REDUNDANCY");
+    let warning = reboot(&fixture, "pve-05");
+    super::accepting::accept(&mut fixture, &warning, ReasonKind::CephHealth);
 
     for (check, severity, answer) in [
         ("POOL_NO_REDUNDANCY", HealthStatus::Warn, Answer::Go),

@@ -1,6 +1,8 @@
-//! The effect of findings on a verdict, for every rule in the registry.
+//! The effect of open problems on a verdict.
 
 use fastrand::Rng;
+use health::purpose::Purpose;
+use health::state::{Stake, State};
 
 use super::*;
 use crate::finding::Severity;
@@ -16,6 +18,12 @@ fn node(of: &str) -> Element {
 
 fn bond(of: &str) -> Element {
     Element::Iface(name(of), iface("bond0"))
+}
+
+fn at_stake(rule: RuleId, of: &str, stake: Stake) -> Finding {
+    let mut found = finding_of(rule, Severity::Warning, node(of), "a fault");
+    found.stakes.insert(stake, State::Degraded);
+    found
 }
 
 fn answer(fixture: &ClusterFixture, found: &[Finding], request: &Request) -> Answer {
@@ -54,57 +62,39 @@ fn random_thing(random: &mut Rng) -> Element {
     }
 }
 
+fn stakes_of(node: &NodeName) -> Vec<Stake> {
+    let mut stakes = vec![Stake::Cluster, Stake::SpareVote, Stake::Failover];
+    for stake in [
+        Stake::Vote,
+        Stake::Services,
+        Stake::Regrouping,
+        Stake::Machine,
+        Stake::Files,
+        Stake::Boot,
+        Stake::Rejoin,
+    ] {
+        stakes.push(stake(node.clone()));
+    }
+    for purpose in [Purpose::Corosync(1), Purpose::Qdevice, Purpose::Collector] {
+        stakes.push(Stake::Need(node.clone(), purpose));
+    }
+    stakes
+}
+
 /// Returns a random finding of `rule`. It is often the cause of one of `others`.
 fn random_finding(random: &mut Rng, rule: RuleId, others: &[Finding]) -> Finding {
     let severity = random.choice([Severity::Info, Severity::Warning, Severity::Critical]);
-    let found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
+    let mut found = finding_of(rule, severity.unwrap(), random_thing(random), "a fault");
+    let stakes = stakes_of(&node_name(random.u32(2..=4)));
+    found.stakes.extend(
+        random
+            .choice(stakes)
+            .zip(random.choice([State::Degraded, State::Broken])),
+    );
+
     match random.choice(others).filter(|_| random.u8(0..4) > 0) {
         Some(effect) => found.causing(effect.shows_at.clone()),
         None => found,
-    }
-}
-
-fn try_to_accept(
-    fixture: &mut ClusterFixture,
-    found: &[Finding],
-    kind: ReasonKind,
-    subject: &Element,
-) -> bool {
-    let asked = AcceptRequest {
-        kind: kind.name().to_owned(),
-        subject: subject.to_string(),
-        until_unix_ms: fixture.now.unix_ms + 86_400_000,
-        reason: "known".to_owned(),
-        by: "operator anna".to_owned(),
-    };
-    let leases = fixture.leases.as_ref().unwrap();
-    let Ok(acceptance) = accept(&fixture.scene(), found, leases, &asked) else {
-        return false;
-    };
-    let transition = LeaseTransition {
-        number: 0,
-        at_unix_ms: fixture.now.unix_ms,
-        step: LeaseStep::Accepted(Box::new(acceptance)),
-    };
-    fixture.leases.as_mut().unwrap().apply(&transition);
-    true
-}
-
-#[test]
-fn finding_can_replace_the_policy_for_other_nodes() {
-    let fixture = ordinary(5);
-    let network_change = request(&[TARGET], Action::Network);
-    let always = rule::GatePolicy::Warn(rule::When::Always);
-
-    for (node, expected) in [("pve-02", Answer::Warn), (TARGET, Answer::Go)] {
-        let rule = crate::rule::faults::MTU_MISMATCH;
-        let found = finding_of(rule, Severity::Warning, bond(node), "a fault");
-        let stricter = Finding {
-            policy_elsewhere: Some(always),
-            ..found.clone()
-        };
-        assert_eq!(answer(&fixture, &[found], &network_change), Answer::Go);
-        assert_eq!(answer(&fixture, &[stricter], &network_change), expected);
     }
 }
 
@@ -113,18 +103,17 @@ fn adding_a_finding_never_improves_a_verdict() {
     let mut random = Rng::with_seed(40);
     let (requests, mut explained) = (requests(), 0);
     for rule in rule::all() {
-        let mut fixture = ordinary(5);
+        let fixture = ordinary(5);
         for _ in 0..12 {
             let mut found = Vec::new();
             for _ in 0..random.usize(1..=3) {
                 let other = random.choice(Vec::from_iter(rule::all())).unwrap();
                 found.push(random_finding(&mut random, other, &found));
             }
-            let added = random_finding(&mut random, rule, &found);
+            let mut added = random_finding(&mut random, rule, &found);
+            added.acceptance = (random.u8(0..4) == 0).then(|| fixture.acceptance());
             let all = [found.as_slice(), std::slice::from_ref(&added)].concat();
-            if random.u8(0..4) == 0 {
-                try_to_accept(&mut fixture, &all, ReasonKind::Redundancy, &added.subject);
-            }
+
             let request = random.choice(&requests).unwrap();
             let (before, after) = (
                 answer(&fixture, &found, request),
@@ -152,7 +141,13 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         to: name("pve-02"),
         link: 1,
     };
-    let of = |rule| finding_of(rule, Severity::Warning, node("pve-01"), "a fault");
+    let of = |rule| {
+        at_stake(
+            rule,
+            "pve-01",
+            Stake::Need(name("pve-01"), Purpose::Corosync(1)),
+        )
+    };
     let down = of(crate::rule::faults::KNET_LINK_DOWN).showing_at([link.clone()]);
     let cause = of(crate::rule::faults::ROUTE_DIVERTED).causing([link]);
     let verdict = check(
@@ -174,73 +169,11 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
 }
 
 #[test]
-fn acceptance_still_applies_after_the_finding_is_reworded() {
-    let mut accepted = 0;
-    for rule in rule::all() {
-        let Some(kind) = rule.gate.counts_as() else {
-            continue;
-        };
-        let mut fixture = ordinary(5);
-        let worded = |headline| {
-            [finding_of(
-                rule,
-                Severity::Warning,
-                bond("pve-02"),
-                headline,
-            )]
-        };
-        let is_accepted = try_to_accept(&mut fixture, &worded("old words"), kind, &bond("pve-02"));
-        assert_eq!(is_accepted, rule.acceptable, "{rule}");
-        for request in requests().iter().filter(|_| is_accepted) {
-            let without = answer(&fixture, &[], request);
-            assert_eq!(
-                answer(&fixture, &worded("new words"), request),
-                without,
-                "{rule}"
-            );
-            accepted += 1;
-        }
-    }
-    assert!(accepted > 0);
-}
-
-#[test]
-fn accepting_a_cause_covers_only_its_present_effects() {
-    let mut fixture = ordinary(5);
-    let switch = Element::Switch("sw-a".to_owned());
-    let cause = finding_of(
-        crate::rule::faults::SWITCH_DOWN,
-        Severity::Critical,
-        switch.clone(),
-        "down",
-    );
-    let cause = cause.causing([bond("pve-01"), bond("pve-02")]);
-    let degraded = |of| {
-        finding_of(
-            rule::faults::BOND_DEGRADED,
-            Severity::Warning,
-            bond(of),
-            "degraded",
-        )
-    };
-    let mut found = vec![cause, degraded("pve-01")];
-    assert!(try_to_accept(
-        &mut fixture,
-        &found,
-        ReasonKind::Redundancy,
-        &switch
-    ));
-    let reboot = request(&[TARGET], Action::Reboot);
-    assert_eq!(answer(&fixture, &found, &reboot), Answer::Go);
-    found.push(degraded("pve-02"));
-    assert_eq!(answer(&fixture, &found, &reboot), Answer::Warn);
-}
-
-#[test]
 fn setup_weaknesses_never_prevent_a_reboot() {
     let fixture = ordinary(5);
     for rule in rule::all().filter(|rule| rule.urgency == Urgency::WeakPoint) {
-        for subject in [Element::Cluster, bond(TARGET), bond("pve-02")] {
+        let own = Element::Agent(name(TARGET));
+        for subject in [Element::Cluster, bond(TARGET), bond("pve-02"), own.clone()] {
             let found = [finding_of(rule, Severity::Warning, subject, "a weak point")];
             let verdict = check(
                 &fixture.scene(),
@@ -254,21 +187,20 @@ fn setup_weaknesses_never_prevent_a_reboot() {
                 .reasons
                 .iter()
                 .any(|reason| reason.rule == Some(rule));
-            let own = [rule::faults::AGENT_PROBLEM, rule::faults::COLLECTOR_UPKEEP];
-            assert_eq!(is_listed, !own.contains(&rule), "{rule}");
+            assert_eq!(is_listed, found[0].subject != own, "{rule}");
         }
     }
 }
 
 #[test]
 fn high_latency_warns_only_after_it_has_lasted() {
-    let fixture = ordinary(5);
-    let mut slow = finding_of(
-        crate::rule::faults::KNET_LATENCY,
-        Severity::Warning,
-        Element::Network(0),
-        "slow",
+    let fixture = ordinary(3);
+    let mut slow = at_stake(
+        rule::faults::KNET_LATENCY,
+        "pve-01",
+        Stake::Need(name("pve-01"), Purpose::Corosync(0)),
     );
+    slow.can_be_spike = true;
     let reboot = request(&[TARGET], Action::Reboot);
     assert_eq!(
         answer(&fixture, std::slice::from_ref(&slow), &reboot),
@@ -279,53 +211,60 @@ fn high_latency_warns_only_after_it_has_lasted() {
 }
 
 #[test]
-fn missing_vlan_counts_only_if_guests_can_move() {
-    let mut fixture = ordinary(5);
-    let found = [finding_of(
-        crate::rule::faults::VLAN_MISSING,
-        Severity::Warning,
-        bond("pve-02"),
-        "no VLAN 30",
-    )];
-    let reboot = request(&[TARGET], Action::Reboot);
-    assert_eq!(answer(&fixture, &found, &reboot), Answer::Warn);
-    fixture.edit(TARGET, |report| value(&mut report.guests).here.clear());
-    assert_eq!(answer(&fixture, &found, &reboot), Answer::Go);
-}
-
-/// Snapshots every rule's effect on verdicts in one table, so that a changed rule declaration shows
-/// up in review.
-#[test]
-fn effect_of_every_rule_on_verdicts_matches_snapshot() {
+fn only_acceptable_rules_can_be_accepted() {
     let fixture = ordinary(5);
-    let mut table = "# A critical finding on the target | on another node. Columns: reboot, network change, corosync network down.\n".to_owned();
-    let requests = requests();
+    let reboot = request(&[TARGET], Action::Reboot);
     for rule in rule::all() {
-        let cells = |of: &str, columns: &[usize]| -> String {
-            let found = [finding_of(rule, Severity::Critical, node(of), "a fault")];
-            let cell = |column: &usize| {
-                let reasons = check(&fixture.scene(), &found, &requests[*column]).reasons;
-                let own = reasons.iter().find(|reason| reason.rule == Some(rule));
-                format!(
-                    "{:8}",
-                    own.map_or("-".to_owned(), |reason| format!("{:?}", reason.answer))
-                )
-            };
-            columns.iter().map(cell).collect()
-        };
-        let row = format!(
-            "{rule:30}{}| {}",
-            cells(TARGET, &[0, 3]),
-            cells("pve-02", &[0, 3, 4])
-        );
-        table.push_str(row.trim_end());
-        table.push('\n');
+        let mut found = at_stake(rule, "pve-02", Stake::Cluster);
+        found.acceptance = Some(fixture.acceptance());
+        if !found.is_plan() {
+            assert_eq!(
+                answer(&fixture, &[found], &reboot) == Answer::Go,
+                rule.acceptable,
+                "{rule}"
+            );
+        }
     }
-    expect_test::expect_file!["../../../testdata/gate-effects.txt"].assert_eq(&table);
+    assert!(
+        !rule::faults::EXPECTED_LOWERED.acceptable
+            && !rule::faults::HA_WATCHDOG_EXPIRING.acceptable
+    );
+}
+
+/// The columns are reboot, shutdown, upgrade, network change and corosync network down.
+#[test]
+fn effect_of_every_stake() {
+    let fixture = ordinary(5);
+    let mut rows = Vec::new();
+    for of in [TARGET, "pve-02"] {
+        for stake in stakes_of(&name(of)) {
+            let mut found = finding_of(
+                rule::faults::BOND_DEGRADED,
+                Severity::Critical,
+                node(of),
+                "a fault",
+            );
+            found.stakes.insert(stake.clone(), State::Broken);
+
+            let mut answers = Vec::new();
+            for request in requests() {
+                let reasons =
+                    check(&fixture.scene(), std::slice::from_ref(&found), &request).reasons;
+                answers.extend(
+                    reasons
+                        .iter()
+                        .filter(|reason| reason.rule.is_some())
+                        .map(|reason| reason.answer),
+                );
+            }
+            rows.push(format!("{of} {stake:?}: {answers:?}"));
+        }
+    }
+    expect![""].assert_eq(&rows.join("\n"));
 }
 
 #[test]
-fn same_fault_on_seven_nodes_is_one_line() {
+fn each_overloaded_node_has_its_own_reason() {
     use crate::rule::faults::tests::nodes::strain;
 
     let mut fixture = ClusterFixture::healthy();
@@ -344,44 +283,6 @@ fn same_fault_on_seven_nodes_is_one_line() {
         &request(&[TARGET], Action::Reboot),
     );
     let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
-    let merged = warnings
-        .iter()
-        .filter(|reason| reason.visibility == Visibility::Merged);
-    assert_eq!((warnings.len(), merged.count()), (7, 6));
-    expect_test::expect!["WARN - risky to reboot pve-03: pve-01 is overloaded; the same on pve-02, pve-04..08: processes wait for a CPU 85 % of the time, at load 40 on 16 threads"].assert_eq(&verdict.sentence());
-    expect_test::expect![[r#"
-        Wait, or stop or move guests: `top` on pve-01 shows the cause. An overloaded node can miss its HA watchdog when another node leaves.
-        Do the same for pve-02, pve-04..08."#]].assert_eq(&warnings[0].as_shown().remedy.join("\n"));
-}
-
-#[test]
-fn different_faults_of_one_rule_keep_their_lines() {
-    let fixture = ClusterFixture::healthy();
-    let rule = crate::rule::faults::NODE_OVERLOADED;
-    let found = [
-        finding_of(
-            rule,
-            Severity::Warning,
-            node("pve-01"),
-            "pve-01 lacks VLAN 30",
-        )
-        .identified_by([30]),
-        finding_of(
-            rule,
-            Severity::Warning,
-            node("pve-02"),
-            "pve-02 lacks VLAN 40",
-        )
-        .identified_by([40]),
-    ];
-
-    let verdict = check(
-        &fixture.scene(),
-        &found,
-        &request(&[TARGET], Action::Reboot),
-    );
-    assert!(
-        verdict.summary.ends_with("(and 1 more reason)"),
-        "{verdict:#?}"
-    );
+    assert_eq!(warnings.len(), 7);
+    expect![""].assert_eq(&verdict.sentence());
 }

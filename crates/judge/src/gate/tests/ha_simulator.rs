@@ -112,7 +112,7 @@ impl Score {
 
         // Some cases have another node in maintenance, which other checks warn of.
         let mut reasons = Vec::new();
-        crate::gate::guests::evaluate(&Case::new(&scene, &request, false), &mut reasons);
+        crate::gate::guests::evaluate(&Case::new(&scene, &[], &request, false), &mut reasons);
         let answer = reasons
             .iter()
             .map(|reason| reason.answer)

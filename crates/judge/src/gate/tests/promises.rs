@@ -19,21 +19,13 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
         assert!(line.answer.is_none() || !line.text.is_empty());
     }
 
-    // Every objection is shown, by itself or in the line of another node.
+    // Every objection is shown.
     for reason in verdict
         .reasons
         .iter()
         .filter(|reason| reason.answer > Answer::Go)
     {
-        let is_in_other_line = verdict.reasons.iter().any(|first| {
-            (first.kind, first.answer) == (reason.kind, reason.answer)
-                && first.visibility == Visibility::Shown
-                && first.merged.is_some()
-        });
-        match reason.visibility {
-            Visibility::Merged => assert!(is_in_other_line, "{verdict:#?}"),
-            visibility => assert_eq!(visibility, Visibility::Shown),
-        }
+        assert_eq!(reason.visibility, Visibility::Shown);
     }
 }
 
@@ -43,14 +35,9 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     let mut lines = Vec::from_iter(verdict.promises.iter().map(ToString::to_string));
     let shown = verdict.reasons.iter();
     let shown = shown.filter(|it| it.visibility == Visibility::Shown);
-    lines.extend(shown.map(|it| {
-        format!(
-            "  {:?} {:?}: {}",
-            it.answer,
-            it.promise(),
-            it.as_shown().text.title()
-        )
-    }));
+    lines.extend(
+        shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.text.title())),
+    );
     lines.push(format!("not checked: {}", verdict.not_checked));
     lines.join("\n")
 }

@@ -365,7 +365,7 @@ fn stored_inputs_reproduce_the_verdict() {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
         let fixture = situation.fixture();
-        let found = rule::findings(&fixture.scene());
+        let found = fixture.incidents();
         let nodes = question.nodes.iter().copied().map(node_name);
         let request = Request::of_nodes(nodes, question.action);
         let basis = Basis {
@@ -397,7 +397,11 @@ fn stored_inputs_reproduce_the_verdict() {
             again.leases,
             again.ceph_answers,
         ) = serde_json::from_value(json).unwrap();
-        again.found = Arc::new(rule::findings(&again.scene()));
+        let mut found = rule::findings(&again.scene());
+        for (new, old) in found.iter_mut().zip(basis.found.iter()) {
+            (new.incident, new.acceptance) = (old.incident, old.acceptance.clone());
+        }
+        again.found = Arc::new(found);
         assert_eq!(again.judge(), given, "{question:?}; {situation:?}");
         *answers.entry(given.answer).or_default() += 1;
     }

@@ -47,7 +47,10 @@ fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
             Element::Node(update.node.clone()),
             update.text(),
         )
-        .identified_by(u32::try_from(update.lease))
+        .identified_by([
+            u32::try_from(update.lease).unwrap_or(u32::MAX),
+            update.is_back.into(),
+        ])
         .delay(Delay::AT_ONCE)
         .remedy("Find the cause before you update another node.");
         latest.insert(
@@ -82,7 +85,9 @@ fn ceph_warnings(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = Vec::new();
     for (name, (witness, check)) in warnings {
         let text = Text::new(format!("Ceph warns of {name}"), &check.summary.message);
+        // With twice as many daemons or pools, it is not the warning that was accepted.
         let warning = Finding::new(Severity::Info, Element::Ceph(name.clone()), text)
+            .identified_by(check.summary.count.and_then(i64::checked_ilog2))
             .affects(scene.cluster.nodes.keys())
             .with_evidence(witness, Family::Ceph, name)
             .delay(Delay::timer(CEPH_RECOVERS_MS))

@@ -339,6 +339,7 @@ fn ceph_health(nodes_down: usize) -> CephHealth {
         let check = HealthCheck {
             severity: HealthStatus::Warn,
             summary: HealthSummary {
+                count: None,
                 message: format!("{nodes_down} {daemons} down"),
             },
             muted: false,

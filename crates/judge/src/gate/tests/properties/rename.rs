@@ -76,6 +76,12 @@ impl Names {
                 .cluster
                 .apply(&self.of(id_of(name)), seen, fixture.now);
         }
+        other.accepted = Vec::from_iter(
+            fixture
+                .accepted
+                .iter()
+                .map(|(rule, subject)| (*rule, self.of_any(subject))),
+        );
         let leases = other.leases.as_mut().unwrap();
         for transition in situation.transitions(fixture) {
             leases.apply(&self.of_any(&transition));

@@ -9,9 +9,9 @@ use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use crate::gate::{Action, ReasonKind};
-use crate::lease::accepted::Acceptance;
 use crate::lease::testing::granted;
 use crate::lease::{LeaseState, LeaseStep, LeaseTransition};
+use crate::rule::faults::NODE_LEFT;
 use crate::testing::set_token;
 use crate::testing::{ClusterFixture, node_name, value};
 use facts::corosync::{Corosync, LinkStatus, Qdevice};
@@ -151,6 +151,11 @@ impl Situation {
             }
         }
         fixture.site = self.site();
+        for id in &self.accepted {
+            fixture
+                .accepted
+                .push((NODE_LEFT, Element::Node(node_name(*id))));
+        }
         for transition in self.transitions(&fixture) {
             fixture.leases.as_mut().unwrap().apply(&transition);
         }
@@ -306,25 +311,7 @@ impl Situation {
         site
     }
 
-    /// Returns the lease log entries that set up this situation's accepted problems and its lease.
     pub(super) fn transitions(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
-        let accepted = |id: &u32| LeaseTransition {
-            number: 0,
-            at_unix_ms: fixture.now.unix_ms,
-            step: LeaseStep::Accepted(Box::new(Acceptance {
-                kind: ReasonKind::NodeDown,
-                subject: Element::Node(node_name(*id)),
-                findings: Vec::new(),
-                by: "operator anna".to_owned(),
-                reason: "it is a spare".to_owned(),
-                until_unix_ms: fixture.now.unix_ms + 1_000_000,
-            })),
-        };
-        let accepted = self.accepted.iter().map(accepted);
-        accepted.chain(self.lease_steps(fixture)).collect()
-    }
-
-    fn lease_steps(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
         let Some((nodes, state)) = &self.lease else {
             return Vec::new();
         };
@@ -394,7 +381,7 @@ impl Question {
         let scene = fixture.scene();
         let answers = self.ceph.answers(&scene, &request);
         let scene = scene.with_ceph_answers(&answers);
-        let found = crate::rule::findings(&scene);
+        let found = fixture.incidents();
         let judge = if self.is_holder {
             crate::gate::check_as_holder
         } else {

@@ -6,8 +6,7 @@ use facts::routes::NeighbourEntry;
 use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
-use crate::rule_spec::GatePolicy;
-use crate::rule_spec::When;
+use health::state::{Stake, State};
 
 #[test]
 fn duplicate_address_needs_alternating_foreign_answers() {
@@ -128,8 +127,7 @@ fn duplicate_mac_in_the_storage_network_blocks_work_on_other_nodes() {
     copy_mac(&mut fixture, &[("pve-01", "nic2"), ("pve-02", "nic2")]);
 
     let found = findings_of(ADDRESS_DUPLICATE, &fixture.scene());
-    let blocks = GatePolicy::Block(When::Always);
-    assert_eq!(found[0].policy_elsewhere, Some(blocks));
+    assert_eq!(found[0].stakes[&Stake::Cluster], State::Broken);
 }
 
 #[test]

@@ -1,16 +1,16 @@
 //! MTUs that do not fit together.
 
-use crate::rule_spec::GatePolicy;
 use expect_test::expect;
 use facts::cmap::{Cmap, CmapValue};
 use facts::link::Link;
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
+use health::purpose::Purpose;
+use health::state::Stake;
 
 use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
-use crate::rule_spec::When;
 
 fn set_mtu(fixture: &mut ClusterFixture, node: &str, interfaces: &[&str], mtu: u32) {
     fixture.edit(node, |report| {
@@ -46,9 +46,10 @@ fn measure(fixture: &mut ClusterFixture, knet_mtu: u32, passes: impl Fn(u32, u32
     });
 }
 
-fn policies(fixture: &ClusterFixture) -> Vec<Option<GatePolicy>> {
+pub(super) fn is_corosync_at_stake(fixture: &ClusterFixture) -> bool {
     let findings = findings_of(MTU_MISMATCH, &fixture.scene());
-    Vec::from_iter(findings.iter().map(|found| found.policy_elsewhere))
+    let mut stakes = findings[0].stakes.keys();
+    stakes.any(|stake| matches!(stake, Stake::Need(_, Purpose::Corosync(_))))
 }
 
 #[test]
@@ -58,7 +59,7 @@ fn interface_is_narrower_than_the_one_above() {
 
     set_mtu(&mut fixture, "pve-03", &["bond0", "nic0", "nic1"], 1_500);
     expect!["warning pve-03/bond0: pve-03 bond0 drops jumbo frames: MTU 1500, but bond0.40 above it has 9000"].assert_eq(&fixture.sentences(MTU_MISMATCH));
-    assert_eq!(policies(&fixture), [None]);
+    assert!(!is_corosync_at_stake(&fixture));
 
     set_mtu(&mut fixture, "pve-03", &["bond0", "nic0"], 9_000);
     expect![
@@ -87,7 +88,7 @@ fn nodes_differ_from_the_majority() {
 
     let fixture = with_mtus(&[9_000, 9_000, 1_500]);
     expect!["warning pve-03/eno3: pve-03 eno3 drops jumbo frames: MTU 1500, others 9000 for corosync link 1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
-    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+    assert!(is_corosync_at_stake(&fixture));
     expect!["warning pve-03/eno3: pve-03 eno3 sends frames that the others drop: MTU 9000, others 1500 for corosync link 1"].assert_eq(&with_mtus(&[1_500, 1_500, 9_000]).sentences(MTU_MISMATCH));
 
     let fixture = with_mtus(&[9_000, 1_500, 9_000, 9_000, 1_500, 9_000, 9_000, 9_000]);
@@ -179,7 +180,7 @@ fn guest_sends_more_than_its_bridge_passes() {
     let mut fixture = trunk(LACP);
     fixture.edit("pve-03", |report| card(report).mtu_bytes = Some(9_000));
     expect!["warning pve-03/vmbr0: pve-03 vmbr0 drops jumbo frames: MTU 1500, but guest 103 sends 9000 in guest VLAN 30 on vmbr0"].assert_eq(&alarms(&fixture));
-    assert_eq!(policies(&fixture), [None]);
+    assert!(!is_corosync_at_stake(&fixture));
 }
 
 #[test]
@@ -202,7 +203,7 @@ fn wide_bridge_is_one_finding() {
     let mut fixture = ClusterFixture::healthy();
     set_mtu(&mut fixture, "pve-03", &["vmbr0"], 9_000);
     assert_eq!(fixture.found(MTU_MISMATCH), ["warning pve-03/bond0"]);
-    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+    assert!(is_corosync_at_stake(&fixture));
 }
 
 #[test]

@@ -10,11 +10,11 @@ use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_end, bad_port, set_echoes, test_echoes, test_frames};
 use health::element::Element;
 
+use super::mtus::is_corosync_at_stake;
 use crate::finding::{Finding, Severity};
 use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
-use crate::rule_spec::{GatePolicy, When};
 
 #[test]
 fn port_that_loses_more_than_vlans_is_reported_here() {
@@ -284,11 +284,6 @@ fn echo_on_eno3(fixture: &mut ClusterFixture, fails: impl Fn(u32, u32) -> bool) 
     });
 }
 
-fn policies(fixture: &ClusterFixture) -> Vec<Option<GatePolicy>> {
-    let findings = findings_of(MTU_MISMATCH, &fixture.scene());
-    Vec::from_iter(findings.iter().map(|found| found.policy_elsewhere))
-}
-
 #[test]
 fn corosync_measures_a_narrow_path() {
     let mut fixture = with_mtus(&[9_000; 8]);
@@ -297,8 +292,8 @@ fn corosync_measures_a_narrow_path() {
 
     measure(&mut fixture, 0, |_, _| 1_397);
     expect!["warning corosync network 1: corosync link 1 drops large frames between all nodes: corosync measures 1397 bytes, though the interfaces have MTU 9000; it fails at switch sw-b"].assert_eq(&fixture.sentences(MTU_MISMATCH));
-    let if_it_lasts = GatePolicy::WarnIfItLasts(When::Always);
-    assert_eq!(policies(&fixture), [Some(if_it_lasts)]);
+    assert!(is_corosync_at_stake(&fixture));
+    assert!(findings_of(MTU_MISMATCH, &fixture.scene())[0].can_be_spike);
 
     measure(&mut fixture, 0, |from, to| {
         if from == 3 || to == 3 { 1_397 } else { 8_885 }
@@ -346,7 +341,7 @@ fn echoes_find_the_switch_port() {
         })
     });
     expect![[r#"critical pve-02/nic0: VM 102 "web-2" lost storage: sw-a port Ethernet2 (pve-02 nic0) drops jumbo frames: small frames pass in VLAN 40, but not 9000 bytes"#]].assert_eq(&alarms(&fixture));
-    assert_eq!(policies(&fixture), [None]);
+    assert!(!is_corosync_at_stake(&fixture));
 }
 
 #[test]
@@ -377,7 +372,7 @@ fn tests_and_corosync_are_one_finding() {
         if from == 3 || to == 3 { 1_397 } else { 8_885 }
     });
     expect!["warning pve-03/eno3: sw-b port Ethernet6 (pve-03 eno3) drops jumbo frames: small frames pass in untagged traffic, but not 9000 bytes"].assert_eq(&fixture.sentences(MTU_MISMATCH));
-    assert_eq!(policies(&fixture), [Some(GatePolicy::Warn(When::Always))]);
+    assert!(is_corosync_at_stake(&fixture));
 
     // That port does not explain the path between the other two.
     measure(&mut fixture, 0, |_, _| 1_397);
