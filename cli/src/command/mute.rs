@@ -4,9 +4,8 @@ use std::process::ExitCode;
 
 use facts::identity::short_name;
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use judge::gate::ReasonKind;
 use judge::thing::Kind;
-use proto::v1::{self, ThingKind};
+use proto::v1::{self};
 
 use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};

@@ -2,13 +2,11 @@
 //!
 //! The Gate service authorizes each request, and the task that owns the cluster stores the result.
 
-use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use alerts::alert::{AlertStep, Mute, MuteRequest, NewMute, format_time};
-use health::element::Element;
-use judge::gate::{self, ReasonKind, RequestOutcome};
+use alerts::alert::{Mute, MuteRequest, NewMute, format_time};
+use judge::gate::RequestOutcome;
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};
@@ -16,11 +14,9 @@ use views::convert::IntoMessage as _;
 
 use crate::authorization::role::{AuthorizedCaller, authorized_caller};
 use crate::grpc::gate::GateService;
-use crate::grpc::lease::{LeaseView, parse_single_line};
+use crate::grpc::lease::parse_single_line;
 use crate::grpc::requests::{LoggedResult, log_request};
-use crate::identity::node::KnownCluster;
-use crate::keeper::handle::Keeper;
-use crate::keeper::state::{AlertAnswer, LeaseRequest};
+use crate::keeper::state::AlertAnswer;
 
 /// The request size limit. Ample for a reason.
 const MESSAGE_BYTES: usize = 64 << 10;

@@ -8,6 +8,7 @@ use facts::name::{NodeName, enumerated};
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
+use crate::purpose::Purpose;
 
 /// The longest name that is shown. With it, the harm still fits into 60 characters.
 const MAX_NAME_CHARS: usize = 20;
@@ -134,6 +135,18 @@ impl HurtGuest {
 }
 
 impl Harm {
+    /// Classifies the present or predicted loss of these storages and networks, for a guest that may have
+    /// further networks.
+    pub fn of_losing(lost: &BTreeSet<&Purpose>) -> Self {
+        let lost_storage = lost.iter().any(|purpose| purpose.is_storage());
+        let lost_network = lost.iter().any(|purpose| purpose.is_guest_network());
+        match (lost_storage, lost_network) {
+            (true, true) => Self::StorageAndNetwork,
+            (true, false) => Self::Storage,
+            (false, _) => Self::OneNetwork,
+        }
+    }
+
     /// Whether the loss of such an element can hurt a guest. This needs no [`Health`].
     pub fn can_come_from(element: &Element) -> bool {
         match element {

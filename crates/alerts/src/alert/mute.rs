@@ -14,7 +14,6 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::state::Harm;
 use judge::finding::{Acceptance, Finding, Severity};
-use judge::kind::ReasonKind;
 use judge::rule::{RuleId, Urgency};
 
 const MAX_MUTES: usize = 500;

@@ -100,7 +100,7 @@ impl History {
     }
 
     /// Builds the summary text:
-    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01 and pve-02 lost quorum; …`.
+    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01, pve-02 lost quorum; …`.
     pub(super) fn text(&self) -> Text {
         let mut clauses = Vec::new();
         for (meaning, nodes) in &self.who {

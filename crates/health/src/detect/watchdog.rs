@@ -12,6 +12,7 @@ use crate::element::Element;
 use crate::fault::{COROSYNC_RESTARTS_MS, ExitReason, Fault, HaFault, Kind, Stall, WatchdogFault};
 use crate::world::World;
 use crate::world::configured;
+use crate::world::ha::is_catching_up;
 use crate::world::ha::witnesses;
 use crate::world::ha::{pmxcfs_failure, pmxcfs_hangs};
 use crate::world::membership::{corosync_failure, id_of};
@@ -72,7 +73,11 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 /// no alert.
 fn seen_stalled(world: &World<'_>, faults: &mut Vec<Fault>) {
     let mut stalled: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (witness, ha) in witnesses(&world.nodes) {
+    let all = witnesses(&world.nodes);
+    for (witness, ha) in all
+        .iter()
+        .filter(|(node, ha)| !is_catching_up(node, ha, &all))
+    {
         for (name, lrm) in &ha.lrm {
             let has_lost_lock = lrm.state == Some(LrmState::LostAgentLock);
             if has_lost_lock || (lrm.is_old == Some(true) && ha.has_services()) {

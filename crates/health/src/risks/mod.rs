@@ -41,7 +41,7 @@ pub fn risks(what_if: &mut WhatIf, depth: Depth) -> Risks {
         risks: Vec::new(),
         singles_simulated: 0,
         pairs_simulated: 0,
-        not_checked: what_if.not_checked(None),
+        not_checked: [what_if.never_checked(None), what_if.not_checked(&[])].concat(),
     };
     if what_if.has_unknown_switches() {
         all.not_checked.push(UNKNOWN_SWITCHES.to_owned());

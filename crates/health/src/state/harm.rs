@@ -94,13 +94,9 @@ impl Health<'_> {
 
     /// Classifies what a guest suffers when it loses these storages and networks.
     fn harm_of_losing(&self, guest: &Guest, lost: &BTreeSet<&Purpose>) -> Harm {
-        let lost_storage = lost.iter().any(|purpose| purpose.is_storage());
-        let lost_network = lost.iter().any(|purpose| purpose.is_guest_network());
-        match (lost_storage, lost_network) {
-            (true, true) => Harm::StorageAndNetwork,
-            (true, false) => Harm::Storage,
-            (false, _) if self.keeps_a_network(guest, lost) => Harm::OneNetwork,
-            (false, _) => Harm::NoNetwork,
+        match Harm::of_losing(lost) {
+            Harm::OneNetwork if !self.keeps_a_network(guest, lost) => Harm::NoNetwork,
+            harm => harm,
         }
     }
 

@@ -8,6 +8,7 @@ use std::fmt;
 
 use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
+use facts::hardware_address::HardwareAddress;
 use facts::lldp::chassis_on;
 use facts::name::IfaceName;
 use facts::network::signal::bond_of;
@@ -167,7 +168,8 @@ fn chassis_labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String
     labels
 }
 
-/// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier.
+/// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier or its LACP
+/// partner.
 pub(super) fn chassis(
     fresh: &FreshNode<'_>,
     iface: &IfaceName,
@@ -177,8 +179,13 @@ pub(super) fn chassis(
         return Some(chassis);
     }
 
-    let has_lost_carrier = fresh.port_past(iface)?.lost_carrier_ms.is_some();
-    last_chassis(fresh, iface).filter(|_| has_lost_carrier)
+    let past = fresh.port_past(iface)?;
+    let member = fresh.bonds().and_then(|bonds| bond_of(bonds, iface));
+    let partner = member.and_then(|(_, port)| port.partner_mac.as_ref());
+    let has_lost_partner = partner.is_some_and(HardwareAddress::is_zero)
+        && past.lacp_partner.is_some()
+        && past.expects_lldp();
+    last_chassis(fresh, iface).filter(|_| past.lost_carrier_ms.is_some() || has_lost_partner)
 }
 
 fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Option<String>)> {

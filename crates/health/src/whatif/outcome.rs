@@ -97,6 +97,8 @@ pub struct Outcome {
     /// The missing information, each item with advice on how to provide it.
     pub unknown: Vec<String>,
     /// The things that no simulation can tell, each as a noun phrase.
+    pub never_checked: Vec<String>,
+    /// Likewise for what is not known of this cluster.
     pub not_checked: Vec<String>,
 }
 
@@ -156,7 +158,8 @@ impl WhatIf {
             networks: self.network_losses(result),
             needs: result.affected.needs.clone(),
             unplaced: None,
-            not_checked: self.not_checked(Some(result)),
+            never_checked: self.never_checked(Some(&self.failed_parts(result))),
+            not_checked: self.not_checked(&self.failed_parts(result)),
             fencing: self.fencing(result),
             reforming: self.reforming(result),
             trace: Vec::new(),

@@ -542,7 +542,7 @@ impl WhatIf {
         unknown
     }
 
-    fn failed_parts(&self, result: &PlayResult) -> Vec<&Element> {
+    pub(super) fn failed_parts(&self, result: &PlayResult) -> Vec<&Element> {
         let items = result
             .failed
             .iter()
@@ -611,15 +611,12 @@ impl WhatIf {
         ports
     }
 
-    /// Lists what the simulation cannot tell about `result`, or about any failure if that is `None`.
-    pub(crate) fn not_checked(&self, result: Option<&PlayResult>) -> Vec<String> {
-        let parts = result
-            .map(|result| self.failed_parts(result))
-            .unwrap_or_default();
-        let is_general = result.is_none();
+    /// Lists what no simulation can tell about the failure of these parts, or about any failure.
+    pub(crate) fn never_checked(&self, parts: Option<&[&Element]>) -> Vec<String> {
+        let is_general = parts.is_none();
 
         let (mut has_switch, mut has_network, mut has_node) = (is_general, is_general, is_general);
-        for part in &parts {
+        for part in parts.unwrap_or_default() {
             match part {
                 Element::Node(_) => has_node = true,
                 Element::Qdevice | Element::Storage(_) => {}
@@ -649,7 +646,12 @@ impl WhatIf {
                 lines.push("whether Ceph keeps enough copies without a failed node".to_owned());
             }
         }
-        lines.extend(self.untraced_services(&parts));
+        lines
+    }
+
+    /// Lists what is not known of this cluster, and matters if these parts fail.
+    pub(crate) fn not_checked(&self, parts: &[&Element]) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.untraced_services(parts));
 
         let mut unread = Vec::new();
         for name in &self.present.names {

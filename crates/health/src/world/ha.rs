@@ -6,6 +6,7 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, witness};
+use crate::delay::Delay;
 
 /// Returns each quorate node with the HA state that it reports.
 pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {
@@ -13,6 +14,20 @@ pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a 
     quorate
         .filter_map(|node| Some((node, node.ha()?)))
         .collect()
+}
+
+/// Whether a node that has just come back still reports its old copy of `/etc/pve`. In that copy, a
+/// master that another node sees working looks dead.
+pub fn is_catching_up(node: &FreshNode<'_>, ha: &Ha, witnesses: &[(&FreshNode<'_>, &Ha)]) -> bool {
+    let past = &node.node.past;
+    if ha.has_master() != Some(false) || !past.has_returned_within(Delay::LASTING.ms(), node.now) {
+        return false;
+    }
+
+    let written_at = |ha: &Ha| ha.manager.as_ref()?.timestamp;
+    witnesses
+        .iter()
+        .any(|(_, other)| other.has_master() == Some(true) && written_at(other) > written_at(ha))
 }
 
 /// Returns the state that most witnesses report, and one of them. It is for descriptions; use

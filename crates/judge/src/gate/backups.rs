@@ -7,6 +7,7 @@ use crate::kind::ReasonKind;
 use crate::request::Action;
 use crate::rule::faults::{BACKUP_DAYS, NO_BACKUP_SEEN, guests_without_backup};
 use crate::text::Text;
+use facts::report::Facts as _;
 use facts::report::Family;
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -18,8 +19,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 
     let all = guests_without_backup(case.scene);
     for node in case.targets() {
-        let own = all.iter().filter(|(_, owner)| **owner == node.name());
-        let ids = Vec::from_iter(own.map(|(id, _)| id.to_string()));
+        let own = node
+            .known_guests()
+            .filter(|guest| all.contains_key(&guest.id));
+        let ids = Vec::from_iter(own.map(|guest| guest.id.to_string()));
         if !ids.is_empty() {
             let mut warning = missing_backups_warning(case, node, &ids);
             // One incident stands for the guests of all nodes, and so does its acceptance.

@@ -15,8 +15,8 @@ use facts::packages::Packages;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
-use health::delay::Delay;
 use health::element::Element;
+use health::world::ha::is_catching_up;
 use health::world::ha::{lacks_master, witnesses};
 use health::world::membership::is_quorate;
 
@@ -65,20 +65,6 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
     reasons.extend(results);
     reasons.extend(disarm_note(case));
     is_clear.then_some(NothingStuck(()))
-}
-
-/// Whether a node that has just come back still reports its old copy of `/etc/pve`. In that copy, a
-/// master that another node sees working looks dead.
-fn is_catching_up(node: &FreshNode<'_>, ha: &Ha, witnesses: &[(&FreshNode<'_>, &Ha)]) -> bool {
-    let past = &node.node.past;
-    if ha.has_master() != Some(false) || !past.has_returned_within(Delay::LASTING.ms(), node.now) {
-        return false;
-    }
-
-    let written_at = |ha: &Ha| ha.manager.as_ref()?.timestamp;
-    witnesses
-        .iter()
-        .any(|(_, other)| other.has_master() == Some(true) && written_at(other) > written_at(ha))
 }
 
 fn outdated_copy_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {

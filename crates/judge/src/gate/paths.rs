@@ -20,6 +20,7 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::{self, Purpose};
+use health::state::Harm;
 use health::state::Stake;
 use health::state::State;
 use health::state::proof::has_carried;
@@ -48,9 +49,25 @@ pub(super) fn evaluate(
     if unread.is_none() && when_down.unplaced.is_none() {
         reasons.extend(network_kept_note(case, &groups));
     }
-    if !when_down.not_checked.is_empty() {
-        let text = Text::new("not checked", when_down.not_checked.join("; "));
-        reasons.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
+    for (kind, title, lines) in [
+        (
+            ReasonKind::NotChecked,
+            "not checked",
+            &when_down.not_checked,
+        ),
+        (
+            ReasonKind::NeverChecked,
+            "never checked",
+            &when_down.never_checked,
+        ),
+    ] {
+        if !lines.is_empty() {
+            reasons.push(Reason::note(
+                kind,
+                Element::Cluster,
+                Text::new(title, lines.join("; ")),
+            ));
+        }
     }
 
     if case.request.elements.is_empty() {
@@ -227,28 +244,21 @@ fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, losses: &[NeedLoss]) -> Te
 
 /// Says what each guest of the group loses.
 fn describe_guest_loss(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
-    let (mut without_storage, mut without_network) = (BTreeSet::new(), BTreeSet::new());
-    for loss in losses {
-        if !group.purposes.contains(&&loss.purpose) {
-            continue;
-        }
-
-        let guests = loss
-            .guests
-            .iter()
-            .copied()
-            .filter(|id| group.guests.contains(id));
-        if loss.purpose.is_guest_network() {
-            without_network.extend(guests);
-        } else {
-            without_storage.extend(guests);
+    let mut lost: BTreeMap<u32, BTreeSet<&Purpose>> = BTreeMap::new();
+    for loss in losses
+        .iter()
+        .filter(|loss| group.purposes.contains(&&loss.purpose))
+    {
+        for id in loss.guests.iter().filter(|id| group.guests.contains(id)) {
+            lost.entry(*id).or_default().insert(&loss.purpose);
         }
     }
 
-    match (without_storage.len(), without_network.len()) {
-        (_, 0) => "storage",
-        (0, _) => "a network",
-        _ if without_storage == without_network => "storage and network",
+    let harms = BTreeSet::from_iter(lost.values().map(Harm::of_losing));
+    match Vec::from_iter(harms).as_slice() {
+        [Harm::Storage] => "storage",
+        [Harm::OneNetwork] => "a network",
+        [Harm::StorageAndNetwork] => "storage and network",
         _ => "storage or network",
     }
 }
@@ -420,6 +430,7 @@ fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) 
     }
 
     let mut reasons = Vec::new();
+    let mut by_name: BTreeMap<_, Vec<Takeover<'_>>> = BTreeMap::new();
     for ((node, port), untested) in by_port {
         if graph.tested.is_lossy(&(node.clone(), port.clone())) {
             reasons.push(lossy_takeover_reason(graph, (node, port), &untested));
@@ -430,9 +441,23 @@ fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) 
             TakeoverKind::Hashed(bond) => Some(bond),
             TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
         });
+        by_name
+            .entry((port, hashing_bond))
+            .or_default()
+            .extend(untested);
+    }
+
+    // One test covers this port of all nodes.
+    for ((port, hashing_bond), untested) in by_name {
+        let nodes = BTreeSet::from_iter(untested.iter().map(|takeover| takeover.node));
+        let Some(&first) = nodes.first() else {
+            continue;
+        };
+
+        let (subject, nodes) = (Element::Iface(first.clone(), port.clone()), listed(nodes));
         reasons.push(match hashing_bond {
-            Some(bond) => untested_bond_member_warning(node, port, bond),
-            None => untested_standby_warning(node, port, &untested),
+            Some(bond) => untested_bond_member_warning(subject, &nodes, port, bond),
+            None => untested_standby_warning(subject, &nodes, port, &untested),
         });
     }
     reasons
@@ -488,7 +513,8 @@ fn lossy_takeover_reason(
 }
 
 fn untested_standby_warning(
-    node: &NodeName,
+    subject: Element,
+    nodes: &str,
     port: &IfaceName,
     takeovers: &[Takeover<'_>],
 ) -> Reason {
@@ -504,13 +530,14 @@ fn untested_standby_warning(
     };
 
     let text = Text::new(
-        format!("{node} would fail over to {port}, which is untested"),
+        format!("{nodes} would fail over to {port}, which is untested"),
         format!(
             "it was never seen carrying {vlans}, for {}",
-            purpose::listed(takeovers.iter().map(|takeover| &takeover.need.purpose))
+            purpose::listed(BTreeSet::from_iter(
+                takeovers.iter().map(|takeover| &takeover.need.purpose)
+            ))
         ),
     );
-    let subject = Element::Iface(node.clone(), port.clone());
     Reason::warning(ReasonKind::StandbyUntested, subject, text)
         .remedy(
             "Run `quorate network test` with frame tests enabled. Or fail over by hand, one node at a time, and \
@@ -520,12 +547,16 @@ fn untested_standby_warning(
         .undo("The same command with the former port.")
 }
 
-fn untested_bond_member_warning(node: &NodeName, port: &IfaceName, bond: &IfaceName) -> Reason {
+fn untested_bond_member_warning(
+    subject: Element,
+    nodes: &str,
+    port: &IfaceName,
+    bond: &IfaceName,
+) -> Reason {
     let text = Text::new(
-        format!("{node} would move traffic to {port}, which is untested"),
+        format!("{nodes} would move traffic to {port}, which is untested"),
         format!("{bond} chooses its port by address, so the echo tests may all take another one"),
     );
-    let subject = Element::Iface(node.clone(), port.clone());
     Reason::warning(ReasonKind::StandbyUntested, subject, text).remedy(
         "Run `quorate network test` with frame tests enabled. With the hash policy layer3+4, the echo \
          tests measure every port.",

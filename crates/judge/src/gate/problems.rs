@@ -1,6 +1,7 @@
 //! The open problems in a verdict. One counts if the action relies on something that it has put at
 //! stake, and is otherwise one line. Each is weighed alone, so one more never improves an answer.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
@@ -48,7 +49,7 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         .subject
         .node()
         .is_some_and(|name| case.is_target(name));
-    let mut worst: Option<(Answer, Consequence)> = None;
+    let mut worst = None;
     for (stake, state) in &found.stakes {
         let Some(consequence) = reliance.on(stake) else {
             continue;
@@ -60,12 +61,10 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
             true => Answer::NoGo,
             false => Answer::Warn,
         };
-        if worst.as_ref().is_none_or(|(known, _)| answer > *known) {
-            worst = Some((answer, consequence));
-        }
+        worst = worst.max(Some((answer, Reverse(consequence))));
     }
 
-    let (answer, consequence) = worst?;
+    let (answer, Reverse(consequence)) = worst?;
     let (kind, headline) = describe(&consequence, answer);
     let text = match headline {
         Some(headline) => found.text.under(headline),

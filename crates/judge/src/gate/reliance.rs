@@ -1,6 +1,6 @@
 //! What an action relies on, and what follows if a problem has put that at stake.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
 use crate::placement::GuestOutcome;
@@ -9,17 +9,18 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{Guest, Stake};
+use health::topology::PathState;
 use health::whatif::{Certainty, Hypothesis, WhatIf};
 
 const VOTE_IS_NEEDED: &str = "its vote is needed";
 
-/// What an action makes of something that is at stake.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// What an action makes of something that is at stake, the gravest first.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Consequence {
-    Unpredictable,
-    SecondNodeDown,
     /// The target neither moves nor starts its guests.
     GuestsStay(NodeName),
+    SecondNodeDown,
+    Unpredictable,
     CouldDropOut(NodeName),
     /// Quorum would be lost with the nodes that are unreliable or short of corosync links.
     QuorumRests(NodeName),
@@ -37,8 +38,8 @@ pub(super) struct Reliance<'a> {
     /// The case without the targets that stay up. The action relies on those as on any other node.
     case: &'a Case<'a>,
     targets: &'a BTreeSet<NodeName>,
-    /// The needs from which the action takes a path. `None` if that cannot be told.
-    thinned: Option<BTreeSet<(NodeName, Purpose)>>,
+    /// The needs from which the action takes a path, and their state then. `None` if that cannot be told.
+    thinned: Option<BTreeMap<(NodeName, Purpose), PathState>>,
     /// Whether quorum would be lost if all nodes failed whose votes are at stake.
     needs_weak_votes: bool,
 }
@@ -113,6 +114,15 @@ impl<'a> Reliance<'a> {
             return None;
         }
 
+        // The action cannot rely on what it takes down itself.
+        let after = self
+            .thinned
+            .as_ref()
+            .and_then(|all| all.get(&(name.clone(), purpose.clone())));
+        if after == Some(&PathState::Down) {
+            return None;
+        }
+
         // Corosync's links stand in for each other, and the traffic between nodes has two ends.
         let is_thinned = |(node, own): &(NodeName, Purpose)| {
             let is_same = own == purpose || (is_corosync(own) && is_corosync(purpose));
@@ -121,7 +131,7 @@ impl<'a> Reliance<'a> {
         if self
             .thinned
             .as_ref()
-            .is_none_or(|all| all.iter().any(is_thinned))
+            .is_none_or(|all| all.keys().any(is_thinned))
         {
             return Some(Consequence::TrafficMoves(name.clone(), purpose.clone()));
         }
@@ -170,7 +180,7 @@ impl<'a> Reliance<'a> {
 }
 
 /// Returns the needs of the remaining nodes that lose a path by the action, or might.
-fn thinned_needs(case: &Case<'_>) -> Option<BTreeSet<(NodeName, Purpose)>> {
+fn thinned_needs(case: &Case<'_>) -> Option<BTreeMap<(NodeName, Purpose), PathState>> {
     let mut what_if = case.what_if().ok()?;
     let failed = what_if
         .failed(&Hypothesis::down(case.request.parts()))
@@ -180,7 +190,12 @@ fn thinned_needs(case: &Case<'_>) -> Option<BTreeSet<(NodeName, Purpose)>> {
     Some(
         effects
             .iter()
-            .map(|effect| (effect.node.clone(), effect.need.purpose.clone()))
+            .map(|effect| {
+                (
+                    (effect.node.clone(), effect.need.purpose.clone()),
+                    effect.after,
+                )
+            })
             .collect(),
     )
 }

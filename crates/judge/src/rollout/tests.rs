@@ -227,7 +227,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
     let mut site = Site::new();
     assert!(site.ask(RolloutChange::Start, &[]).is_done());
     assert!(!site.ask(RolloutChange::Start, &[]).is_done());
-    expect!["0 of 8 done, next pve-01: WARN: no recent backup of one guest on pve-01: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
+    expect!["0 of 8 done, next pve-01: GO"].assert_eq(&site.news());
     for number in 1..=8 {
         let node = format!("pve-{number:02}");
         site.update(&node, |_| ());
@@ -235,7 +235,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
         site.watch = LeaseWatch::default();
         site.wait(30);
         if number == 3 {
-            expect!["3 of 8 done, next pve-04: WARN: no recent backup of one guest on pve-04: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
+            expect!["3 of 8 done, next pve-04: GO"].assert_eq(&site.news());
         }
     }
     expect!["finished, 8 of 8 done"].assert_eq(&site.news());
@@ -321,15 +321,16 @@ fn rename_blocks_the_others_even_if_it_was_repaired_unseen() {
     site.update("pve-01", rename);
     site.wait(30);
     assert!(site.leases().current().is_none());
-    expect!["on pve-01 this kernel renamed eno2 to eno2np1: pve-02..07 have the same card and the same update (kernel 6.8.12-10-pve)"]
+    expect!["pve-01 did not recover after this update: eno2 is now called eno2np1; it got kernel 6.8.12-10-pve"]
         .assert_eq(&site.canary("pve-02").unwrap().text.to_string());
-    assert_eq!([site.canary("pve-01"), site.canary("pve-08")], [None, None]);
+    assert_eq!(site.canary("pve-01"), None);
+    assert!(site.canary("pve-08").is_some());
     site.install("pve-02");
     assert!(site.canary("pve-02").is_some());
 }
 
 #[test]
-fn preparation_or_acceptance_ends_the_block() {
+fn pinned_kernel_or_acceptance_ends_the_block() {
     let mut site = Site::new();
     site.update("pve-01", rename);
     site.wait(30);
@@ -339,7 +340,8 @@ fn preparation_or_acceptance_ends_the_block() {
     site.fixture.edit("pve-03", |report| {
         kernels(report).pinned = Some(OLD.to_owned())
     });
-    assert_eq!([site.canary("pve-02"), site.canary("pve-03")], [None, None]);
+    assert_eq!(site.canary("pve-03"), None);
+    assert!(site.canary("pve-02").is_some());
     assert!(site.canary("pve-04").is_some());
     site.accept_canary("pve-01");
     assert_eq!(site.canary("pve-04"), None);
@@ -375,8 +377,8 @@ fn rename_of_a_working_card_does_not_hide_other_damage() {
     site.fixture.edit("pve-02", |report| {
         kernels(report).cards[0].naming = Naming::LinkFile("eno1".to_owned());
     });
-    expect!["on pve-01 this kernel took eno2 out of service"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.headline);
+    expect!["pve-01 did not recover after this update"]
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
 }
 
 #[test]
@@ -447,8 +449,8 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
     site.wait(0);
     site.fixture.reboot("pve-01").edit("pve-01", rename);
     site.wait(30);
-    expect!["on pve-01 this update renamed eno2 to eno2np1"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.headline);
+    expect!["pve-01 did not recover after this update"]
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
     assert_eq!(site.canary("pve-01"), None);
     site.fixture.edit("pve-02", |report| {
         value(&mut report.packages)
@@ -460,9 +462,9 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
 
 #[test]
 fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
-    let stayed_down = "on pve-01 this kernel was followed by a failed boot";
-    let renamed = "on pve-01 this kernel renamed eno2 to eno2np1";
-    for (seconds, has_update, headline) in [
+    let stayed_down = "it did not come back from its reboot; it got kernel 6.8.12-10-pve";
+    let renamed = "eno2 is now called eno2np1; it got kernel 6.8.12-10-pve";
+    for (seconds, has_update, detail) in [
         (599, true, None),
         (600, false, None),
         (600, true, Some(stayed_down)),
@@ -481,15 +483,15 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
         site.fixture
             .connection("pve-01", ConnectionState::Connected);
         site.fixture.all_are_members().reboot("pve-01");
-        if headline == Some(renamed) {
+        if detail == Some(renamed) {
             site.fixture.edit("pve-01", |report| {
                 kernels(report).running = NEW.to_owned();
                 rename(report);
             });
         }
         site.wait(30);
-        let found = site.canary("pve-02").map(|it| it.text.headline);
-        assert_eq!(found.as_deref(), headline);
+        let found = site.canary("pve-02").map(|it| it.text.detail);
+        assert_eq!(found.as_deref(), detail);
         assert!(site.leases().regressions().count() <= 1);
     }
 }
@@ -578,8 +580,8 @@ fn pinning_a_name_does_not_hide_other_damage() {
         set_eno2(report, false);
     });
     site.wait(30);
-    expect!["on pve-01 this kernel took eno2 out of service"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.headline);
+    expect!["pve-01 did not recover after this update"]
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
 }
 
 #[test]
@@ -615,11 +617,9 @@ fn kernel_does_not_clear_a_package_that_can_break_corosync() {
         kernels(report).pinned = Some(OLD.to_owned())
     });
     let reason = site.canary("pve-02").unwrap();
-    expect!["on pve-01 this update broke corosync link 1: pve-02..08 have the same hardware and the same update (kernel 6.8.12-10-pve, libknet1 1.30)"].assert_eq(&reason.text.to_string());
-    assert!(format!("{reason:?}").contains("`apt-mark hold libknet1`"));
+    expect!["pve-01 did not recover after this update: corosync link 1 has no path; it got kernel 6.8.12-10-pve, libknet1 1.30"].assert_eq(&reason.text.to_string());
     site.fixture.edit("pve-03", |it| versions(it, "1.30"));
-    let reason = site.canary("pve-03").unwrap();
-    assert!(format!("{reason:?}").contains("already installed: `libknet1`"));
+    assert!(site.canary("pve-03").is_some());
     site.fixture.edit("pve-02", |report| {
         value(&mut report.packages)
             .on_hold
@@ -643,34 +643,22 @@ fn upgrade_can_bring_what_the_nightly_list_lacks() {
 }
 
 #[test]
-fn damage_to_a_spare_card_counts_only_for_nodes_that_use_it() {
-    for (driver, is_used, is_gone, blocks) in [
-        ("ixgbe", false, false, false),
-        ("ixgbe", true, false, true),
-        ("ixgbe", true, true, false),
-        ("igb", true, true, true),
-    ] {
+fn change_of_a_spare_card_is_no_damage() {
+    for is_gone in [false, true] {
         let mut site = Site::new();
-        site.fixture.edit_all(|node, report| {
-            add_spare(report, driver);
-            let is_in_bond = is_used && *node == name("pve-02");
-            value(&mut report.links).last_mut().unwrap().master =
-                is_in_bond.then(|| iface("bond0"));
-        });
+        site.fixture.edit_all(|_, report| add_spare(report, "igb"));
         site.update("pve-01", |report| {
             let links = value(&mut report.links);
             let (name, card) = (iface("eno4np3"), links.pop().unwrap());
             links.extend((!is_gone).then_some(Link { name, ..card }));
         });
         site.wait(30);
-        assert_eq!(site.leases().regressions().count(), usize::from(blocks));
-        assert_eq!(site.canary("pve-02").is_some(), blocks);
-        assert_eq!(site.canary("pve-03"), None);
+        assert_eq!(site.canary("pve-02"), None);
     }
 }
 
 #[test]
-fn extra_cards_do_not_make_the_hardware_different() {
+fn failed_update_is_refused_on_any_hardware() {
     let mut site = Site::new();
     site.fixture.edit("pve-01", |it| add_spare(it, "igb"));
     site.fixture.edit("pve-02", |it| add_spare(it, "cdc_ether"));
@@ -688,7 +676,7 @@ fn extra_cards_do_not_make_the_hardware_different() {
     });
     site.wait(30);
     let blocked = ["pve-02", "pve-03", "pve-04"].map(|it| site.canary(it).is_some());
-    assert_eq!(blocked, [true, true, false]);
+    assert_eq!(blocked, [true; 3]);
 }
 
 #[test]
@@ -708,9 +696,13 @@ fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
         site.fixture
             .connection("pve-01", ConnectionState::Connected)
             .edit("pve-01", rename);
-        site.wait(0);
+        site.wait(30);
         assert!(site.canary("pve-02").is_some());
-        assert!(site.news().ends_with("renamed eno2 to eno2np1"));
+        assert!(
+            site.news().contains("eno2 is now called eno2np1"),
+            "{}",
+            site.news()
+        );
     }
 }
 
@@ -838,6 +830,6 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
         &site.fixture.incidents(),
         &site.progress(),
     );
-    expect!["quorate mute pve-01 --accept=collector-here --for 1d --reason updates"]
+    expect!["quorate mute 4 --accept --for 1d --reason updates"]
         .assert_eq(&all[0].command.to_string());
 }

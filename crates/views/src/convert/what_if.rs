@@ -33,7 +33,7 @@ impl FromModel<Outcome> for v1::WhatIfResponse {
                 .chain(outcome.unplaced.map(|servers| servers.to_string()))
                 .collect(),
             need_losses: outcome.needs.iter().map(need_loss_to_wire).collect(),
-            not_checked: outcome.not_checked,
+            not_checked: [outcome.never_checked, outcome.not_checked].concat(),
             consequences: outcome.consequences,
             guests: Vec::new(),
         }

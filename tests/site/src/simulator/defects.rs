@@ -192,15 +192,32 @@ impl Simulator {
     }
 
     /// Returns the needs that worked before, and now lose all frames or the large ones. The traffic
-    /// from and to the `absent` node does not count.
+    /// from and to the `absent` node does not count, nor does a network that only corosync uses.
     pub fn needs_lost_since(&self, before: &Self, absent: Option<Node>) -> Result<BTreeSet<Need>> {
         let (owners, now) = (before.owners(), self.needs()?);
+        let site = &self.site;
+        let mut of_corosync = BTreeSet::new();
+        for ring in &site.rings {
+            if site
+                .ceph
+                .iter()
+                .chain(&site.migration)
+                .chain([&site.address])
+                .all(|other| other != ring)
+            {
+                for node in site.nodes() {
+                    of_corosync.insert(site.fill(ring, node).parse::<IpAddr>()?);
+                }
+            }
+        }
+
         let mut lost = BTreeSet::new();
         for (key @ (need, _), earlier) in before.needs()? {
             let is_of_absent = absent.is_some_and(|node| {
                 need.node == node || owners.get(&need.address) == Some(&Station::Node(node))
             });
             if !is_of_absent
+                && !of_corosync.contains(&need.address)
                 && now
                     .get(&key)
                     .is_none_or(|passage| passage.bytes < earlier.bytes)

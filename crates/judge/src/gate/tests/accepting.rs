@@ -56,7 +56,7 @@ fn accepted_node_outage_does_not_block_a_reboot() {
     let note = notes
         .find(|note| note.kind == ReasonKind::NodeDown)
         .unwrap();
-    expect![""].assert_eq(&note.text.attributed());
+    expect!["pve-08 is already down or cut off: this would be the second node down; accepted until 2027-02-14 08:00 UTC; accepted by operator anna (it is known)"].assert_eq(&note.text.attributed());
 
     // The acceptance does not cover a second node.
     fixture.leave(7);
@@ -123,7 +123,9 @@ fn missing_backups_can_be_accepted() {
     });
 
     let warning = judged(&fixture, &["pve-02"], Action::Upgrade);
-    expect![""].assert_eq(&warning.sentence());
+    expect!["WARN - risky to upgrade pve-02: no recent backup of guests on pve-02: no vzdump of 104, 105 was seen in the last 8 days; nor of 1 more on other nodes"].assert_eq(&warning.sentence());
+
+    expect![""].assert_eq(&fixture.sentences(NO_BACKUP_SEEN));
 
     assert_eq!(
         accept(&mut fixture, &warning, ReasonKind::NoBackupSeen),

@@ -6,7 +6,6 @@ use health::state::{Stake, State};
 
 use super::*;
 use crate::finding::Severity;
-use crate::lease::{LeaseStep, LeaseTransition};
 use crate::rule::{RuleId, Urgency};
 use crate::testing::{finding_of, iface, node_name};
 

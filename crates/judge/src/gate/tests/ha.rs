@@ -158,8 +158,10 @@ fn node_without_quorum_is_no_witness() {
     });
     let verdict = reboot(&fixture, "pve-03");
     let kinds: Vec<ReasonKind> = verdict.reasons.iter().map(|it| it.kind).collect();
-    assert!(kinds.contains(&ReasonKind::GuestsFrozen), "{kinds:?}");
     assert!(!kinds.contains(&ReasonKind::HaMaster), "{kinds:?}");
+
+    // Without quorum it moves and starts nothing.
+    expect_test::expect![""].assert_eq(&promises::lines(&verdict));
 }
 
 fn disarmed(service: &ServiceState) -> ClusterFixture {
@@ -278,7 +280,11 @@ fn hung_pmxcfs_elsewhere_blocks_a_reboot() {
     let fixture = hangs(ReadError::other(
         "etc/pve/.members: Transport endpoint is not connected",
     ));
-    expect(&reboot(&fixture, "pve-04"), Answer::Warn, ReasonKind::Fault);
+    expect(
+        &reboot(&fixture, "pve-04"),
+        Answer::Warn,
+        ReasonKind::NodeGoing,
+    );
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn healthy_go_has_only_the_four_lines() {
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
+        not checked: whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn reason_without_a_promise_stays_visible() {
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           NoGo None: this collector runs on pve-02
-        not checked: firmware; guests' block volumes, host features and custom options; services that guests provide to other guests"#]]
+        not checked: services that guests provide to other guests"#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
 }
 
@@ -156,7 +156,7 @@ fn warning_does_not_repeat_the_votes() {
         Guests Go: 3 stop and start again at boot (vm:101, vm:102, vm:103)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Warn Some(Quorum): if another node fails meanwhile, quorum is lost
-        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
+        not checked: whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -169,14 +169,16 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
         Quorum Warn: switch sw-a can keep its links up and drop all traffic
-        Network Warn: pve-01 would fail over to nic1, which is untested; the same on pve-02, pve-03
+        Network Warn: pve-01 would fail over to nic1, which is untested
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
-          Warn Some(Network): pve-01 would fail over to nic1, which is untested; the same on pve-02, pve-03
+          Warn Some(Network): pve-01 would fail over to nic1, which is untested
+          Warn Some(Network): pve-02 would fail over to nic1, which is untested
+          Warn Some(Network): pve-03 would fail over to nic1, which is untested
           Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks
-        not checked: the return of switch sw-a; whether quorate-collector depends on switch sw-a; other devices on a failed switch, such as switches and the guests' routers; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
+        not checked: whether quorate-collector depends on switch sw-a; other devices on a failed switch, such as switches and the guests' routers; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -192,19 +194,20 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
     expect!["pve-03 is unreachable over nic0"].assert_eq(&own.reasons[0].text.headline);
     expect![[r#"
         Quorum Unknown: pve-03/nic0 is unreachable, and the agent on pve-03 does not report
-        Network Warn: pve-03 is unreachable over nic0
+        Network NotChecked: the paths of some nodes are not known
         Guests Go: 1 stops and starts again at boot (vm:101)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Unknown Some(Quorum): pve-03/nic0 is unreachable, and the agent on pve-03 does not report
-          Warn Some(Network): pve-03 is unreachable over nic0
-        not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
+          Warn Some(Quorum): quorum would depend on pve-03
+        not checked: whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network NotChecked
         Guests NotChecked
         Return Unknown: pve-03 is unreachable over nic0
           Unknown Some(Return): pve-03 is unreachable over nic0
-        not checked: firmware; whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
+          Go Some(Network): pve-03 is unreachable over nic0
+        not checked: whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
 
     fixture
         .connection("pve-02", ConnectionState::Silent)

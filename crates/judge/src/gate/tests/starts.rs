@@ -245,18 +245,20 @@ fn stopped_firewall_warns_if_the_boot_starts_it() {
 #[test]
 fn limits_are_named_only_if_guests_move_or_start() {
     let mut fixture = stock(3);
-    let moving = reboot(&migrating(fixture.clone()), "pve-01").not_checked;
+    let limits = |fixture: &ClusterFixture| {
+        let mut notes = reboot(fixture, "pve-01").reasons;
+        notes.retain(|note| note.kind == ReasonKind::NeverChecked);
+        String::from_iter(notes.into_iter().map(|note| note.text.detail))
+    };
+
+    let moving = limits(&migrating(fixture.clone()));
     assert!(moving.contains("custom options") && moving.contains("space"));
 
-    let starting = reboot(&fixture, "pve-01").not_checked;
+    let starting = limits(&fixture);
     assert!(starting.contains("custom options") && !starting.contains("space"));
 
     plain_guest(&mut fixture, "pve-01", "vm:101", "onboot: 0");
-    assert!(
-        !reboot(&fixture, "pve-01")
-            .not_checked
-            .contains("custom options")
-    );
+    assert!(!limits(&fixture).contains("custom options"));
 }
 
 #[test]

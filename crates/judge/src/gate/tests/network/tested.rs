@@ -265,8 +265,12 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
     ]
     .assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
-    assert_eq!(with_loss(stock(5), "", 2), "", "a spare vote");
-    assert_eq!(with_loss(separate(), "10.20.", 2), "", "a second link");
+    assert_ne!(
+        with_loss(stock(5), "", 2),
+        "",
+        "it holds up the token for all"
+    );
+    expect![""].assert_eq(&with_loss(separate(), "10.20.", 2));
 }
 
 #[test]
@@ -276,11 +280,13 @@ fn clean_corosync_link_does_not_count_if_the_action_takes_it_down() {
 
     let warnings = |switch| {
         let mut reasons = take_down(&fixture, switch).reasons;
-        reasons.retain(|reason| reason.kind == ReasonKind::NodeUnwell);
+        reasons.retain(|reason| {
+            matches!(reason.kind, ReasonKind::NodeUnwell | ReasonKind::Redundancy)
+        });
         Vec::from_iter(reasons.into_iter().map(|reason| reason.text.headline))
     };
 
-    assert_eq!(warnings("sw-m"), ["pve-02 could drop out of the cluster"]);
+    assert_eq!(warnings("sw-m"), ["pve-02 could lose corosync link 0"]);
     assert!(warnings("sw-c").is_empty(), "the link that loses packets");
     assert!(warnings("sw-g").is_empty(), "no corosync link");
 }

@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
-use crate::gate::{Action, ReasonKind};
+use crate::gate::Action;
 use crate::lease::testing::granted;
 use crate::lease::{LeaseState, LeaseStep, LeaseTransition};
 use crate::rule::faults::NODE_LEFT;
