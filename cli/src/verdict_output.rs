@@ -221,8 +221,7 @@ mod tests {
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
-              not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              not checked: whether quorate-collector runs on pve-02
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render(&judged(HEALTHY), None)));
     }
@@ -236,15 +235,20 @@ mod tests {
               guests    1 stays down until its node is back (vm:100)
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
-                seen on pve-01..03: the kernel's clock state: not synchronised (14 s ago)
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active.
-              not checked: firmware; guests' block volumes, host features and custom options; whether quorate-collector runs on pve-02; services that guests provide to other guests
+              not checked: whether quorate-collector runs on pve-02
               note: not checked
                 whether quorate-collector runs on pve-02
                 What to do: To have this checked, add to collector.toml: `[[dependency]]`, `service = "collector"`, and `on = "external"` (or `"guest ID"`, or a node's name).
+              note: some guests have no recent backup
+                no vzdump of 100 was seen in the last 8 days
+                What to do: Add them to a backup job. Quorate does not see backups made by other tools.
               note: 1 stays down until its node is back (vm:100)
                 seen on pve-02: vm:100 (12 s ago)
                 What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
+              note: never checked
+                services that guests provide to other guests
+              note: never checked
+                firmware; guests' block volumes, host features and custom options
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render_verbose(&judged(HEALTHY), None)));
     }
@@ -273,11 +277,8 @@ mod tests {
                           files; nothing is wrong with the network files, packages and disk
                           space
               note: the clock is not synchronised on pve-01..03
-                What to do: `chronyc sources -v` on pve-01..03: is a server reachable (UDP
-                  123)? `timedatectl` shows if NTP is active.
-              not checked: firmware; guests' block volumes, host features and custom
-                options; whether quorate-collector runs on pve-02; services that guests
-                provide to other guests
+              note: pve-02 contradicts the other nodes
+              not checked: whether quorate-collector runs on pve-02
         "#]]
         .assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));
     }

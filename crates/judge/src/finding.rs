@@ -204,11 +204,15 @@ impl Finding {
             && (!self.is_plan() || self.plan_predicts(other))
     }
 
-    /// Whether this can be the fault of `earlier`, which further probes have placed differently. An alarm
-    /// that is sent at once stands for itself.
+    /// Whether further probes can still place it elsewhere. An alarm that is sent at once stands for itself.
+    pub fn is_provisional(&self) -> bool {
+        !self.suspects.is_empty() && self.rule.urgency < Urgency::AtOnce
+    }
+
+    /// Whether this can be the fault of `earlier`, which further probes have placed differently.
     pub fn continues(&self, earlier: &Self) -> bool {
         self.rule == earlier.rule
-            && self.rule.urgency < Urgency::AtOnce
+            && earlier.is_provisional()
             && !self.suspects.is_disjoint(&earlier.suspects)
     }
 

@@ -1901,7 +1901,7 @@ impl Promise {
         }
     }
 }
-/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+/// Whether to show a reason below the lines of the promises. Only notes and repetitions are left out.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

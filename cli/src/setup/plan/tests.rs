@@ -95,7 +95,7 @@ fn collector_inside_is_planned_with_its_limits() {
 
         No network, corosync or guest is changed. At the end, the first receiver of alerts gets a test.
 
-        The collector runs inside the cluster. While pve-03 is down or cut off, you get no alerts, no page and no GO. `quorate check pve-03` says NO-GO until you run `quorate mute pve-03 --accept=collector-here --for 365d --reason TEXT`. To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, such as Healthchecks or Uptime Kuma.
+        The collector runs inside the cluster. While pve-03 is down or cut off, you get no alerts, no page and no GO. `quorate check pve-03` says NO-GO until you accept that, and shows how. To hear when the collector stops, add --heartbeat-url-file with the URL of an outside dead man's switch, such as Healthchecks or Uptime Kuma.
 
         lldpd is missing on pve-02. With it, Quorate knows the switch and port of each cable: it reports a dead switch by name, and finds links that share a switch. It is not installed now, because it announces the node on every port. To add it at any time: `apt install lldpd`.
     "#]];

@@ -186,7 +186,7 @@ impl FindingPast {
     ) -> impl Iterator<Item = (FaultId, &'a Finding)> {
         self.vanished_roots(incidents, found)
             .map(|(id, (last, _))| (id, last))
-            .filter(move |(_, last)| !last.suspects.is_empty() || self.are_symptoms_reported(last))
+            .filter(move |(_, last)| last.is_provisional() || self.are_symptoms_reported(last))
     }
 
     /// Whether the finding's rule still reports each of its symptoms, in any finding.

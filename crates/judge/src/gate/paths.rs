@@ -447,18 +447,17 @@ fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) 
             .extend(untested);
     }
 
-    // One test covers this port of all nodes.
+    // One test covers this port of all nodes, so their reasons share a sentence.
     for ((port, hashing_bond), untested) in by_name {
         let nodes = BTreeSet::from_iter(untested.iter().map(|takeover| takeover.node));
-        let Some(&first) = nodes.first() else {
-            continue;
-        };
-
-        let (subject, nodes) = (Element::Iface(first.clone(), port.clone()), listed(nodes));
-        reasons.push(match hashing_bond {
-            Some(bond) => untested_bond_member_warning(subject, &nodes, port, bond),
-            None => untested_standby_warning(subject, &nodes, port, &untested),
-        });
+        let names = listed(&nodes);
+        for node in nodes {
+            let subject = Element::Iface(node.clone(), port.clone());
+            reasons.push(match hashing_bond {
+                Some(bond) => untested_bond_member_warning(subject, &names, port, bond),
+                None => untested_standby_warning(subject, &names, port, &untested),
+            });
+        }
     }
     reasons
 }

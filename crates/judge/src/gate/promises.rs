@@ -48,7 +48,7 @@ impl fmt::Display for PromiseLine {
     }
 }
 
-/// Whether to show a reason below the lines of the promises. Only notes are ever left out.
+/// Whether to show a reason below the lines of the promises. Only notes and repetitions are left out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Visibility {
     Shown,
@@ -94,12 +94,12 @@ impl Reason {
         self.answer == Answer::Go && self.kind.note_style() == style
     }
 
-    /// Whether an earlier reason already says what this note says.
+    /// Whether an earlier reason already says what this one says.
     fn repeats(&self, earlier: &Self) -> bool {
         let (own, other) = (&self.text, &earlier.text);
         let is_part_of_other = own.detail.is_empty()
             && (own.headline == other.headline || own.headline == other.detail);
-        self.answer == Answer::Go && (own == other || is_part_of_other)
+        own == other || (self.answer == Answer::Go && is_part_of_other)
     }
 }
 
@@ -169,7 +169,8 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
     let mut first: Option<(Answer, String)> = None;
     let mut notes: Vec<&mut Reason> = Vec::new();
     for reason in reasons {
-        if reason.promise() != Some(promise) || reason.visibility != Visibility::Shown {
+        let is_hidden_note = reason.answer == Answer::Go && reason.visibility != Visibility::Shown;
+        if reason.promise() != Some(promise) || is_hidden_note {
             continue;
         }
 

@@ -140,7 +140,6 @@ fn every_healthy_node_is_safe_to_reboot() {
                 "weak-point",
                 "weak-point",
                 "guests-stop",
-                "never-checked",
                 "never-checked"
             ]
         );

@@ -270,7 +270,10 @@ impl Verdict {
         mut reasons: Vec<Reason>,
     ) -> Self {
         if let Some(always) = &claims.unknowable {
-            let text = Text::new("never checked", always);
+            let mut text = Text::new("never checked", always);
+            for note in reasons.extract_if(.., |reason| reason.kind == ReasonKind::NeverChecked) {
+                text = text.and(&note.text.detail);
+            }
             reasons.push(Reason::note(
                 ReasonKind::NeverChecked,
                 Element::Cluster,
@@ -370,7 +373,10 @@ fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason
         return String::new();
     };
     let first = &first.text;
-    match deciding.count() {
+    match deciding
+        .filter(|reason| reason.visibility == Visibility::Shown)
+        .count()
+    {
         0 => first.to_string(),
         1 => format!("{first} (and 1 more reason)"),
         more => format!("{first} (and {more} more reasons)"),

@@ -43,8 +43,10 @@ pub struct Regression {
     /// The upgraded packages, with their new versions.
     pub packages: BTreeMap<String, String>,
     /// What happened to the node: `storage nas is not active`.
+    #[serde(default)]
     pub damage: String,
     /// Whether the node was running again. Otherwise what it comes back with replaces this record.
+    #[serde(default)]
     pub is_back: bool,
 }
 

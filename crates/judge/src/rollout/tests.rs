@@ -227,7 +227,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
     let mut site = Site::new();
     assert!(site.ask(RolloutChange::Start, &[]).is_done());
     assert!(!site.ask(RolloutChange::Start, &[]).is_done());
-    expect!["0 of 8 done, next pve-01: GO"].assert_eq(&site.news());
+    expect!["0 of 8 done, next pve-01: WARN: no recent backup of one guest on pve-01: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
     for number in 1..=8 {
         let node = format!("pve-{number:02}");
         site.update(&node, |_| ());
@@ -235,7 +235,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
         site.watch = LeaseWatch::default();
         site.wait(30);
         if number == 3 {
-            expect!["3 of 8 done, next pve-04: GO"].assert_eq(&site.news());
+            expect!["3 of 8 done, next pve-04: WARN: no recent backup of one guest on pve-04: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
         }
     }
     expect!["finished, 8 of 8 done"].assert_eq(&site.news());
@@ -377,7 +377,7 @@ fn rename_of_a_working_card_does_not_hide_other_damage() {
     site.fixture.edit("pve-02", |report| {
         kernels(report).cards[0].naming = Naming::LinkFile("eno1".to_owned());
     });
-    expect!["pve-01 did not recover after this update"]
+    expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
         .assert_eq(&site.canary("pve-02").unwrap().text.detail);
 }
 
@@ -449,7 +449,7 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
     site.wait(0);
     site.fixture.reboot("pve-01").edit("pve-01", rename);
     site.wait(30);
-    expect!["pve-01 did not recover after this update"]
+    expect!["eno2 is now called eno2np1; it got udev 257.7-1"]
         .assert_eq(&site.canary("pve-02").unwrap().text.detail);
     assert_eq!(site.canary("pve-01"), None);
     site.fixture.edit("pve-02", |report| {
@@ -580,7 +580,7 @@ fn pinning_a_name_does_not_hide_other_damage() {
         set_eno2(report, false);
     });
     site.wait(30);
-    expect!["pve-01 did not recover after this update"]
+    expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
         .assert_eq(&site.canary("pve-02").unwrap().text.detail);
 }
 

@@ -169,6 +169,16 @@ impl Health<'_> {
         if !problem.explains.is_empty() {
             problem.shows_at.clone_from(&problem.explains);
         }
+        // A membership needs every pair, so some links across can work.
+        if problem
+            .explains
+            .iter()
+            .any(|link| self.state(link) == State::Broken)
+        {
+            problem
+                .shows_at
+                .retain(|link| self.state(link) != State::Working);
+        }
 
         problem.resets = world.resets(world.cluster.nodes.keys());
         match loss.extent {

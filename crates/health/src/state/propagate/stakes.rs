@@ -135,22 +135,22 @@ impl Health<'_> {
         }
 
         let mut needs = [problem.lost_needs.as_slice(), &problem.impaired_needs].concat();
-        // Corosync's packets can be small enough to pass. Propagation has listed it if they are not.
-        let is_of_size = matches!(
-            fault.kind,
-            Kind::Network(NetworkFault::Mtu(_))
-                | Kind::Path(PathFault {
-                    trouble: Trouble::Narrow(_),
-                    ..
-                })
-        );
+        // Corosync's packets can be small enough to pass. The nodes' MTUs or the tests show if they are not.
+        let spares_corosync = match &fault.kind {
+            Kind::Network(NetworkFault::Mtu(all)) => {
+                let mut segments = all.iter().filter_map(MtuMismatch::segment);
+                !segments.any(|segment| matches!(segment.purpose, Purpose::Corosync(_)))
+            }
+            Kind::Path(path) => matches!(path.trouble, Trouble::Narrow(_)),
+            _ => false,
+        };
         for place in places {
             let Some(name) = place.node() else {
                 continue;
             };
             let own = self
                 .needs_of(name)
-                .filter(|need| passes(need, place) && !(is_of_size && need.is_corosync()));
+                .filter(|need| passes(need, place) && !(spares_corosync && need.is_corosync()));
             needs.extend(own.map(|need| (name, need)));
         }
 

@@ -125,7 +125,7 @@ fn missing_backups_can_be_accepted() {
     let warning = judged(&fixture, &["pve-02"], Action::Upgrade);
     expect!["WARN - risky to upgrade pve-02: no recent backup of guests on pve-02: no vzdump of 104, 105 was seen in the last 8 days; nor of 1 more on other nodes"].assert_eq(&warning.sentence());
 
-    expect![""].assert_eq(&fixture.sentences(NO_BACKUP_SEEN));
+    expect!["info the cluster: some guests have no recent backup: no vzdump of 100, 104, 105 was seen in the last 8 days"].assert_eq(&fixture.sentences(NO_BACKUP_SEEN));
 
     assert_eq!(
         accept(&mut fixture, &warning, ReasonKind::NoBackupSeen),

@@ -492,7 +492,8 @@ fn acceptance_covers_one_check_while_it_is_a_warning() {
         &HealthStatus::Warn,
         "1 pool",
     );
-    expect_test::expect![""].assert_eq(&fixture.sentences(rule::faults::CEPH_WARNING));
+    expect_test::expect!["info POOL_NO_REDUNDANCY: Ceph warns of POOL_NO_REDUNDANCY: 1 pool"]
+        .assert_eq(&fixture.sentences(rule::faults::CEPH_WARNING));
     let warning = reboot(&fixture, "pve-05");
     super::accepting::accept(&mut fixture, &warning, ReasonKind::CephHealth);
 

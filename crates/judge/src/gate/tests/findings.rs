@@ -249,17 +249,40 @@ fn effect_of_every_stake() {
             for request in requests() {
                 let reasons =
                     check(&fixture.scene(), std::slice::from_ref(&found), &request).reasons;
-                answers.extend(
-                    reasons
-                        .iter()
-                        .filter(|reason| reason.rule.is_some())
-                        .map(|reason| reason.answer),
-                );
+                let own = reasons.iter().find(|reason| reason.rule.is_some());
+                answers.push(own.map_or(Answer::Go, |reason| reason.answer));
             }
             rows.push(format!("{of} {stake:?}: {answers:?}"));
         }
     }
-    expect![""].assert_eq(&rows.join("\n"));
+    expect![[r#"
+        pve-03 Cluster: [Warn, Warn, Warn, Warn, NoGo]
+        pve-03 SpareVote: [Warn, Warn, Warn, Warn, NoGo]
+        pve-03 Failover: [Go, Go, Go, NoGo]
+        pve-03 Vote(NodeName("pve-03")): [Warn, Warn, Warn, Warn, NoGo]
+        pve-03 Services(NodeName("pve-03")): [Warn, Warn, Warn, Warn, NoGo]
+        pve-03 Regrouping(NodeName("pve-03")): [Go, Go, Go, NoGo]
+        pve-03 Machine(NodeName("pve-03")): [Go, Go, Go, Go]
+        pve-03 Files(NodeName("pve-03")): [NoGo, NoGo, NoGo, NoGo, Go]
+        pve-03 Boot(NodeName("pve-03")): [NoGo, NoGo, NoGo, Go, Go]
+        pve-03 Rejoin(NodeName("pve-03")): [NoGo, NoGo, NoGo, Go, Go]
+        pve-03 Need(NodeName("pve-03"), Corosync(1)): [Go, Go, Warn, NoGo]
+        pve-03 Need(NodeName("pve-03"), Qdevice): [Go, Go, Go, NoGo]
+        pve-03 Need(NodeName("pve-03"), Collector): [Go, Go, Go, Go]
+        pve-02 Cluster: [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 SpareVote: [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Failover: [Go, Go, Go, Go, NoGo]
+        pve-02 Vote(NodeName("pve-02")): [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Services(NodeName("pve-02")): [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Regrouping(NodeName("pve-02")): [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Machine(NodeName("pve-02")): [Go, Go, Go, Go, Go]
+        pve-02 Files(NodeName("pve-02")): [Go, Go, Go, Go, Go]
+        pve-02 Boot(NodeName("pve-02")): [Go, Go, Go, Go, Go]
+        pve-02 Rejoin(NodeName("pve-02")): [Go, Go, Go, Go, Go]
+        pve-02 Need(NodeName("pve-02"), Corosync(1)): [Go, Go, Go, Go, NoGo]
+        pve-02 Need(NodeName("pve-02"), Qdevice): [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Need(NodeName("pve-02"), Collector): [Go, Go, Go, Go, Go]"#]]
+    .assert_eq(&rows.join("\n"));
 }
 
 #[test]
@@ -283,5 +306,5 @@ fn each_overloaded_node_has_its_own_reason() {
     );
     let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
     assert_eq!(warnings.len(), 7);
-    expect![""].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded: processes wait for a CPU 85 % of the time, at load 40 on 16 threads (and 6 more reasons)"].assert_eq(&verdict.sentence());
 }

@@ -161,7 +161,14 @@ fn node_without_quorum_is_no_witness() {
     assert!(!kinds.contains(&ReasonKind::HaMaster), "{kinds:?}");
 
     // Without quorum it moves and starts nothing.
-    expect_test::expect![""].assert_eq(&promises::lines(&verdict));
+    expect_test::expect![[r#"
+        Quorum Go: 7 of 8 votes remain, 5 needed
+        Network Go: no other node depends on pve-03
+        Guests Warn: the guests of pve-03 might neither move nor start
+        Return NotChecked: the problem that it has now can outlast the work
+          Warn Some(Guests): the guests of pve-03 might neither move nor start
+        not checked: whether quorate-collector runs on pve-03"#]]
+    .assert_eq(&promises::lines(&verdict));
 }
 
 fn disarmed(service: &ServiceState) -> ClusterFixture {

@@ -209,7 +209,10 @@ fn advice_that_is_missing_is_not_checked() {
 
     let verdict = reboot(&fixture, "pve-02");
     assert_eq!(verdict.answer, Answer::Go);
-    expect_test::expect!["whether quorate-collector runs on pve-02; services that guests provide to other guests; the LLDP neighbours of pve-01..04"].assert_eq(&verdict.not_checked);
+    expect_test::expect![
+        "whether quorate-collector runs on pve-02; the LLDP neighbours of pve-01..04"
+    ]
+    .assert_eq(&verdict.not_checked);
 }
 
 #[test]

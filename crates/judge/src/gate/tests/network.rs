@@ -71,7 +71,7 @@ fn only_switch_for_storage_or_guests_is_refused() {
     expect(
         &take_down(&fixture, "sw-c"),
         Answer::Go,
-        ReasonKind::NotChecked,
+        ReasonKind::NeverChecked,
     );
 
     let outcome = what_if(&fixture, [Element::Switch("sw-s".to_owned())]);
@@ -294,7 +294,7 @@ fn any_vlan_of_a_node_can_be_simulated() {
     });
     let outcome = what_if(&fixture, [Element::SiteVlan(vlan(48))]);
     assert_eq!(outcome.rank, Rank::Nothing);
-    assert!(!outcome.not_checked.is_empty());
+    assert!(!outcome.never_checked.is_empty());
     assert_eq!(
         what_if(&fixture, [Element::SiteVlan(vlan(30))]).rank,
         Rank::NetworkLost

@@ -25,7 +25,11 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
         .iter()
         .filter(|reason| reason.answer > Answer::Go)
     {
-        assert_eq!(reason.visibility, Visibility::Shown);
+        let mut shown = verdict
+            .reasons
+            .iter()
+            .filter(|other| other.visibility == Visibility::Shown);
+        assert!(shown.any(|other| other.text == reason.text), "{verdict:#?}");
     }
 }
 
@@ -55,7 +59,8 @@ fn healthy_go_has_only_the_four_lines() {
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-        not checked: whether quorate-collector runs on pve-02; services that guests provide to other guests"#]].assert_eq(&lines(&reboot(&stock(3), "pve-02")));
+        not checked: whether quorate-collector runs on pve-02"#]]
+    .assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
 #[test]
@@ -142,7 +147,7 @@ fn reason_without_a_promise_stays_visible() {
         Guests Go: 1 stops and starts again at boot (vm:102)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           NoGo None: this collector runs on pve-02
-        not checked: services that guests provide to other guests"#]]
+        not checked: "#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
 }
 
@@ -156,7 +161,8 @@ fn warning_does_not_repeat_the_votes() {
         Guests Go: 3 stop and start again at boot (vm:101, vm:102, vm:103)
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Warn Some(Quorum): if another node fails meanwhile, quorum is lost
-        not checked: whether quorate-collector runs on pve-01, pve-02 and pve-03; services that guests provide to other guests"#]].assert_eq(&lines(&verdict));
+        not checked: whether quorate-collector runs on pve-01, pve-02 and pve-03"#]]
+    .assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -169,16 +175,15 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
         Quorum Warn: switch sw-a can keep its links up and drop all traffic
-        Network Warn: pve-01 would fail over to nic1, which is untested
+        Network Warn: pve-01..03 would fail over to nic1, which is untested
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
-          Warn Some(Network): pve-01 would fail over to nic1, which is untested
-          Warn Some(Network): pve-02 would fail over to nic1, which is untested
-          Warn Some(Network): pve-03 would fail over to nic1, which is untested
+          Warn Some(Network): pve-01..03 would fail over to nic1, which is untested
           Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks
-        not checked: whether quorate-collector depends on switch sw-a; other devices on a failed switch, such as switches and the guests' routers; manual mounts and other traffic outside Proxmox VE"#]].assert_eq(&lines(&verdict));
+        not checked: whether quorate-collector depends on switch sw-a"#]]
+    .assert_eq(&lines(&verdict));
 }
 
 #[test]
@@ -199,7 +204,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Unknown Some(Quorum): pve-03/nic0 is unreachable, and the agent on pve-03 does not report
           Warn Some(Quorum): quorum would depend on pve-03
-        not checked: whether quorate-collector runs on pve-01; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
+        not checked: whether quorate-collector runs on pve-01; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network NotChecked
@@ -207,7 +212,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         Return Unknown: pve-03 is unreachable over nic0
           Unknown Some(Return): pve-03 is unreachable over nic0
           Go Some(Network): pve-03 is unreachable over nic0
-        not checked: whether quorate-collector runs on pve-03; services that guests provide to other guests; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
+        not checked: whether quorate-collector runs on pve-03; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
 
     fixture
         .connection("pve-02", ConnectionState::Silent)
