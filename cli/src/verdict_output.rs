@@ -246,9 +246,7 @@ mod tests {
                 seen on pve-02: vm:100 (12 s ago)
                 What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
               note: never checked
-                services that guests provide to other guests
-              note: never checked
-                firmware; guests' block volumes, host features and custom options
+                firmware; guests' block volumes, host features and custom options; services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render_verbose(&judged(HEALTHY), None)));
     }

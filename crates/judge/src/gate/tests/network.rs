@@ -195,9 +195,9 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
         )
     };
     expect![[r#"
-        pve-01/nic1: pve-01 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
-        pve-02/nic1: pve-02 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
-        pve-03/nic1: pve-03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway"#]].assert_eq(&untested(&fixture).join("\n"));
+        pve-01/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
+        pve-02/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
+        pve-03/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway"#]].assert_eq(&untested(&fixture).join("\n"));
     assert_eq!(take_down(&fixture, "sw-b").answer, Answer::Go);
 
     // Each step is a port that is active on pve-01 for some seconds, as the node's agent sees it.
