@@ -69,6 +69,8 @@ struct Age {
     places: BTreeSet<Element>,
     /// The age of the findings that it has replaced.
     head_start_ms: u64,
+    /// Whether it has been the effect of another kind of fault, such as a reboot. That is no early sign.
+    was_explained: bool,
 }
 
 impl Ages {
@@ -103,13 +105,20 @@ impl Ages {
                 age.since_ms = Some(now_ms);
                 age.appearances = age.appearances.saturating_add(1);
                 age.head_start_ms = 0;
+                age.was_explained = false;
             }
+            age.was_explained = age.was_explained
+                || findings
+                    .iter()
+                    .any(|cause| cause.rule != finding.rule && cause.explains(finding));
             age.places = &finding.shows_at | &finding.suspects;
             self.ages.entry(key).or_insert(age);
         }
 
         for (key, mut age) in before {
-            if let Some(since_ms) = age.since_ms.take() {
+            if let Some(since_ms) = age.since_ms.take()
+                && !age.was_explained
+            {
                 let lasted_ms = now_ms.saturating_sub(since_ms) + age.head_start_ms;
                 self.hand_over(key.0, &age.places, lasted_ms);
             }
@@ -279,6 +288,33 @@ mod tests {
     fn only_a_repeated_reading_opens_an_incident() {
         assert!(opens(true));
         assert!(!opens(false));
+    }
+
+    #[test]
+    fn effect_of_a_reboot_gives_no_head_start() {
+        let link = Element::knet(&name("pve-01"), &name("pve-02"), 0);
+        let node = Element::Node(name("pve-02"));
+        let down = |subject| {
+            finding_of(
+                rule::faults::KNET_LINK_DOWN,
+                Severity::Warning,
+                subject,
+                "it is down",
+            )
+            .showing_at([link.clone()])
+        };
+        let reboot = finding_of(
+            rule::faults::NODE_LEFT,
+            Severity::Critical,
+            node.clone(),
+            "it is gone",
+        )
+        .causing([node.clone()]);
+
+        let mut ages = Ages::new(0);
+        ages.update(&[reboot, down(node)], 0);
+        ages.update(&[down(link.clone())], 120_000);
+        assert_eq!(ages.head_start_ms(&down(link.clone())), 0);
     }
 
     #[test]

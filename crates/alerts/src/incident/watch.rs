@@ -319,7 +319,8 @@ impl IncidentWatch {
         finder: &CauseFinder<'_>,
         scene: &Scene<'_>,
     ) -> RecoveryState {
-        if let Some(last) = self.past.last_finding(fault)
+        if fault.place.under.is_none()
+            && let Some(last) = self.past.last_finding(fault)
             && let Some(successor) = finder.successor(last)
             && incidents.open_fault_for(successor).is_none()
         {

@@ -46,6 +46,24 @@ fn broken_storage_cable_is_named() {
 }
 
 #[test]
+fn mute_cable_of_a_routed_mesh_is_named() {
+    let mut cases = Case::singles(&Site::load("mesh-fabric").unwrap());
+    cases.retain(|case| case.to_string().contains("cable pve-01/nic1 is mute"));
+    assert_eq!(sweep(&cases)[0].grade, Grade::Exact);
+}
+
+#[test]
+fn hung_switch_can_be_taken_down_after_its_lldp_has_expired() {
+    let mut lab = Lab::new(&Site::load("mlag").unwrap());
+    lab.play("switch sw-a is mute");
+    lab.advance(300_000);
+
+    let Trial { verdict, untrue } = Work::TakeDown("sw-a".to_owned()).try_on(&lab);
+    assert!(verdict.answer <= Answer::Warn, "{}", verdict.sentence());
+    assert_eq!(untrue, []);
+}
+
+#[test]
 fn work_against_a_refusal_breaks_promises() {
     let mut lab = Lab::new(&Site::load("mlag").unwrap());
     lab.play("switch sw-a is dead");

@@ -88,6 +88,7 @@ fn is_due_to_setup(scene: &Scene<'_>, effect: &Effect) -> Option<bool> {
 
     match &obstacle.cause {
         Cause::Broken(_)
+        | Cause::LostAlready(_)
         | Cause::Lossy(..)
         | Cause::Mtu { .. }
         | Cause::Replication

@@ -118,7 +118,13 @@ impl<'a> Case<'a> {
     pub(super) fn guests_moving_to(&self, name: &NodeName) -> impl Iterator<Item = &GuestOutcome> {
         let all = self.evacuations().iter().flat_map(|own| &own.outcomes);
         all.filter(move |outcome| match (outcome.fate, &outcome.destination) {
-            (Fate::Moves(_), Some(destination)) => destination == name,
+            (Fate::Moves(_), Some(destination)) => {
+                // A broken network or storage can be on the node that HA tries next.
+                destination == name
+                    || outcome.obstacle.as_ref().is_some_and(|obstacle| {
+                        obstacle.node == *name && obstacle.cause.purpose().is_some()
+                    })
+            }
             (Fate::Moves(_), None) => outcome.candidates.contains(name),
             _ => false,
         })

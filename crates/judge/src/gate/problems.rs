@@ -49,8 +49,15 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         .subject
         .node()
         .is_some_and(|name| case.is_target(name));
+    let restarts = |name| case.is_target(name) && case.request.action.stops_guests();
+    let leaves_with_target = found.subject.nodes().into_iter().any(restarts);
+
     let mut worst = None;
     for (stake, state) in &found.stakes {
+        // The peers suffer from it only in their traffic with the target.
+        if leaves_with_target && matches!(stake, Stake::Need(..) | Stake::Regrouping(_)) {
+            continue;
+        }
         let Some(consequence) = reliance.on(stake) else {
             continue;
         };

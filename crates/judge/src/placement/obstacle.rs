@@ -80,6 +80,8 @@ pub enum Cause {
     /// The node does not have this bridge, VLAN or storage.
     Absent(Purpose),
     Broken(Purpose),
+    /// This network is broken on the guest's own node too, so the move takes nothing from it.
+    LostAlready(Purpose),
     /// Tests lose this percentage of their packets.
     Lossy(Purpose, u32),
     /// It is configured, but was never seen working.
@@ -128,6 +130,7 @@ impl Cause {
         match self {
             Self::Absent(purpose)
             | Self::Broken(purpose)
+            | Self::LostAlready(purpose)
             | Self::Lossy(purpose, _)
             | Self::Unproven(purpose)
             | Self::Mtu { purpose, .. } => Some(purpose),
@@ -189,6 +192,10 @@ impl fmt::Display for Obstacle {
             Cause::ReplicationOff => write!(f, "its replication to {node} is disabled"),
             Cause::Absent(purpose) => write!(f, "{node} does not have {purpose}"),
             Cause::Broken(purpose) => write!(f, "{purpose} would not work on {node}"),
+            Cause::LostAlready(purpose) => write!(
+                f,
+                "it has already lost {purpose}, which is down on {node} too"
+            ),
             Cause::Lossy(purpose, percent) => {
                 let place = if purpose.is_between_nodes() {
                     "to"

@@ -54,7 +54,11 @@ impl Obstacle {
             Cause::Replication => {
                 "`pvesr status` shows the job; `pvesr schedule-now JOB` runs it.".to_owned()
             }
-            Cause::Unmapped(_) | Cause::Absent(_) | Cause::Broken(_) | Cause::Mtu { .. } => {
+            Cause::Unmapped(_)
+            | Cause::Absent(_)
+            | Cause::Broken(_)
+            | Cause::LostAlready(_)
+            | Cause::Mtu { .. } => {
                 format!("Repair that on {node}, or {elsewhere}.")
             }
             Cause::Lossy(..) => {

@@ -73,6 +73,10 @@ impl Fit<'_> {
             return None;
         }
         if self.is_lost_on_destination(&purpose) || self.placement.is_broken(self.to, &need) {
+            let at_home = self.placement.need(self.from, &purpose);
+            if at_home.is_some_and(|need| self.placement.is_broken(self.from.name(), &need)) {
+                return Some((Cause::LostAlready(purpose), Possible));
+            }
             return Some((Cause::Broken(purpose), CutOff));
         }
         if let Some(lossy) = self.check_packet_loss(&need) {
