@@ -37,6 +37,7 @@ pub mod spool;
 #[cfg(test)]
 mod testing;
 pub mod uplink;
+mod wakes;
 
 use std::panic::catch_unwind;
 use std::process::ExitCode;

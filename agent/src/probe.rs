@@ -23,9 +23,9 @@ use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::{Snapshot, TesterHandle};
 use crate::notify;
-use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, Wake};
+use crate::wakes::Wakes;
 
 /// Maximum number of Ceph probes per daemon kind within `RATE_WINDOW`.
 const MAX_CEPH_PROBES: usize = 240;

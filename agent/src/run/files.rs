@@ -12,8 +12,8 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, poll};
 
 use crate::run::limits::Limits;
-use crate::run::wakes::Wakes;
 use crate::source::Wake;
+use crate::wakes::Wakes;
 
 /// The administrator's units. Its directories, which hold drop-ins and enable units, are watched too.
 const UNITS: &str = "/etc/systemd/system";

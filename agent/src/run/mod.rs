@@ -13,7 +13,6 @@ mod sampler;
 mod socket;
 mod source_set;
 mod systemd;
-pub(crate) mod wakes;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -45,6 +44,7 @@ use crate::source::power::is_shutting_down;
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{Spool, SpoolError};
 use crate::uplink::{self, Uplink};
+use crate::wakes::Wakes;
 use change_writer::ChangeWriter;
 use hub::{Hub, HubEvent};
 use limits::Limits;
@@ -52,7 +52,6 @@ use proto::fact::ReadFact;
 use socket::{Socket, SocketQuestion, SocketRequest};
 use source_set::{SourceSet, SourceSetOptions};
 use systemd::SystemdNotifier;
-use wakes::Wakes;
 
 /// Maximum number of socket requests waiting for the main loop.
 const MAX_REQUESTS: usize = 8;

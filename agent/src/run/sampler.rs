@@ -18,8 +18,8 @@ use crate::clock::boottime_ms;
 use crate::cost;
 use crate::host::{Host, Timeouts};
 use crate::run::hub::HubEvent;
-use crate::run::wakes::{Subscriber, Wakes};
 use crate::source::{Source, due_in, next_turn};
+use crate::wakes::{Subscriber, Wakes};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.

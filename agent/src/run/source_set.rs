@@ -26,9 +26,9 @@ use crate::run::files;
 use crate::run::hub::{HubEvent, MAX_WAITING};
 use crate::run::limits::Limits;
 use crate::run::sampler::Sampler;
-use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::source::{self, SOURCES, Wake};
+use crate::wakes::Wakes;
 
 /// Delay before reopening a listener whose socket failed.
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -266,8 +266,8 @@ mod tests {
 
     use super::*;
     use crate::logins::LoginHandle;
-    use crate::run::wakes::Wakes;
     use crate::source::pve_version::CounterChecks;
+    use crate::wakes::Wakes;
 
     #[tokio::test]
     async fn waiting_for_data_to_be_sent_blocks_only_while_connected() {

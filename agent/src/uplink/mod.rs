@@ -22,8 +22,8 @@ use crate::latest_facts::LatestFacts;
 use crate::lock::locked;
 use crate::logins::LoginHandle;
 use crate::network_test::TesterHandle;
-use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
+use crate::wakes::Wakes;
 
 pub use crate::clock::ClockReading;
 pub use session::{Effect, MAX_PROBES, ProtocolError, Session};

@@ -26,10 +26,10 @@ use crate::identity::join::{JoinOutcome, join};
 use crate::identity::membership::{self, ClusterMembership};
 use crate::identity::testing::{FakeCollector, node};
 use crate::logins::LoginHandle;
-use crate::run::wakes::Wakes;
 use crate::source::pve_version::CounterChecks;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 use crate::testing::wait_until_async;
+use crate::wakes::Wakes;
 
 /// A generous timeout, for busy machines.
 const LONG: Duration = Duration::from_secs(60);

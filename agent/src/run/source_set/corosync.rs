@@ -11,8 +11,8 @@ use super::{RETRY_DELAY, fact_event, fact_now};
 use crate::corosync;
 use crate::host::Timeouts;
 use crate::run::hub::HubEvent;
-use crate::run::wakes::Wakes;
 use crate::source::Wake;
+use crate::wakes::Wakes;
 
 /// Starts the watcher, and a task that reports its facts as failed while it hangs.
 pub(super) fn start(

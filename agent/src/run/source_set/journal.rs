@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use super::{fact_event, has_been_read};
 use crate::journal::{Follower, JournalSettings, Start, View};
 use crate::run::hub::HubEvent;
-use crate::run::wakes::Wakes;
 use crate::source::Wake;
+use crate::wakes::Wakes;
 
 /// First interval for checking whether the first read has finished. It doubles each time.
 const FIRST_READ_POLL_INTERVAL: Duration = Duration::from_millis(5);

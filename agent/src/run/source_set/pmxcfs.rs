@@ -9,9 +9,9 @@ use tokio::time::sleep;
 
 use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
-use crate::run::wakes::Wakes;
 use crate::source::Wake;
 use crate::source::pve_version::{CounterChecks, CounterValues, poll_changes};
+use crate::wakes::Wakes;
 
 /// Also on a node without pmxcfs: after a boot, it can start later than the agent.
 const EVERY: Duration = Duration::from_secs(5);

@@ -18,7 +18,7 @@ impl World<'_> {
 
         // A network can be quiet. But a switch with LLDP is not, and two nodes that send hear each other.
         let has_lldp = ports.iter().all(|port| {
-            let past = node.port_past(*port);
+            let past = node.port_past(port);
             past.is_some_and(PortPast::expects_lldp)
         });
         if has_lldp {

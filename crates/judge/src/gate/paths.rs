@@ -153,7 +153,7 @@ fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -
 
     let (others, silent): (Vec<&NodeName>, Vec<&NodeName>) = case
         .remaining_members()
-        .partition(|name| graph.is_current(*name));
+        .partition(|name| graph.is_current(name));
     let (purpose, nodes, is_certain) = match broken_migration_need(case, target) {
         Some(purpose) => (purpose, vec![target], true),
         None => {

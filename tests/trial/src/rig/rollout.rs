@@ -130,7 +130,11 @@ impl RolloutTrial {
             &self.rig,
             &format!("check {} --action upgrade", nodes.join(" ")),
         )?;
-        let mut reasons = verdict["reasons"].as_array().into_iter().flatten();
+        let mut reasons = verdict
+            .get("reasons")
+            .and_then(serde_json::Value::as_array)
+            .into_iter()
+            .flatten();
         let canary = reasons
             .find(|reason| reason["kind"] == "canary-failed")
             .context("the update is not refused")?;

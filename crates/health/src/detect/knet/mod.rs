@@ -169,12 +169,11 @@ impl<'s> Survey<'s, '_> {
             faulty: faulty.clone(),
             ..Blame::default()
         };
-        blame.sound.extend(
-            located
+        for party in &located.sound {
+            blame
                 .sound
-                .iter()
-                .filter_map(|party| Some(self.end(*party, None)?.port_id())),
-        );
+                .extend(self.end(*party, None).map(|end| end.port_id()));
+        }
         for party in located
             .drops
             .keys()
@@ -204,12 +203,7 @@ impl<'s> Survey<'s, '_> {
         }
 
         for link in BTreeSet::from_iter(open.iter().map(|pair| pair.link)) {
-            let pairs = BTreeSet::from_iter(
-                open.iter()
-                    .copied()
-                    .filter(|pair| pair.link == link)
-                    .cloned(),
-            );
+            let pairs = BTreeSet::from_iter(open.extract_if(.., |pair| pair.link == link).cloned());
             found.push((self.place_between(&pairs, &located, faulty), pairs));
         }
         found.retain(|(_, pairs)| !pairs.is_empty());
