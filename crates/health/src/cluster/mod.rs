@@ -204,7 +204,11 @@ impl Cluster {
     pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
         let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
         let (_, conf) = witness::nodelist(&nodes)?;
-        crate::world::membership::name_of(conf, id.get())
+        let found = conf
+            .nodes
+            .iter()
+            .find(|entry| entry.node_id == Some(id.get()))?;
+        NodeName::new(found.name.clone()?).ok()
     }
 }
 

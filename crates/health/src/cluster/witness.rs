@@ -15,7 +15,6 @@ use std::cmp::Reverse;
 
 use super::{Cluster, FreshNode, Node};
 use crate::cluster::ConnectionState;
-use crate::world::membership::{is_quorate, lacks_quorum};
 use facts::ceph::{Ceph, DaemonKind};
 use facts::corosync_conf::CorosyncConf;
 use facts::ha::Ha;
@@ -35,13 +34,16 @@ pub fn is_fault(reporting: usize, denying: usize) -> bool {
 /// A claim of quorum that no second node shares does not count if one of the claimed members
 /// reports that it has no quorum.
 pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
-    let claiming: Vec<&FreshNode<'a>> = nodes.iter().filter(|node| is_quorate(node)).collect();
+    let claiming: Vec<&FreshNode<'a>> = nodes
+        .iter()
+        .filter(|node| has_quorum(node) == Some(true))
+        .collect();
 
     if let [alone] = claiming.as_slice() {
         let members = member_ids(alone).unwrap_or_default();
         let is_denied = nodes
             .iter()
-            .filter(|node| lacks_quorum(node))
+            .filter(|node| has_quorum(node) == Some(false))
             .filter_map(|node| node.corosync()?.node_id)
             .any(|id| members.contains(&id));
         if is_denied {
@@ -49,6 +51,11 @@ pub fn quorate<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<&'a FreshNode<'a>> {
         }
     }
     claiming
+}
+
+/// Whether the node says that it has quorum.
+pub fn has_quorum(node: &FreshNode<'_>) -> Option<bool> {
+    node.corosync()?.quorate
 }
 
 /// Returns the nodes with the newest readings of the part of Ceph's state that `has_part` selects.

@@ -8,6 +8,7 @@ use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 use super::watchdog::may_be_restarting;
+use crate::cluster::witness::has_quorum;
 use crate::cluster::{ConnectionState, FreshNode, witness};
 use crate::delay::Delay;
 use crate::element::Element;
@@ -16,8 +17,7 @@ use crate::fault::{
 };
 use crate::world::knet::NodePair;
 use crate::world::membership::{
-    corosync_failure, has_corosync_ended, has_quorum, is_quorate, lacks_corosync, lacks_quorum,
-    member, names,
+    corosync_failure, has_corosync_ended, is_quorate, lacks_corosync, lacks_quorum, member, names,
 };
 use crate::world::place::Place;
 use crate::world::presence::Standing;

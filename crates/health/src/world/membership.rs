@@ -6,6 +6,7 @@ use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
+use crate::cluster::witness::has_quorum;
 use crate::cluster::{FreshNode, witness};
 
 /// Returns the corosync id that the nodelist gives this node.
@@ -54,11 +55,6 @@ pub fn agreed_membership(nodes: &[FreshNode<'_>], id: u32) -> Option<bool> {
 
     let first = views.next()?;
     views.all(|view| view == first).then_some(first)
-}
-
-/// Returns whether the node itself reports quorum.
-pub fn has_quorum(node: &FreshNode<'_>) -> Option<bool> {
-    node.corosync()?.quorate
 }
 
 pub fn is_quorate(node: &FreshNode<'_>) -> bool {

@@ -9,9 +9,9 @@ use health::cluster::FreshNode;
 use serde::{Deserialize, Serialize};
 
 use super::Number;
-use crate::recovery::{is_installed_since_boot, kernels};
 use crate::request::Action;
 use crate::text::Text;
+use facts::kernel::Kernels;
 use facts::name::NodeName;
 
 /// The maximum number of regressions that are remembered. The newest are kept.
@@ -79,6 +79,15 @@ impl Regression {
         let headline = format!("{} did not recover after this update", self.node);
         Text::new(headline, &self.damage).and(&format!("it got {}", parts.join(", ")))
     }
+}
+
+pub(crate) fn kernels<'a>(node: &'a FreshNode<'_>) -> Option<&'a Kernels> {
+    node.boot()?.kernels.as_deref()
+}
+
+/// Whether the package was installed after the boot. `None` if unknown.
+pub(crate) fn is_installed_since_boot(node: &FreshNode<'_>, package: &str) -> Option<bool> {
+    Some(*node.packages()?.installed_at.get(package)? > node.power()?.booted_at?)
 }
 
 /// Whether the node can install such a package. Its list of updates is up to a day old, so an upgrade

@@ -2,28 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::lease::canary::{is_installed_since_boot, kernels};
 use crate::lease::{CardState, Inventory};
-use facts::kernel::{Kernels, Naming};
+use facts::kernel::Naming;
 use facts::last_working::own_mac;
 use facts::name::IfaceName;
 use facts::report::Facts as _;
 use health::cluster::{FreshNode, Node};
 use health::topology::PathState;
 
-pub(crate) fn kernels<'a>(node: &'a FreshNode<'_>) -> Option<&'a Kernels> {
-    node.boot()?.kernels.as_deref()
-}
-
 /// Returns the interface that has this alternative name.
 pub(crate) fn altname_of<'a>(node: &'a FreshNode<'_>, name: &IfaceName) -> Option<&'a IfaceName> {
     let mut links = node.links()?.iter();
     let link = links.find(|link| link.altnames.iter().any(|altname| altname == name.as_str()))?;
     Some(&link.name)
-}
-
-/// Whether the package was installed after the boot. `None` if unknown.
-pub(crate) fn is_installed_since_boot(node: &FreshNode<'_>, package: &str) -> Option<bool> {
-    Some(*node.packages()?.installed_at.get(package)? > node.power()?.booted_at?)
 }
 
 /// Collects the node's kernel, package versions, cards and bond modes. `None` unless it reports its

@@ -25,7 +25,6 @@ use health::world::membership::{agreed_membership, id_of, is_quorate};
 
 pub use compare::differences;
 pub(crate) use compare::regression;
-pub(crate) use inventory::{is_installed_since_boot, kernels};
 
 /// A condition that still prevents a lease from ending.
 #[derive(Debug, Clone, PartialEq, Eq)]

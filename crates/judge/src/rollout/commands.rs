@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 use super::progress::{NodeProgress, Progress, Status};
 use crate::advice::COLLECTOR_INSIDE;
 use crate::finding::Finding;
+use crate::lease::canary::kernels;
 use crate::placement::{
     Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer,
 };
-use crate::recovery::{is_member, kernels};
+use crate::recovery::is_member;
 use crate::request::{Action, Request};
 use crate::scene::Scene;
 use facts::ceph::DaemonKind;
