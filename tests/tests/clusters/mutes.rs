@@ -64,7 +64,12 @@ fn mute_lasts_until_ended() {
     cluster.collector.run(&cluster.rack).unwrap();
     wait_for_node_down(&cluster, "GO");
     incident(&cluster, |open| open["mute"]["reason"] == "sold");
-    check(&ask(&cluster, &["status", &number]), 0, "#", "muted until");
+    check(
+        &ask(&cluster, &["status", &number]),
+        0,
+        "#",
+        "muted and accepted until",
+    );
 
     check(
         &ask(&cluster, &["mute", &number, "--end"]),

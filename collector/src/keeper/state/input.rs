@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alerts::alert::MuteRequest;
+use alerts::alert::{Alerts, Mute, MuteRequest};
 use alerts::incident::{Incidents, Number};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
@@ -82,6 +82,8 @@ pub(crate) struct Start {
     cluster: Cluster,
     leases: Option<Arc<Leases>>,
     last_incident: Number,
+    #[serde(default)]
+    acceptances: Vec<Mute>,
     spools: Vec<(NodeName, SpoolId, u64)>,
     nodes: BTreeMap<NodeName, NodeState>,
 }
@@ -113,6 +115,10 @@ impl KeeperState {
     /// Returns the start of a recording. That is cheap, because facts are shared.
     pub(crate) fn start_of_recording(&mut self, position: u64, now: Now) -> Start {
         self.update_node_views(now);
+        let decided = self.events.alerts().zip(self.events.incidents());
+        let acceptances =
+            decided.map(|(alerts, incidents)| alerts.acceptances(incidents, now.unix_ms));
+
         Start {
             format: FORMAT,
             position,
@@ -127,6 +133,7 @@ impl KeeperState {
             cluster: self.rules.cluster.clone(),
             leases: self.events.leases().cloned().map(Arc::new),
             last_incident: self.events.incidents().map_or(0, Incidents::last),
+            acceptances: acceptances.unwrap_or_default(),
             spools: self.events.accepted_numbers(),
             nodes: self.nodes.clone(),
         }
@@ -137,7 +144,9 @@ impl KeeperState {
     pub(crate) fn from_recording(start: Start, earlier: Option<&Self>, now: Now) -> Self {
         let mut ledger = Snapshot::default();
         ledger.kept.leases = start.leases.unwrap_or_default();
-        ledger.kept.incidents = Arc::new(Incidents::after(start.last_incident, Default::default()));
+        let mut incidents = Incidents::after(start.last_incident, Default::default());
+        ledger.kept.alerts = Arc::new(Alerts::from_acceptances(start.acceptances, &mut incidents));
+        ledger.kept.incidents = Arc::new(incidents);
         if let Some(earlier) = earlier {
             ledger.kept.incidents = earlier.events.incidents_for_view(now);
             ledger.kept.alerts = earlier.events.persisted_alerts();

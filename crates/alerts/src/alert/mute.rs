@@ -9,7 +9,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{AlertStep, Alerts, format_time};
-use crate::incident::{Fault, FaultId, Incident, Incidents, Number};
+use crate::incident::{
+    Fault, FaultId, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number,
+    Place,
+};
 use facts::name::NodeName;
 use health::element::Element;
 use health::state::Harm;
@@ -75,6 +78,11 @@ impl FaultExtent {
         extent
     }
 
+    /// A fault that comes back after its repair is news, while a weak point is the same as before.
+    fn is_occurrence_of(&self, fault: &Fault) -> bool {
+        self.since_unix_ms == fault.since_unix_ms() || fault.rule.urgency == Urgency::WeakPoint
+    }
+
     /// Whether the guest suffers at least this much. The worst harm sorts first.
     fn harms_at_least(&self, guest: u32, harm: Harm) -> bool {
         let as_bad = self.hurt.range(..=(guest, harm)).next_back();
@@ -137,15 +145,12 @@ impl Mute {
             && now.symptoms.is_subset(&known.symptoms)
     }
 
-    /// Whether verdicts accept this fault. One that comes back after its repair is news to them, while a
-    /// weak point is the same as before.
+    /// Whether verdicts accept this fault.
     fn accepts(&self, fault: &Fault, incident: &Incident<'_>, findings: &[Finding]) -> bool {
         let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
             return false;
         };
-        let is_same = known.since_unix_ms == fault.since_unix_ms()
-            || fault.rule.urgency == Urgency::WeakPoint;
-        self.accepts && is_same && self.covers(fault, incident, findings)
+        self.accepts && known.is_occurrence_of(fault) && self.covers(fault, incident, findings)
     }
 
     /// Whether a fault that came later is only a mild effect or cause of a muted one.
@@ -221,6 +226,43 @@ impl Alerts {
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
         mutes.retain(|mute| incident.faults.iter().any(|fault| mute.has_fault(fault)));
         mutes
+    }
+
+    /// Returns the mutes that verdicts depend on, with only the faults that have lasted since.
+    pub fn acceptances(&self, incidents: &Incidents, now_unix_ms: i64) -> Vec<Mute> {
+        let mut mutes =
+            Vec::from_iter(self.mutes(now_unix_ms).filter(|mute| mute.accepts).cloned());
+        for mute in &mut mutes {
+            mute.faults.retain(|known| {
+                let fault = incidents.about(known.rule, &known.subject);
+                fault.is_some_and(|fault| fault.is_open() && known.is_occurrence_of(fault))
+            });
+        }
+        mutes
+    }
+
+    /// Restores [`Self::acceptances`] for a replay, which begins without incidents. It opens their faults.
+    pub fn from_acceptances(mutes: Vec<Mute>, incidents: &mut Incidents) -> Self {
+        let all = mutes
+            .iter()
+            .flat_map(|mute| mute.faults.iter().map(move |known| (mute, known)));
+        for (fault, (mute, known)) in (1..).zip(all) {
+            let step = IncidentStep::Opened {
+                rule: known.rule,
+                subject: known.subject.clone(),
+                said: IncidentDetails::new(known.severity, mute.headline.as_str()),
+            };
+            incidents.apply(&IncidentTransition {
+                fault,
+                place: Place::first(mute.incident),
+                at_unix_ms: known.since_unix_ms,
+                step,
+            });
+        }
+        Self {
+            mutes,
+            ..Self::default()
+        }
     }
 
     /// Gives each finding the number of its incident, and the acceptance that holds for it.

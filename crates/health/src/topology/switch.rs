@@ -8,7 +8,6 @@ use std::fmt;
 
 use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
-use facts::hardware_address::HardwareAddress;
 use facts::lldp::chassis_on;
 use facts::name::IfaceName;
 use facts::network::signal::bond_of;
@@ -88,10 +87,14 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
                 continue;
             }
 
+            let member = fresh.bonds().and_then(|bonds| bond_of(bonds, iface));
+            let lacks_partner = member.is_some_and(|(_, member)| member.lacks_partner());
+            let is_mute = lacks_partner && port.last_switch.is_some();
+
             let chassis = match port.far_end {
                 FarEnd::Switch(_) => chassis(&fresh, iface),
                 // A port that drops frames loses LLDP too, but it is still plugged into the same switch.
-                FarEnd::Unknown if topology.graph.tested.is_dropping(&id) => {
+                FarEnd::Unknown if is_mute || topology.graph.tested.is_dropping(&id) => {
                     last_chassis(&fresh, iface)
                 }
                 _ => None,
@@ -168,8 +171,7 @@ fn chassis_labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String
     labels
 }
 
-/// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier or its LACP
-/// partner.
+/// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier.
 pub(super) fn chassis(
     fresh: &FreshNode<'_>,
     iface: &IfaceName,
@@ -179,13 +181,8 @@ pub(super) fn chassis(
         return Some(chassis);
     }
 
-    let past = fresh.port_past(iface)?;
-    let member = fresh.bonds().and_then(|bonds| bond_of(bonds, iface));
-    let partner = member.and_then(|(_, port)| port.partner_mac.as_ref());
-    let has_lost_partner = partner.is_some_and(HardwareAddress::is_zero)
-        && past.lacp_partner.is_some()
-        && past.expects_lldp();
-    last_chassis(fresh, iface).filter(|_| past.lost_carrier_ms.is_some() || has_lost_partner)
+    let has_lost_carrier = fresh.port_past(iface)?.lost_carrier_ms.is_some();
+    last_chassis(fresh, iface).filter(|_| has_lost_carrier)
 }
 
 fn last_chassis(fresh: &FreshNode<'_>, iface: &IfaceName) -> Option<(String, Option<String>)> {
