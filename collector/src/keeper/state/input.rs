@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alerts::alert::{Alerts, Mute, MuteRequest};
+use alerts::alert::{Mute, MuteRequest};
 use alerts::incident::{Incidents, Number};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
@@ -144,13 +144,14 @@ impl KeeperState {
     pub(crate) fn from_recording(start: Start, earlier: Option<&Self>, now: Now) -> Self {
         let mut ledger = Snapshot::default();
         ledger.kept.leases = start.leases.unwrap_or_default();
-        let mut incidents = Incidents::after(start.last_incident, Default::default());
-        ledger.kept.alerts = Arc::new(Alerts::from_acceptances(start.acceptances, &mut incidents));
-        ledger.kept.incidents = Arc::new(incidents);
+        ledger.kept.incidents = Arc::new(Incidents::after(start.last_incident, Default::default()));
         if let Some(earlier) = earlier {
             ledger.kept.incidents = earlier.events.incidents_for_view(now);
             ledger.kept.alerts = earlier.events.persisted_alerts();
         }
+        let incidents = Arc::make_mut(&mut ledger.kept.incidents);
+        Arc::make_mut(&mut ledger.kept.alerts).restore_acceptances(start.acceptances, incidents);
+
         for (node, spool, up_to) in start.spools {
             ledger.kept.spools.entry((node, spool)).or_default().up_to = up_to;
         }

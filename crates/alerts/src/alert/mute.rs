@@ -241,27 +241,32 @@ impl Alerts {
         mutes
     }
 
-    /// Restores [`Self::acceptances`] for a replay, which begins without incidents. It opens their faults.
-    pub fn from_acceptances(mutes: Vec<Mute>, incidents: &mut Incidents) -> Self {
-        let all = mutes
-            .iter()
-            .flat_map(|mute| mute.faults.iter().map(move |known| (mute, known)));
-        for (fault, (mute, known)) in (1..).zip(all) {
-            let step = IncidentStep::Opened {
-                rule: known.rule,
-                subject: known.subject.clone(),
-                said: IncidentDetails::new(known.severity, mute.headline.as_str()),
-            };
-            incidents.apply(&IncidentTransition {
-                fault,
-                place: Place::first(mute.incident),
-                at_unix_ms: known.since_unix_ms,
-                step,
-            });
-        }
-        Self {
-            mutes,
-            ..Self::default()
+    /// Restores [`Self::acceptances`] in a replay, and opens those of their faults that it has not seen.
+    pub fn restore_acceptances(&mut self, mutes: Vec<Mute>, incidents: &mut Incidents) {
+        self.mutes.retain(|mute| !mute.accepts);
+        for mut mute in mutes {
+            for known in &mut mute.faults {
+                if let Some(fault) = incidents.about(known.rule, &known.subject)
+                    && fault.is_open()
+                {
+                    known.since_unix_ms = fault.since_unix_ms();
+                    continue;
+                }
+
+                let fault = incidents.faults().map(|fault| fault.id).max().unwrap_or(0) + 1;
+                let step = IncidentStep::Opened {
+                    rule: known.rule,
+                    subject: known.subject.clone(),
+                    said: IncidentDetails::new(known.severity, mute.headline.as_str()),
+                };
+                incidents.apply(&IncidentTransition {
+                    fault,
+                    place: Place::first(mute.incident),
+                    at_unix_ms: known.since_unix_ms,
+                    step,
+                });
+            }
+            self.mutes.push(mute);
         }
     }
 

@@ -88,8 +88,10 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
             }
 
             let member = fresh.bonds().and_then(|bonds| bond_of(bonds, iface));
-            let lacks_partner = member.is_some_and(|(_, member)| member.lacks_partner());
-            let is_mute = lacks_partner && port.last_switch.is_some();
+            let is_mute = member.is_some_and(|(bond, member)| {
+                member.lacks_partner()
+                    && bond.partner_mac.as_ref().is_some_and(|mac| !mac.is_zero())
+            });
 
             let chassis = match port.far_end {
                 FarEnd::Switch(_) => chassis(&fresh, iface),
