@@ -89,7 +89,8 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
 
             let member = fresh.bonds().and_then(|bonds| bond_of(bonds, iface));
             let is_mute = member.is_some_and(|(bond, member)| {
-                member.lacks_partner()
+                member.is_up()
+                    && member.lacks_partner()
                     && bond.partner_mac.as_ref().is_some_and(|mac| !mac.is_zero())
             });
 
