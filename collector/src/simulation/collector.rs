@@ -98,6 +98,9 @@ impl Collector {
 
     pub(super) fn start(&mut self, now_ms: u64) {
         let mut builder = Builder::new_current_thread();
+        // By default, every 31st poll prefers the tasks that the agents have woken. Blocking threads change
+        // the number of polls, and so would change the order of messages from run to run.
+        builder.global_queue_interval(u32::MAX);
         let runtime = builder.enable_time().start_paused(true).build().unwrap();
         let timeline = Timeline {
             start: runtime.block_on(async { tokio::time::Instant::now() }),
