@@ -75,7 +75,7 @@ impl LastWorking {
         // Each change of the network brings one of these. The others come too often to look each time.
         if matches!(
             family,
-            Family::Links | Family::Bridges | Family::Ovs | Family::Tests
+            Family::Links | Family::Bridges | Family::Ovs | Family::Tests | Family::GuestPorts
         ) {
             self.proofs.update(report, Timestamp::now());
         }

@@ -11,6 +11,7 @@ mod corosync;
 mod cost;
 mod exit;
 mod frame_tests;
+mod guest_ports;
 mod host;
 mod identity;
 mod join;
@@ -75,6 +76,10 @@ pub fn command() -> clap::Command {
 pub fn main() -> ExitCode {
     if host::reader::is_this_process() {
         return host::reader::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
+    }
+
+    if guest_ports::counter::is_this_process() {
+        return guest_ports::counter::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
 
     // Silence the default panic message, which would corrupt the output. Panics are reported as

@@ -28,6 +28,7 @@ config_file::keys! {
     "spool.max_mib" => spool_max_mib: u32 = 16, spool_mib;
     "sources.disabled" => sources_disabled: Vec<Family> = Vec::new(), families;
     "tests.echo" => tests_echo: bool = true, yes_or_no;
+    "guests.count_frames" => guests_count_frames: bool = true, yes_or_no;
 }
 
 /// Returns a conflict if both a journal directory and a journal namespace are set. A namespace has

@@ -46,6 +46,7 @@ fn configured_values_override_the_defaults() {
         spool_max_mib: 32,
         sources_disabled: vec![Family::Ceph, Family::Lldp],
         tests_echo: true,
+        guests_count_frames: true,
     };
     assert_eq!(parse(text).unwrap(), expect);
 }

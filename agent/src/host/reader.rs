@@ -114,7 +114,8 @@ pub(crate) fn serve() -> io::Result<()> {
     Ok(())
 }
 
-fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
+/// Sends a message as one line of JSON.
+pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
     let mut line = serde_json::to_vec(message)?;
     line.push(b'\n');
     socket.write_all(&line)

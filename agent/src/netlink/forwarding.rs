@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::bridge::Silence;
+use facts::bridge::{Silence, Stations};
 use facts::proof::Traffic;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;
@@ -54,16 +54,25 @@ impl ForwardingDump {
 
     /// Counts the learnt address in one `RTM_NEWNEIGH` message for its port and VLAN.
     pub(super) fn add_message(&mut self, message: &[u8]) {
-        let Some((place, silence)) = self.parse_learnt_entry(message) else {
+        let Some((place, mac, silence)) = self.parse_learnt_entry(message) else {
             return;
         };
 
         if let Some(traffic) = self.learnt.get_mut(&place) {
             traffic.addresses = traffic.addresses.saturating_add(1);
             traffic.silence = traffic.silence.min(silence);
+            traffic.stations.add(mac);
         } else if self.learnt.len() < self.room {
-            let addresses = 1;
-            self.learnt.insert(place, Traffic { addresses, silence });
+            let mut stations = Stations::default();
+            stations.add(mac);
+            self.learnt.insert(
+                place,
+                Traffic {
+                    addresses: 1,
+                    silence,
+                    stations,
+                },
+            );
         } else {
             let port = place.port;
             self.unread.add(format!(
@@ -72,9 +81,12 @@ impl ForwardingDump {
         }
     }
 
-    /// Returns the port and the age of a learnt entry. Returns `None` for other entries, and for those
+    /// Returns the port, the address and the age of a learnt entry. Returns `None` for other entries, and for those
     /// that belong to a device's own table instead of a bridge.
-    fn parse_learnt_entry(&mut self, message: &[u8]) -> Option<(LearntPort, Silence)> {
+    fn parse_learnt_entry<'a>(
+        &mut self,
+        message: &'a [u8],
+    ) -> Option<(LearntPort, &'a [u8], Silence)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),
             message.get(8..10).map(parse_u16),
@@ -87,8 +99,10 @@ impl ForwardingDump {
         };
 
         let (mut bridge, mut vlan, mut silence) = (None, None, Silence::Long);
-        let take = |attribute: Attribute<'_>| {
+        let mut mac: &[u8] = &[];
+        let take = |attribute: Attribute<'a>| {
             match attribute.kind {
+                libc::NDA_LLADDR => mac = attribute.bytes,
                 NDA_MASTER => bridge = Some(attribute.u32()?),
                 libc::NDA_VLAN => vlan = Some(attribute.u16()?),
                 libc::NDA_CACHEINFO => {
@@ -107,6 +121,6 @@ impl ForwardingDump {
         let is_learnt =
             state & (libc::NUD_PERMANENT | libc::NUD_NOARP) == 0 && flags & NTF_EXT_LEARNED == 0;
         let bridge = bridge?;
-        is_learnt.then_some((LearntPort { bridge, port, vlan }, silence))
+        is_learnt.then_some((LearntPort { bridge, port, vlan }, mac, silence))
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct LinkDump {
     links: Vec<(Link, RelatedLinks)>,
     /// The guests' interfaces. Only their names are read, because other messages refer to them.
     of_guests: Names,
+    /// Whether the guests' interfaces are read like all others.
+    includes_guests: bool,
     pub(super) unread: ParseProblems,
     over_limit_count: usize,
 }
@@ -71,6 +73,13 @@ pub(super) fn find_interface_name(attributes: &[u8]) -> Option<Result<IfaceName,
 }
 
 impl LinkDump {
+    pub(super) fn with_guests() -> Self {
+        Self {
+            includes_guests: true,
+            ..Self::default()
+        }
+    }
+
     /// Parses one `RTM_NEWLINK` message, and adds the interface. Of a guest's interface, only the
     /// name is kept.
     pub(super) fn add_message(&mut self, message: &[u8]) {
@@ -96,7 +105,7 @@ impl LinkDump {
                 return;
             }
         };
-        if is_guest_interface(name.as_str()) {
+        if !self.includes_guests && is_guest_interface(name.as_str()) {
             self.of_guests.insert(index, name);
             return;
         }

@@ -10,7 +10,7 @@
 //!
 //! The subscribed groups are links (including bonds and bridge ports with their LACP and STP
 //! state), IPv4 and IPv6 addresses, and bridge VLANs. Counters have no notifications. The
-//! interfaces of guests are ignored, and so are wireless events, which a WLAN card sends on every
+//! interfaces of guests are reported apart. Wireless events are ignored: a WLAN card sends them on every
 //! scan. Changes of an interface that flaps are reported late (see [`Damper`]).
 
 use std::collections::BTreeSet;
@@ -65,9 +65,12 @@ pub(crate) struct KernelNotice {
 ///
 /// The caller must read the state once after first polling this future, because earlier changes are
 /// not reported.
-pub(crate) async fn listen(on_change: impl FnMut(KernelNotice)) -> io::Error {
+pub(crate) async fn listen(
+    on_change: impl FnMut(KernelNotice),
+    on_guest_change: impl Fn(),
+) -> io::Error {
     match open_subscribed_socket() {
-        Ok(socket) => receive_notices(&socket, on_change).await,
+        Ok(socket) => receive_notices(&socket, on_change, on_guest_change).await,
         Err(error) => error,
     }
 }
@@ -87,7 +90,11 @@ fn open_subscribed_socket() -> io::Result<Socket> {
 
 /// Reads notifications at a limited rate, and calls `on_change` for relevant ones. Returns when the
 /// socket fails.
-async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice)) -> io::Error {
+async fn receive_notices(
+    socket: &Socket,
+    mut on_change: impl FnMut(KernelNotice),
+    on_guest_change: impl Fn(),
+) -> io::Error {
     let mut buffer = Vec::with_capacity(BUFFER_BYTES);
     let mut notice = KernelNotice {
         messages: 0,
@@ -130,6 +137,9 @@ async fn receive_notices(socket: &Socket, mut on_change: impl FnMut(KernelNotice
             }
         }
 
+        if std::mem::take(&mut filter.has_guest_changed) {
+            on_guest_change();
+        }
         if damper.record_changes(&changed, began) {
             on_change(notice);
         }
@@ -191,6 +201,7 @@ struct Filter {
     /// The indexes of guests' interfaces, as far as notifications have shown them. Those about
     /// addresses and VLANs have no name.
     of_guests: BTreeSet<u32>,
+    has_guest_changed: bool,
 }
 
 impl Filter {
@@ -203,7 +214,9 @@ impl Filter {
         };
 
         let Some(attributes) = link_attributes(bytes) else {
-            return (!self.of_guests.contains(&index)).then_some(index);
+            let is_of_guest = self.of_guests.contains(&index);
+            self.has_guest_changed |= is_of_guest;
+            return (!is_of_guest).then_some(index);
         };
 
         let name = find_interface_name(attributes).and_then(Result::ok);
@@ -213,6 +226,7 @@ impl Filter {
             return (!is_noise(attributes)).then_some(index);
         }
 
+        self.has_guest_changed = true;
         if NetlinkBuffer::new(bytes).message_type() == libc::RTM_DELLINK {
             self.of_guests.remove(&index);
         } else if self.of_guests.len() < MAX_LINKS {

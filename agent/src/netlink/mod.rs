@@ -30,7 +30,7 @@ mod vlan;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bridge::PortVlans;
+use facts::bridge::{PortVlans, VlanRange};
 use facts::hardware_address::HardwareAddress;
 use facts::link::Link;
 use facts::name::IfaceName;
@@ -105,6 +105,26 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
     links.assign_addresses(addresses.value.by_index, &mut unread);
     let links = links.finish(&mut unread);
     unread.into_messages().is_empty().then_some(links)
+}
+
+/// Returns all interfaces, also those of guests, without their addresses.
+pub(crate) fn links_with_guests() -> Result<Vec<Link>, NetlinkError> {
+    let found = request_dump(
+        &DumpRequest::LINKS,
+        link::LinkDump::with_guests,
+        link::LinkDump::add_message,
+    )?;
+    Ok(found.value.finish(&mut ParseProblems::default()))
+}
+
+/// Returns the VLANs of all bridge ports, also those of guests, by their index.
+pub(crate) fn vlans_with_guests() -> Result<BTreeMap<u32, Vec<VlanRange>>, NetlinkError> {
+    let found = request_dump(&DumpRequest::BRIDGE_VLANS, BTreeMap::new, |all, message| {
+        if let Some((index, attributes)) = link::index_and_attributes(message) {
+            all.insert(index, vlan::read_ranges(attributes, &mut Vec::new()));
+        }
+    })?;
+    Ok(found.value)
 }
 
 fn dump_addresses(names: &Names) -> Result<DumpAnswer<address::AddressDump>, NetlinkError> {

@@ -73,7 +73,7 @@ impl VlanDump {
 }
 
 /// Returns the VLAN ranges in a port's attributes, and adds an error to `bad` for each unreadable one.
-fn read_ranges(attributes: &[u8], bad: &mut Vec<String>) -> Vec<VlanRange> {
+pub(super) fn read_ranges(attributes: &[u8], bad: &mut Vec<String>) -> Vec<VlanRange> {
     let mut tables = Vec::new();
     for_each_attribute(
         attributes,

@@ -11,7 +11,7 @@ mod profile;
 mod returned;
 mod session;
 pub(crate) mod setting;
-mod socket;
+pub(crate) mod socket;
 mod steps;
 
 use std::collections::{BTreeMap, BTreeSet};

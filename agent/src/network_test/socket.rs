@@ -30,7 +30,7 @@ struct Ipv6Mtu;
 #[derive(Clone, Copy)]
 struct AddMembership;
 #[derive(Clone, Copy)]
-struct Statistics;
+pub(crate) struct Statistics;
 setsockopt_impl!(
     MtuDiscover,
     libc::IPPROTO_IP,

@@ -30,6 +30,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
 use crate::exit::{NO_ANSWER, print_error};
+use crate::guest_ports::GuestPortWatcher;
 use crate::host::{Host, Timeouts};
 use crate::journal::{SharedSpool, Start};
 use crate::last_working::LastWorking;
@@ -134,6 +135,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
             counter_checks: counter_checks.clone(),
             wakes: wakes.clone(),
             tester,
+            guest_ports: GuestPortWatcher::new(&config, &timeouts, &state.latest_facts, &wakes),
             logins,
         })?;
         let uplink = Uplink::begin(uplink::UplinkOptions {

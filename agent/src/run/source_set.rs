@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 
 use crate::clock::boottime_ms_at;
+use crate::guest_ports::GuestPortWatcher;
 use crate::host::Timeouts;
 use crate::journal::{JournalSettings, Start};
 use crate::logins::LoginTester;
@@ -42,6 +43,7 @@ const PUSHED_FAMILIES: &[Family] = &[
     Family::Cmap,
     Family::Journal,
     Family::Tests,
+    Family::GuestPorts,
     Family::Logins,
 ];
 
@@ -61,6 +63,7 @@ pub(crate) struct SourceSetOptions {
     pub(crate) counter_checks: CounterChecks,
     pub(crate) wakes: Wakes,
     pub(crate) tester: Tester,
+    pub(crate) guest_ports: GuestPortWatcher,
     pub(crate) logins: LoginTester,
 }
 
@@ -82,6 +85,7 @@ impl SourceSet {
             counter_checks,
             wakes,
             tester,
+            guest_ports,
             logins,
         } = options;
         let (sender, events) = mpsc::channel(MAX_WAITING);
@@ -118,6 +122,9 @@ impl SourceSet {
             let sender = sender.clone();
             // Sending fails only while the agent stops.
             tester.start(move |fact| drop(sender.blocking_send(fact_now(fact))))?;
+        }
+        if is_wanted(&Family::GuestPorts) {
+            tokio::spawn(report_guest_ports(guest_ports, sender.clone()));
         }
         if is_wanted(&Family::Logins) {
             tokio::spawn(report_logins(logins, sender.clone()));
@@ -165,6 +172,10 @@ async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) 
     }
 }
 
+async fn report_guest_ports(mut watcher: GuestPortWatcher, events: mpsc::Sender<HubEvent>) {
+    while events.send(fact_now(watcher.next().await)).await.is_ok() {}
+}
+
 async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) {
     while events.send(fact_now(logins.next().await)).await.is_ok() {}
 }
@@ -173,12 +184,15 @@ async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) 
 async fn wake_on_network_changes(wakes: Wakes, limits: Limits) {
     loop {
         let mut overruns = 0;
-        netlink::listen(|notice| {
-            let newly_lost = notice.overruns.saturating_sub(overruns);
-            limits.hit(LOST_ANNOUNCEMENTS, newly_lost);
-            overruns = notice.overruns;
-            wakes.wake(Wake::Network);
-        })
+        netlink::listen(
+            |notice| {
+                let newly_lost = notice.overruns.saturating_sub(overruns);
+                limits.hit(LOST_ANNOUNCEMENTS, newly_lost);
+                overruns = notice.overruns;
+                wakes.wake(Wake::Network);
+            },
+            || wakes.wake(Wake::GuestPorts),
+        )
         .await;
         limits.hit(
             "the kernel's announcements could not be heard for a moment",

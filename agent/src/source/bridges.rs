@@ -7,7 +7,7 @@
 
 use std::collections::{HashMap, HashSet};
 
-use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, Silence, VlanRange};
+use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, Silence, Stations, VlanRange};
 use facts::link::Link;
 use facts::name::{IfaceName, VlanId, is_guest_interface};
 use facts::parse::bridge_vlan;
@@ -85,6 +85,7 @@ fn add_learnt_addresses(bridges: &mut [Bridge], learnt: &netlink::Learnt, names:
             vlan,
             addresses: traffic.addresses,
             silence: traffic.silence,
+            stations: traffic.stations.clone(),
         });
     }
 
@@ -112,6 +113,7 @@ fn add_active_tunnels(host: &Host, bridges: &mut [Bridge], links: &[Link]) {
                 vlan: None,
                 addresses: 0,
                 silence: Silence::Long,
+                stations: Stations::default(),
             });
         }
     }

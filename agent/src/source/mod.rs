@@ -63,6 +63,8 @@ pub(crate) struct Source {
 pub(crate) enum Wake {
     /// The kernel reported a changed link, address or VLAN.
     Network,
+    /// The same for an interface of a guest.
+    GuestPorts,
     /// A route or a neighbour entry changed that the node needs.
     Routes,
     /// The database of Open vSwitch changed.
@@ -123,6 +125,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Agent, |host| Fact::Agent(agent::collect(host))),
     // Only the running agent sends packets, and it delivers the results itself.
     source(Family::Tests, |_| Fact::Tests(Reading::Absent)),
+    source(Family::GuestPorts, |_| Fact::GuestPorts(Reading::Absent)),
     source(Family::Logins, |_| Fact::Logins(Reading::Absent)),
 ];
 

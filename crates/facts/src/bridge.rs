@@ -1,9 +1,12 @@
 //! A bridge and the VLANs of its ports: `bridge vlan show`, joined with the links' masters and
 //! settings.
 
+use std::collections::BTreeSet;
+
 use jiff::SignedDuration;
 use serde::{Deserialize, Serialize};
 
+use crate::hardware_address::HardwareAddress;
 use crate::link::{BridgePortState, OperState};
 use crate::name::{IfaceName, VlanId};
 
@@ -61,6 +64,53 @@ pub struct LearntAddresses {
     /// It is 0 for a tunnel that has received frames at some time, but knows no address.
     pub addresses: u32,
     pub silence: Silence,
+    #[serde(default, skip_serializing_if = "Stations::is_empty")]
+    pub stations: Stations,
+}
+
+/// A sample of the machines that are heard in a network: the lowest hashes of their addresses. Nodes
+/// that hear much the same machines keep much the same sample.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stations(BTreeSet<u32>);
+
+impl Stations {
+    const MAX: usize = 8;
+
+    pub fn add(&mut self, address: &[u8]) {
+        self.add_hash(fnv1a(address));
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        for hash in &other.0 {
+            self.add_hash(*hash);
+        }
+    }
+
+    fn add_hash(&mut self, hash: u32) {
+        self.0.insert(hash);
+        if self.0.len() > Self::MAX {
+            self.0.pop_last();
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, address: &HardwareAddress) -> bool {
+        self.0.contains(&fnv1a(address.as_bytes()))
+    }
+
+    pub fn overlaps(&self, other: &Self) -> bool {
+        !self.0.is_disjoint(&other.0)
+    }
+}
+
+/// A hash that is the same in every version, unlike that of the standard library.
+fn fnv1a(bytes: &[u8]) -> u32 {
+    bytes.iter().fold(0x811c_9dc5, |hash, byte| {
+        (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193)
+    })
 }
 
 /// The time since the last frame. It has few steps, so that the fact rarely changes.
@@ -89,8 +139,8 @@ impl Silence {
 }
 
 impl LearntAddresses {
-    /// The number of addresses from which a VLAN counts as busy. One or two hosts can send nothing
-    /// to a node for a while.
+    /// The number of addresses from which a VLAN counts as busy. A sample of fewer may have
+    /// no station in common with that of another node.
     pub const BUSY: u32 = 3;
 }
 

@@ -24,6 +24,7 @@ pub mod cmap;
 pub mod corosync;
 pub mod corosync_conf;
 mod counterparts;
+pub mod guest_ports;
 pub mod guests;
 pub mod ha;
 pub mod ha_config;

@@ -19,6 +19,10 @@ pub struct PortProof {
     pub at: Timestamp,
     /// Ordered by VLAN.
     pub vlans: Vec<VlanProof>,
+    /// Whether a guest has got answers through it. Only that shows that bridge, firewall and switch
+    /// pass the frames of guests.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_served_guests: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +44,10 @@ impl PortProof {
     pub fn is_same_but_times(&self, other: &Self) -> bool {
         let own = self.vlans.iter().map(|proof| proof.vlan);
         let theirs = other.vlans.iter().map(|proof| proof.vlan);
-        self.name == other.name && self.cable == other.cable && own.eq(theirs)
+        self.name == other.name
+            && self.cable == other.cable
+            && self.has_served_guests == other.has_served_guests
+            && own.eq(theirs)
     }
 
     /// Records that the port carried this VLAN at the time `at`. A new VLAN is dropped if the list

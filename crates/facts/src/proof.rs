@@ -9,15 +9,19 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::bond::{Bond, BondMode};
 use crate::boot::Boot;
-use crate::bridge::{Bridge, LearntAddresses, Silence};
+use crate::bridge::{Bridge, LearntAddresses, Silence, Stations};
 use crate::last_working::{has_quorum, own_mac};
 use crate::link::Link;
 use crate::lldp::{Neighbour, chassis_on};
 use crate::name::{IfaceName, VlanId};
+use crate::network::stack::Stack;
+use crate::network::view::NodeView;
 use crate::network_tests::{Delivery, NetworkTests};
 use crate::ovs::{Ovs, OvsBondMode};
+use crate::planned::Running;
 use crate::port_proof::{Cable, PortProof};
 use crate::power::{Power, PowerState};
+use crate::reading::Reading;
 use crate::report::{Facts, NodeReport};
 use crate::routes::Routes;
 
@@ -33,20 +37,19 @@ pub const TAKEOVER: SignedDuration = SignedDuration::from_secs(330);
 pub type PortVlan<'a> = (&'a IfaceName, Option<VlanId>);
 
 /// What the bridges have learnt in one VLAN on one port.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Traffic {
     pub addresses: u32,
     pub silence: Silence,
+    pub stations: Stations,
 }
 
 impl Traffic {
-    /// Combines two views of the same VLAN.
-    #[must_use]
-    pub fn best(self, other: Self) -> Self {
-        Self {
-            addresses: self.addresses.max(other.addresses),
-            silence: self.silence.min(other.silence),
-        }
+    /// Adds another view of the same VLAN.
+    pub fn merge(&mut self, other: &Self) {
+        self.addresses = self.addresses.max(other.addresses);
+        self.silence = self.silence.min(other.silence);
+        self.stations.merge(&other.stations);
     }
 }
 
@@ -114,10 +117,12 @@ impl<'a> Readings<'a> {
             let traffic = Traffic {
                 addresses: row.addresses,
                 silence: row.silence,
+                stations: row.stations.clone(),
             };
             for port in ports {
-                let known = all.entry(port).or_insert(traffic);
-                *known = known.best(traffic);
+                all.entry(port)
+                    .and_modify(|known| known.merge(&traffic))
+                    .or_insert_with(|| traffic.clone());
             }
         }
         all
@@ -245,6 +250,46 @@ impl<'a> Readings<'a> {
         ports
     }
 
+    /// Returns the uplinks of the guests that get answers.
+    fn ports_that_serve_guests(&self, report: &NodeReport) -> BTreeSet<IfaceName> {
+        let mut networks = BTreeSet::new();
+        // Answers from before a change of the links may have come through another cable.
+        if let Reading::Known { value, at, .. } = &report.guest_ports
+            && let Reading::Known { at: links_at, .. } = &report.links
+            && at >= links_at
+        {
+            let answered = value.ports.iter().filter(|port| port.answers.arrive());
+            networks.extend(answered.map(|port| (&port.bridge, port.vlan)));
+        }
+
+        let Self {
+            links,
+            bonds,
+            bridges,
+            ovs,
+            routes,
+            ..
+        } = *self;
+        let view = NodeView::new(
+            &Running {
+                links,
+                bonds,
+                bridges,
+                ovs,
+                routes,
+            },
+            None,
+        );
+        let mut ports = BTreeSet::new();
+        for (bridge, vlan) in networks {
+            let stack = Stack::of_guest(&view, bridge, vlan);
+            if stack.tunnel.is_none() {
+                ports.extend(stack.ports.into_iter().map(|port| port.name));
+            }
+        }
+        ports
+    }
+
     /// Collects the values that identify a port's connection, so that a change of cabling can be
     /// detected.
     fn cable_identity(&self, link: &Link) -> Cable {
@@ -333,11 +378,13 @@ impl ProofMemory {
                 proof.at = now;
             }
         }
+        let serving = readings.ports_that_serve_guests(report);
         for (port, vlan) in carried {
             if !waiting.contains(port.as_str())
                 && let Some(proof) = self.get_or_add_port(&readings, port, now)
             {
                 proof.add(vlan, now);
+                proof.has_served_guests |= serving.contains(port);
             }
         }
 
@@ -424,6 +471,7 @@ impl ProofMemory {
                     cable: readings.cable_identity(link),
                     at: now,
                     vlans: Vec::new(),
+                    has_served_guests: false,
                 });
             }
         }

@@ -96,7 +96,7 @@ impl Fact {
             // These are averages or change slowly, so another reading would say the same.
             Self::Host(_) | Self::Lldp(_) | Self::Certificates(_) => 0,
             // These are the agent's own results.
-            Self::Agent(_) | Self::Tests(_) | Self::Logins(_) => 0,
+            Self::Agent(_) | Self::Tests(_) | Self::GuestPorts(_) | Self::Logins(_) => 0,
         }
     }
 }

@@ -19,6 +19,7 @@ use crate::clock::Clock;
 use crate::cmap::Cmap;
 use crate::corosync::Corosync;
 use crate::corosync_conf::CorosyncConfFiles;
+use crate::guest_ports::{GuestPort, GuestPorts};
 use crate::guests::{Guest, Guests};
 use crate::ha::Ha;
 use crate::host::HostLoad;
@@ -202,6 +203,11 @@ macro_rules! families {
                 self.guests().map(|guests| guests.here.iter()).unwrap_or_default()
             }
 
+            /// Returns the ports of the running guests, or none if they are unknown.
+            fn known_guest_ports(&self) -> std::slice::Iter<'_, GuestPort> {
+                self.guest_ports().map(|all| all.ports.iter()).unwrap_or_default()
+            }
+
             /// Returns the results of the echo tests, or none if they are unknown.
             fn known_echoes(&self) -> std::slice::Iter<'_, Echo> {
                 self.tests().map(|tests| tests.echoes.iter()).unwrap_or_default()
@@ -326,6 +332,7 @@ families! {
     host: Host(HostLoad) every 60 s,
     agent: Agent(Agent) every 60 s,
     tests: Tests(NetworkTests) every 60 s,
+    guest_ports: GuestPorts(GuestPorts) every 60 s,
     // The agent repeats its last results. It logs in far less often.
     logins: Logins(Logins) every 300 s,
 }

@@ -215,6 +215,9 @@ pub enum Family {
     /// The results of the ssh logins that a migration needs.
     #[serde(rename = "logins")]
     Logins = 31,
+    /// Whether the guests' cards are attached, and get answers.
+    #[serde(rename = "guest_ports")]
+    GuestPorts = 32,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -251,6 +254,7 @@ impl Family {
             Self::Routes => "FAMILY_ROUTES",
             Self::Tests => "FAMILY_TESTS",
             Self::Logins => "FAMILY_LOGINS",
+            Self::GuestPorts => "FAMILY_GUEST_PORTS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -284,6 +288,7 @@ impl Family {
             "FAMILY_ROUTES" => Some(Self::Routes),
             "FAMILY_TESTS" => Some(Self::Tests),
             "FAMILY_LOGINS" => Some(Self::Logins),
+            "FAMILY_GUEST_PORTS" => Some(Self::GuestPorts),
             _ => None,
         }
     }

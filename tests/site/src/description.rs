@@ -155,6 +155,8 @@ pub struct GuestGroup {
     pub stopped: bool,
     /// Whether the guests keep pinging their gateway in a trial. Others send only while they are measured.
     pub busy: bool,
+    /// A command that the guests keep running in a trial.
+    pub runs: Option<String>,
     /// Whether the guests are virtual machines instead of containers. Simulator only.
     pub vm: bool,
 }
@@ -182,6 +184,8 @@ pub struct Storage {
 #[serde(default, deny_unknown_fields)]
 pub struct Mistake {
     pub command: String,
+    /// Whether the command runs on the switches, where `p2-nic3` is the port of that card of pve-02.
+    pub on_switch: bool,
     /// The command that undoes it. The default is `ifreload -a`.
     pub repair: Option<String>,
     /// The interfaces that a right incident may be about.

@@ -19,7 +19,7 @@ const LISTEN: Duration = Duration::from_secs(120);
 /// The same in a trial with a repair, for the fault and again for its end.
 const LISTEN_WITH_REPAIR: Duration = Duration::from_secs(240);
 /// How long Quorate sees the healthy site before the first event.
-const LEAD_IN: Duration = Duration::from_secs(20);
+const LEAD_IN: Duration = Duration::from_secs(30);
 /// How long a saved network change exists before the question.
 const PREPARATION: Duration = Duration::from_secs(5);
 /// The time in which corosync notices a loss: its token and consensus timeouts, and a margin.

@@ -104,3 +104,49 @@ fn clock_skew_does_not_make_events_late() {
     harness.say(stream, quorum_lost(3, at));
     assert!(late_sentences(&mut harness).is_empty());
 }
+
+#[test]
+fn crash_with_the_collector_is_recorded_once() {
+    use facts::journal::{Journal, Mishap, RecordEntry};
+
+    for (mishap, booted_s_ago, count) in [
+        (Mishap::NoTrace, 30, 1),
+        (Mishap::Planned, 30, 0),
+        (Mishap::NoTrace, 3_600, 0),
+    ] {
+        let mut harness = KeeperHarness::new();
+        let ago = |seconds: i64| {
+            jiff::Timestamp::from_millisecond(harness.now.unix_ms - seconds * 1_000).unwrap()
+        };
+        let mut journal = Journal::default();
+        journal.record.entries.push(RecordEntry {
+            mishap,
+            at: ago(booted_s_ago + 100),
+            until: None,
+            quote: String::new(),
+        });
+        let power = facts::power::Power {
+            booted_at: Some(ago(booted_s_ago)),
+            ..Default::default()
+        };
+        let facts = vec![
+            known(
+                v1::Family::Journal,
+                &serde_json::to_string(&journal).unwrap(),
+                0,
+            ),
+            known(
+                v1::Family::Power,
+                &serde_json::to_string(&power).unwrap(),
+                0,
+            ),
+        ];
+
+        for _ in 0..2 {
+            let stream = harness.open(hello("pve-01"));
+            harness.say(stream, report(1, facts.clone()));
+            harness.advance(60_000);
+        }
+        assert_eq!(late_sentences(&mut harness).len(), count);
+    }
+}

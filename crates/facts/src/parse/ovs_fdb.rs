@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::bridge::{LearntAddresses, Silence};
+use crate::bridge::{LearntAddresses, Silence, Stations};
+use crate::hardware_address::HardwareAddress;
 use crate::name::{IfaceName, VlanId};
 use crate::text::{Unreadable, lines};
 
@@ -19,30 +20,33 @@ pub fn parse(
     }
 
     let mut rows = BTreeMap::new();
-    for (port, vlan, silence) in lines.filter_map(|line| parse_fdb_entry(line.text, ports)) {
+    for (port, vlan, mac, silence) in lines.filter_map(|line| parse_fdb_entry(line.text, ports)) {
         let row = rows.entry((port, vlan)).or_insert_with(|| LearntAddresses {
             port: port.clone(),
             vlan,
             addresses: 0,
             silence,
+            stations: Stations::default(),
         });
         row.addresses = row.addresses.saturating_add(1);
         row.silence = row.silence.min(silence);
+        row.stations.add(mac.as_bytes());
     }
     Ok(rows.into_values().collect())
 }
 
-/// Parses one row into its port, VLAN and age class. Returns `None` for other ports, and if the age
+/// Parses one row into its port, VLAN, address and age class. Returns `None` for other ports, and if the age
 /// is `static`.
 fn parse_fdb_entry<'a>(
     line: &str,
     ports: &'a BTreeMap<u32, IfaceName>,
-) -> Option<(&'a IfaceName, Option<VlanId>, Silence)> {
+) -> Option<(&'a IfaceName, Option<VlanId>, HardwareAddress, Silence)> {
     let mut words = line.split_whitespace();
     let port = ports.get(&words.next()?.parse().ok()?)?;
     let vlan = VlanId::new(words.next()?.parse().ok()?).ok();
-    let age_s = words.nth(1)?.parse().ok()?;
-    Some((port, vlan, Silence::of(age_s)))
+    let mac = words.next()?.parse().ok()?;
+    let age_s = words.next()?.parse().ok()?;
+    Some((port, vlan, mac, Silence::of(age_s)))
 }
 
 #[cfg(test)]

@@ -18,6 +18,7 @@ mod node;
 mod outage;
 mod past;
 mod port_use;
+mod talk;
 #[cfg(any(test, feature = "testing"))]
 pub mod tested_testing;
 #[cfg(any(test, feature = "testing"))]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::talk::Talks;
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
 use facts::bond::{Bond, BondMode};
@@ -358,6 +359,10 @@ pub enum RememberedValue {
     Routed {
         port: IfaceName,
     },
+    /// A guest's card was answered steadily before its answers stopped.
+    CutOff {
+        card: IfaceName,
+    },
     /// The node was shutting down. A collector that restarts while the node is off cannot learn
     /// that from the node.
     GoingDown(GoingDown),
@@ -447,6 +452,8 @@ pub struct NodePast {
     /// Ceph's last answer, while it gives none. Its networks are needed to explain that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_ceph: Option<Box<Ceph>>,
+    #[serde(default, skip_serializing_if = "Talks::is_empty")]
+    pub talks: Talks,
 }
 
 /// The return of a silent node.
@@ -529,6 +536,7 @@ impl NodePast {
                     .routed_ms
                     .get_or_insert(0);
             }
+            RememberedValue::CutOff { card } => self.talks.recall_cut_off(card),
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());
             }
@@ -585,6 +593,9 @@ impl NodePast {
             self.learn_traffic(was, is, neighbours, now);
         }
 
+        if has_new_fact(Family::GuestPorts, before, seen) {
+            self.talks.learn(before, seen, now.mono_ms);
+        }
         if has_new_fact(Family::Corosync, before, seen) {
             self.learn_quorum(before, seen, now);
             self.learn_corosync_restart(seen, now);

@@ -8,6 +8,7 @@ mod boot;
 mod cable;
 mod card;
 mod ceph;
+mod guest_card;
 mod ha;
 mod host;
 mod knet;
@@ -57,6 +58,7 @@ pub(crate) const ALL: &[Detector] = &[
     // These read the faults above, which explain their probes first.
     ("tested paths", path::detect),
     ("silent paths", silence::detect),
+    ("the cards of guests", guest_card::detect),
     ("storages", storage::detect),
     ("Ceph", ceph::detect),
     ("HA", ha::detect),

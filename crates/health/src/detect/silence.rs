@@ -1,5 +1,4 @@
-//! Finds paths on which an expected answer stays out: that of the gateway, of a guest's network, or of
-//! a silent node.
+//! Finds paths on which an expected answer stays out: that of the gateway, or of a silent node.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +18,10 @@ use crate::topology::{GraphNode, Need, PathState};
 use crate::world::World;
 use crate::world::knet;
 use crate::world::membership::id_of;
-use crate::world::place::{Blame, Extent, Place};
+use crate::world::place::{Extent, Place};
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     dead_gateways(world, faults);
-    deaf_uplinks(world, faults);
     faults.extend(unrouted_cable(world));
 
     for (name, node) in &world.graph.nodes {
@@ -77,40 +75,6 @@ fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
             .users
             .extend(nodes.iter().map(|node| (node.clone(), Purpose::Gateway)));
         faults.push(Fault::new(at, Kind::Path(fault)).seen_by(&nodes, Family::Routes));
-    }
-}
-
-fn deaf_uplinks(world: &World<'_>, faults: &mut Vec<Fault>) {
-    let mut blame = Blame::default();
-    let mut users = Vec::new();
-    for node in &world.nodes {
-        for need in world
-            .graph
-            .needs_of(node.name())
-            .iter()
-            .filter(|need| !need.guests.is_empty())
-        {
-            for port in world.deaf_uplinks(node, need) {
-                let end = End::new(node.name(), port, None);
-                blame.mute.insert(end.port_id());
-                blame.drops.insert(end.clone(), Loss::All);
-                users.push((end, &need.purpose));
-            }
-        }
-    }
-
-    for place in world.places(blame) {
-        let mut fault = PathFault::new(Trouble::Deaf, place);
-        for (end, purpose) in &users {
-            if fault.place.ends.contains_key(end) {
-                fault.users.insert((end.node.clone(), (*purpose).clone()));
-            }
-        }
-
-        let nodes = BTreeSet::from_iter(fault.users.iter().map(|(node, _)| node.clone()));
-        faults.push(
-            Fault::new(fault.place.element(), Kind::Path(fault)).seen_by(&nodes, Family::Host),
-        );
     }
 }
 

@@ -4,6 +4,7 @@
 //! describes it.
 
 mod boot;
+mod card;
 mod ceph;
 mod ha;
 mod host;
@@ -27,6 +28,7 @@ use crate::delay::Delay;
 use crate::element::Element;
 
 pub use boot::*;
+pub use card::*;
 pub use ceph::*;
 pub use ha::*;
 pub use host::*;
@@ -62,6 +64,7 @@ pub enum Kind {
     Setting(SettingFault),
     Network(NetworkFault),
     Path(PathFault),
+    Card(CardFault),
     Knet(KnetFault),
     Loop(LoopFault),
     Storage(StorageFault),
@@ -136,9 +139,6 @@ impl Fault {
                 fault.trouble,
                 KnetTrouble::Slow { .. } | KnetTrouble::Narrow { .. }
             ),
-            Kind::Network(NetworkFault::Vlans(vlans)) => {
-                matches!(vlans.evidence, VlanEvidence::Silent { .. })
-            }
             _ => false,
         }
     }
@@ -149,6 +149,7 @@ impl Fault {
             Kind::Setting(fault) => fault.delay(),
             Kind::Network(fault) => fault.delay(),
             Kind::Path(fault) => fault.delay(),
+            Kind::Card(fault) => fault.delay(),
             Kind::Knet(fault) => fault.delay,
             Kind::Loop(fault) => fault.delay(),
             Kind::Storage(fault) => fault.delay(),

@@ -56,10 +56,6 @@ impl NetworkFault {
             Self::Switch(switch) if switch.symptom == SwitchSymptom::AllLinksLost => Delay::AT_ONCE,
             // Interfaces come and go for a moment while guests start and `ifreload` runs.
             Self::Vlans(vlans) if vlans.evidence.is_certain() => Delay::SPREAD,
-            Self::Vlans(MissingVlans {
-                evidence: VlanEvidence::Silent { wait_ms, .. },
-                ..
-            }) => Delay::timer(*wait_ms).max(Delay::CONFIRM),
             Self::Mtu(all) if matches!(all.first(), Some(MtuMismatch::Guest { .. })) => {
                 Delay::SPREAD
             }
@@ -112,11 +108,6 @@ pub struct MissingVlans {
 }
 
 impl MissingVlans {
-    /// Whether the VLANs can just be quiet. One snapshot does not show for how long they have been.
-    pub(crate) fn may_be_quiet(&self) -> bool {
-        matches!(self.evidence, VlanEvidence::Silent { wait_ms: 1.., .. })
-    }
-
     /// Returns an element for each missing VLAN, or `None` if untagged frames are lost too.
     pub(crate) fn elements(&self, node: &NodeName) -> Option<BTreeSet<Element>> {
         let mut elements = BTreeSet::new();
@@ -150,13 +141,6 @@ pub enum VlanEvidence {
         switch: Option<String>,
         switch_port: Option<String>,
     },
-    /// The bridge receives nothing in it, but those of `peers` do. It may just be quiet, so the silence
-    /// must last for `wait_ms`.
-    Silent {
-        bridge: IfaceName,
-        peers: Vec<NodeName>,
-        wait_ms: u64,
-    },
 }
 
 impl VlanEvidence {
@@ -165,12 +149,11 @@ impl VlanEvidence {
     }
 
     /// Returns a sort key that puts the strongest kind of evidence first.
-    pub(crate) fn weakness(&self) -> (u8, u64) {
+    pub(crate) fn weakness(&self) -> u8 {
         match self {
-            Self::NotOnBridge { .. } => (0, 0),
-            Self::Taken { .. } => (1, 0),
-            Self::NotAnnounced { .. } => (2, 0),
-            Self::Silent { wait_ms, .. } => (3, *wait_ms),
+            Self::NotOnBridge { .. } => 0,
+            Self::Taken { .. } => 1,
+            Self::NotAnnounced { .. } => 2,
         }
     }
 }

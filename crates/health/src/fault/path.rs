@@ -49,8 +49,6 @@ pub enum Trouble {
     Tunnels,
     /// One server of a storage is lost, while another answers.
     ServerLost,
-    /// An uplink of guests keeps sending, and receives no frame at all.
-    Deaf,
     /// The peers have lost a silent node on its agent's card, and still reach it elsewhere.
     Unreachable,
     /// A cable of a routed mesh has its link, but the routing daemons have stopped using it.
@@ -147,7 +145,6 @@ impl PathFault {
                 }
             );
         match self.trouble {
-            Trouble::Deaf => Delay::CONFIRM,
             // The daemons find each other again after a restart.
             Trouble::Unrouted => Delay::LASTING,
             // The links of a node that has lost power go down one after the other.

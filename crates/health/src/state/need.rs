@@ -73,7 +73,6 @@ impl Health<'_> {
         graph.state_after(node.name(), need, self.mute_ports()) != PathState::Up
             || graph.tested.breaks_all(node.name(), need, &need.paths)
             || failed_neighbour(node, need).is_some()
-            || !self.world.deaf_uplinks(node, need).is_empty()
     }
 
     /// Judges a need by its paths, their tests, and the answers of the far end.
@@ -99,6 +98,7 @@ impl Health<'_> {
             .graph
             .tested
             .breaks_all(node.name(), need, &need.paths)
+            && !self.lacks_second_witness(node.name(), need)
         {
             status.state = State::Broken;
         }
@@ -110,9 +110,6 @@ impl Health<'_> {
                 == PathState::Down
         {
             status.add(State::Broken, "no working path is left");
-        }
-        if !self.world.deaf_uplinks(node, need).is_empty() {
-            status.add(State::Broken, "its uplink sends, but receives nothing");
         }
         if node.bridges().is_none() && filters_vlans(node, need) {
             status.add(State::Unknown, "the VLANs of the uplink are unknown");

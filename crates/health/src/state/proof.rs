@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use facts::bridge::{Bridge, Silence};
+use facts::bridge::{Bridge, Silence, Stations};
 use facts::name::{IfaceName, VlanId};
 use facts::network::endpoints;
 use facts::network_tests::Delivery;
@@ -14,8 +14,9 @@ use jiff::{SignedDuration, Timestamp};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::purpose::Purpose;
+use crate::topology::network_of;
 use crate::topology::{Need, Stack};
-use crate::world::traffic::{carried_at, has_listened_for};
+use crate::world::traffic::{carried_at, has_listened_for, network_of_port, remembered};
 
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;
@@ -34,6 +35,10 @@ pub enum Proof {
     /// There was traffic earlier, and nothing speaks against it since.
     Remembered,
     NeverSeen,
+    /// Frames arrive, but that does not show that those of guests get out and back.
+    NoGuestAnswered,
+    /// Frames arrive, but from other machines than on the other nodes.
+    Strangers,
     /// There was traffic earlier, but now only other nodes have it.
     FellSilent,
     Unanswered,
@@ -57,9 +62,12 @@ impl Proof {
     /// Returns the kind of fact that this evidence comes from.
     pub fn family(self) -> Family {
         match self {
-            Self::Traffic | Self::Unmeasured | Self::NeverSeen | Self::FellSilent => {
-                Family::Bridges
-            }
+            Self::Traffic
+            | Self::Unmeasured
+            | Self::NeverSeen
+            | Self::Strangers
+            | Self::FellSilent => Family::Bridges,
+            Self::NoGuestAnswered => Family::GuestPorts,
             Self::Answer => Family::Routes,
             Self::Test | Self::Unanswered | Self::SizeUntested(_) => Family::Tests,
             Self::Remembered => Family::Agent,
@@ -85,6 +93,8 @@ impl fmt::Display for Proof {
             Self::Unmeasured => f.write_str("traffic arrives, but loss is not measured"),
             Self::Remembered => f.write_str("traffic has arrived before"),
             Self::NeverSeen => f.write_str("no traffic was ever seen"),
+            Self::NoGuestAnswered => f.write_str("no guest there has got an answer through it yet"),
+            Self::Strangers => f.write_str("it hears other machines than the other nodes do"),
             Self::FellSilent => f.write_str("traffic has stopped, but not on other nodes"),
             Self::Unanswered => f.write_str("no neighbour has answered"),
             Self::SizeUntested(bytes) => write!(f, "packets of {bytes} bytes are untested"),
@@ -132,11 +142,48 @@ impl Health<'_> {
         weakest
     }
 
-    /// Returns the best evidence that a guest network works: traffic, tests, corosync, or traffic
-    /// seen earlier.
+    /// A guest network is proven by a guest that gets answers in it. Otherwise some guest must have got
+    /// answers through its uplink, and its VLAN needs evidence of its own.
     fn guest_network_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
+        let mut answered = node
+            .known_guest_ports()
+            .filter(|port| port.answers.arrive());
+        // The guests of one node can feign answers, but not that the uplink receives.
+        if answered.any(|port| network_of_port(port) == need.purpose)
+            && self.traffic_on(node, stack).is_some()
+        {
+            return self.proof_with_traffic(node, stack);
+        }
+
+        // A tunnel has tests of its own, and under EVPN the node itself answers its guests.
+        let is_counted =
+            node.guest_ports().is_some_and(|all| all.is_counted) && stack.tunnel.is_none();
+        let has_served =
+            |(port, _)| remembered(node, port).is_some_and(|proof| proof.has_served_guests);
+        match self.vlan_proof(node, need, stack) {
+            proof
+                if proof.is_proven()
+                    && is_counted
+                    && !receiving_interfaces(stack).any(has_served) =>
+            {
+                Proof::NoGuestAnswered
+            }
+            proof => proof,
+        }
+    }
+
+    /// Returns the best evidence that the switch carries a guest network: traffic, tests, corosync, or
+    /// traffic seen earlier.
+    fn vlan_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
         let traffic = self.traffic_on(node, stack);
-        if traffic.is_some_and(|traffic| traffic.silence < Silence::Long) {
+        let hears_strangers = traffic
+            .as_ref()
+            .is_some_and(|heard| self.are_strangers(node, need, &heard.stations));
+        if !hears_strangers
+            && traffic
+                .as_ref()
+                .is_some_and(|traffic| traffic.silence < Silence::Long)
+        {
             return self.proof_with_traffic(node, stack);
         }
         if self.active_port_passes_tests(node, stack) {
@@ -149,6 +196,9 @@ impl Health<'_> {
             return Proof::Answer;
         }
 
+        if hears_strangers {
+            return Proof::Strangers;
+        }
         if traffic.is_none() && last_traffic_at(node, stack).is_none() {
             return match self.is_used_as_trunk(node, need, stack) {
                 true => self.proof_with_traffic(node, stack),
@@ -160,6 +210,43 @@ impl Health<'_> {
             true => Proof::FellSilent,
             false => Proof::Remembered,
         }
+    }
+
+    /// Whether other nodes hear machines in this network, and none of these `stations` is among them,
+    /// or is one of those nodes or their guests there.
+    fn are_strangers(&self, node: &FreshNode<'_>, need: &Need, stations: &Stations) -> bool {
+        let mut is_compared = false;
+        for peer in self
+            .world
+            .nodes
+            .iter()
+            .filter(|peer| peer.name() != node.name() && !stations.is_empty())
+        {
+            let Some(stack) = self
+                .world
+                .graph
+                .need(peer.name(), &need.purpose)
+                .and_then(Need::only_stack)
+            else {
+                continue;
+            };
+            let heard = self
+                .traffic_on(peer, stack)
+                .map(|heard| heard.stations)
+                .unwrap_or_default();
+            is_compared |= !heard.is_empty();
+
+            let cards = peer.known_guests().flat_map(|guest| guest.plugged_cards());
+            let cards = cards.filter(|card| network_of(card).as_ref() == Some(&need.purpose));
+            let own = stack
+                .interfaces()
+                .filter_map(|name| peer.link(name)?.mac.as_ref());
+            let mut addresses = own.chain(cards.flat_map(|card| &card.hardware_address));
+            if heard.overlaps(stations) || addresses.any(|address| stations.contains(address)) {
+                return false;
+            }
+        }
+        is_compared
     }
 
     /// Returns the proof for a guest network in which traffic arrives. Only tests show partial loss.
@@ -333,9 +420,11 @@ impl Health<'_> {
     /// Returns the best traffic that the node's bridges have seen on the stack's active ports.
     fn traffic_on(&self, node: &FreshNode<'_>, stack: &Stack) -> Option<Traffic> {
         let all = self.traffic_of(node)?;
-        receiving_interfaces(stack)
-            .filter_map(|(port, vlan)| all.get(&(port.clone(), vlan)).copied())
-            .reduce(Traffic::best)
+        let mut on_ports =
+            receiving_interfaces(stack).filter_map(|(port, vlan)| all.get(&(port.clone(), vlan)));
+        let mut traffic = on_ports.next()?.clone();
+        on_ports.for_each(|other| traffic.merge(other));
+        Some(traffic)
     }
 
     /// Returns the traffic that the node's bridges have seen, by port and VLAN. It is computed on

@@ -5,8 +5,7 @@ use facts::name::NodeName;
 use super::{Health, Problem, Severity, State, Status};
 use crate::element::Element;
 use crate::fault::{
-    BootFault, HaFault, HostFault, Kind, LinkFault, MigrationFault, NetworkFault, Outlook,
-    PresenceFault,
+    BootFault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Outlook, PresenceFault,
 };
 use crate::world::input::Input;
 
@@ -58,7 +57,6 @@ impl Problem<'_> {
         match self.fault.kind {
             // A shutdown is a plan.
             Kind::Presence(PresenceFault::ShuttingDown(_)) => None,
-            Kind::Network(NetworkFault::Vlans(ref vlans)) if vlans.may_be_quiet() => None,
             // A weak point is advice.
             Kind::Link(LinkFault::Unmonitored)
             | Kind::Boot(BootFault::Setup {
@@ -70,6 +68,7 @@ impl Problem<'_> {
             | Kind::Host(HostFault::Disagreement { .. }) => None,
             Kind::Host(HostFault::Unstable { ref worst, .. }) if !worst.persists => None,
             _ if self.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
+            Kind::Card(_) => self.nodes.contains(node).then_some(State::Degraded),
             _ if self.fault.at == Element::Cluster && self.severity > Severity::Info => {
                 self.nodes.contains(node).then_some(State::Degraded)
             }

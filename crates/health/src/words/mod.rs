@@ -1,6 +1,7 @@
 //! Puts faults into words. Nothing here decides anything, and no code reads the result.
 
 mod boot;
+mod card;
 mod ceph;
 mod ha;
 mod host;
@@ -64,6 +65,7 @@ pub fn describe(fault: &Fault) -> Words {
         Kind::Setting(kind) => setting::describe(&fault.at, kind),
         Kind::Network(kind) => network::describe(fault, kind),
         Kind::Path(kind) => path::describe(kind),
+        Kind::Card(kind) => card::describe(&fault.at, kind),
         Kind::Knet(kind) => knet::describe(kind, &fault.witnesses),
         Kind::Loop(kind) => path::describe_loop(&fault.at, kind),
         Kind::Storage(kind) => storage::describe(&fault.at, kind),

@@ -24,17 +24,6 @@ const VXLAN_FIX: &str = "Check that no firewall drops VXLAN, usually UDP port 47
 pub(super) fn describe(fault: &PathFault) -> Words {
     let (place, ports) = (&fault.place, list_ports(&fault.place.ports()));
     let (mut words, reading) = match (&fault.trouble, place.ends.keys().next()) {
-        (Trouble::Deaf, _) => {
-            let headline = match &place.extent {
-                Extent::Switch(Some(switch)) => {
-                    format!("switch {switch} passes nothing to {ports}")
-                }
-                _ => format!("nothing arrives at {ports}"),
-            };
-            let words = Words::new(headline, "the link is up, and guests keep sending")
-                .fix("Check that the switch works, and that it does not block these ports.");
-            (words, "no frame received")
-        }
         (Trouble::Unrouted, _) => {
             let detail =
                 format!("{ports} have a link, but their traffic passes through another node");
@@ -75,7 +64,6 @@ pub(super) fn describe(fault: &PathFault) -> Words {
     };
 
     let family = match fault.trouble {
-        Trouble::Deaf => Family::Host,
         Trouble::Unreachable => Family::Links,
         Trouble::NoGateway(_) | Trouble::Unrouted => Family::Routes,
         _ => Family::Tests,
@@ -265,7 +253,7 @@ pub(super) fn name(place: &Place) -> String {
 }
 
 /// Returns `sw-b port 7 (pve-03 eno2, standby)`, as far as it is known.
-fn name_plug(plug: &Plug) -> String {
+pub(super) fn name_plug(plug: &Plug) -> String {
     let (node, port) = &plug.id;
     let role = if plug.is_standby { ", standby" } else { "" };
     match (&plug.peer, &plug.switch, &plug.switch_port) {
@@ -341,7 +329,7 @@ fn traffic(place: &Place) -> (String, usize) {
 }
 
 /// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
-fn list_ports(ports: &BTreeSet<PortId>) -> String {
+pub(super) fn list_ports(ports: &BTreeSet<PortId>) -> String {
     let names = ports.iter().map(|(node, port)| format!("{node} {port}"));
     Guest::name_some(names, ports.len())
 }

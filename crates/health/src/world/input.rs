@@ -65,6 +65,7 @@ impl Input {
             Family::Members => Self::new("cluster membership", Refusal, Refusal),
             Family::Ha => Self::new("HA state", Advice, Refusal),
             Family::Guests => Self::new("guests", ForShutdown, Refusal),
+            Family::GuestPorts => Self::new("guests' interfaces", Advice, WarnIfMissing).sent_late(),
             Family::Tasks => Self::new("tasks", ForShutdown, Refusal),
             // A guest that has to migrate gets a warning of its own without them.
             Family::Logins => Self::new("ssh logins", Advice, Unused).sent_late(),

@@ -1,23 +1,37 @@
 //! When a port last carried traffic, and for how long it could have.
 
+use facts::guest_ports::GuestPort;
 use facts::name::{IfaceName, VlanId};
+use facts::port_proof::PortProof;
 use facts::proof::Readings;
 use facts::report::Facts as _;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::FreshNode;
+use crate::purpose::Purpose;
 
-/// Returns when the agent last saw a port carry a VLAN. The port is checked again, because the agent
-/// reports its memory only once a minute, and a snapshot reads it from a file.
+/// Returns what the agent remembers of a port. The port is checked again, because the agent reports
+/// its memory only once a minute, and a snapshot reads it from a file.
+pub(crate) fn remembered<'a>(node: &'a FreshNode<'_>, port: &IfaceName) -> Option<&'a PortProof> {
+    let mut proofs = node.agent()?.proofs.iter();
+    proofs.find(|proof| proof.name == *port && Readings::of(node).confirms(proof))
+}
+
+/// Returns when the agent last saw a port carry a VLAN.
 pub(crate) fn carried_at(
     node: &FreshNode<'_>,
     port: &IfaceName,
     vlan: Option<VlanId>,
 ) -> Option<Timestamp> {
-    let mut proofs = node.agent()?.proofs.iter();
-    let proof = proofs.find(|proof| proof.name == *port)?;
-    let at = proof.carried_at(vlan)?;
-    Readings::of(node).confirms(proof).then_some(at)
+    remembered(node, port)?.carried_at(vlan)
+}
+
+/// Returns the network that a guest's card is configured for.
+pub(crate) fn network_of_port(port: &GuestPort) -> Purpose {
+    Purpose::Guests {
+        bridge: port.bridge.clone(),
+        vlan: port.vlan.map(VlanId::get),
+    }
 }
 
 /// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of

@@ -1,75 +1,31 @@
-//! Uplinks of guests that keep sending, but receive no frame at all.
-//!
-//! This shows a hung switch where no echo test can run, as on a trunk of tagged guest networks.
+//! Which tests cover the uplinks of guests.
 
-use facts::name::IfaceName;
+use facts::name::{IfaceName, NodeName};
+use facts::network_tests::Delivery;
+use facts::report::Facts as _;
 
 use super::World;
-use crate::cluster::{FreshNode, PortPast};
-use crate::topology::{Need, PathState, PortId, Stack};
-
-/// A machine that keeps sending gets at least an answer to ARP within this time.
-const ANSWERED_WITHIN_S: u64 = 55;
+use crate::cluster::FreshNode;
+use crate::topology::{Need, PortId, Stack};
 
 impl World<'_> {
-    /// Returns the active ports of a guest network, if they receive nothing although they should.
-    pub fn deaf_uplinks<'n>(&self, node: &FreshNode<'_>, need: &'n Need) -> Vec<&'n IfaceName> {
-        let ports = self.unanswered_ports(node, need);
-
-        // A network can be quiet. But a switch with LLDP is not, and two nodes that send hear each other.
-        let has_lldp = ports.iter().all(|port| {
-            let past = node.port_past(port);
-            past.is_some_and(PortPast::expects_lldp)
-        });
-        if has_lldp {
-            return ports;
-        }
-
-        for other in &self.nodes {
-            if other.name() != node.name()
-                && let Some(theirs) = self.graph.need(other.name(), &need.purpose)
-                && !self.unanswered_ports(other, theirs).is_empty()
-            {
-                return ports;
-            }
-        }
-        Vec::new()
-    }
-
-    /// Returns the active ports of a need, if all of them only send and no test says more.
-    fn unanswered_ports<'n>(&self, node: &FreshNode<'_>, need: &'n Need) -> Vec<&'n IfaceName> {
-        let mut ports = Vec::new();
-        for stack in need.stacks() {
-            for port in &stack.ports {
-                if port.state != PathState::Up || port.is_standby {
-                    continue;
-                }
-
-                let past = node.port_past(&port.name);
-                let unanswered_s = past.and_then(|past| past.unanswered_s).unwrap_or(0);
-                if unanswered_s < ANSWERED_WITHIN_S
-                    || self.carries_own_traffic(node, &port.name)
-                    || self.is_decided_by_echoes(node, need, stack)
-                {
-                    return Vec::new();
-                }
-                ports.push(&port.name);
-            }
-        }
-        ports
-    }
-
-    /// Whether echo tests show that the uplink receives, or that this network fails. Those that fail
-    /// say nothing about the uplink's other VLANs.
-    fn is_decided_by_echoes(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> bool {
-        let tested = &self.graph.tested;
-        let Some(sender) = self.echo_sender(node, stack) else {
+    /// Whether only echo tests between bridges without addresses try this guest network. Those can fail
+    /// while the guests work, for example at a switch that filters IPv6.
+    pub(crate) fn has_only_bridge_echoes(&self, name: &NodeName, need: &Need) -> bool {
+        let Some(node) = self.node(name) else {
             return false;
         };
-
-        tested.works(&sender)
-            || tested.breaks_all(node.name(), need, &need.paths)
-            || tested.is_split(node.name(), need, stack)
+        let frames = node.tests().and_then(|tests| tests.frames.as_ref());
+        need.purpose.is_guest_network()
+            && frames.is_none_or(|frames| {
+                frames
+                    .arrivals
+                    .iter()
+                    .all(|arrival| arrival.delivery == Delivery::Passed)
+            })
+            && !need
+                .ports()
+                .any(|port| self.carries_own_traffic(node, &port.name))
     }
 
     /// Whether the stack's uplink gets echo tests, in any VLAN.
@@ -93,7 +49,7 @@ impl World<'_> {
     }
 
     /// Whether the port carries a network of the node itself, or a tunnel.
-    fn carries_own_traffic(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    pub(crate) fn carries_own_traffic(&self, node: &FreshNode<'_>, port: &IfaceName) -> bool {
         let Some(traced) = self.graph.nodes.get(node.name()) else {
             return false;
         };

@@ -43,7 +43,30 @@ pub(super) fn unproven_path_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) 
     for (proof, paths) in untested {
         reasons.push(untested_networks_note(proof, &paths));
     }
+    reasons.extend(uncounted_note(case));
     reasons
+}
+
+/// Names the destinations that do not count the frames of their guests.
+fn uncounted_note(case: &Case<'_>) -> Option<Reason> {
+    let mut nodes = Vec::from_iter(&case.health.world.nodes);
+    nodes.retain(|node| {
+        node.guest_ports().is_none_or(|all| !all.is_counted)
+            && case.guests_moving_to(node.name()).next().is_some()
+    });
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let nodes = listed(nodes.into_iter().map(FreshNode::name));
+    let text = Text::new(
+        "not checked",
+        format!("whether guests get answers on {nodes}"),
+    );
+    Some(
+        Reason::note(ReasonKind::NotChecked, Element::Cluster, text)
+            .remedy("That takes a running agent with `guests.count_frames`."),
+    )
 }
 
 /// Names the networks that have worked, but would not show every fault on a switch.
@@ -133,6 +156,12 @@ fn step_to_test_path(node: &FreshNode<'_>, path: &Unproven) -> String {
         return "Allow UDP port 9 to the storage server, or UDP ports 7460 to 7468 between the nodes. Then \
                 run `quorate network test`."
             .to_owned();
+    }
+    if matches!(path.proof, Proof::NoGuestAnswered | Proof::Strangers) {
+        return format!(
+            "Migrate one guest of {} to {name} that you can do without, and let it ping its gateway. Then check again.",
+            path.purpose
+        );
     }
     if path.proof == Proof::Unanswered {
         return format!(

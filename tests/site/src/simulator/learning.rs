@@ -13,7 +13,8 @@ use super::frames::Tag;
 use super::machine::Power;
 
 /// The readings that an agent takes its proofs from.
-const PROOF_SOURCES: [Family; 8] = [
+const PROOF_SOURCES: [Family; 9] = [
+    Family::GuestPorts,
     Family::Links,
     Family::Bonds,
     Family::Bridges,

@@ -32,6 +32,8 @@ pub(super) struct Paths {
     /// The nodes whose packets to an address are dropped, for a reason outside the simulation.
     pub(super) blocked: BTreeSet<(Node, IpAddr)>,
     paths: BTreeMap<(Node, IpAddr), Path>,
+    /// For each busy guest, whether its gateway answers, and whether its agent thinks so.
+    pub(super) talks: BTreeMap<usize, (bool, Delayed<bool>)>,
 }
 
 #[derive(Debug, Clone)]
@@ -71,6 +73,14 @@ impl Paths {
             };
             path.noticed_bytes.follow(path.bytes, delay_ms, clock);
         }
+        for (is_answered, noticed) in self.talks.values_mut() {
+            let delay_ms = if *is_answered {
+                NOTICES_RETURN_MS
+            } else {
+                NOTICES_LOSS_MS
+            };
+            noticed.follow(*is_answered, delay_ms, clock);
+        }
     }
 }
 
@@ -96,6 +106,24 @@ impl Simulator {
             }
             senders.insert(node, router.senders(node));
         }
+
+        let mut talks = BTreeMap::new();
+        for guest in self
+            .ha
+            .guests()
+            .filter(|guest| guest.is_running && guest.group.busy)
+        {
+            let gateway = guest.group.gateway.as_deref().and_then(parse);
+            let answer =
+                gateway.and_then(|from| router.arrival(from, &Station::Guest(guest.id), guest.id));
+            let noticed = self
+                .paths
+                .talks
+                .get(&guest.id)
+                .map_or(Delayed::new(true), |(_, noticed)| noticed.clone());
+            talks.insert(guest.id, (answer.is_some(), noticed));
+        }
+        self.paths.talks = talks;
 
         for (node, machine) in &mut self.machines {
             let (network, is_up) = (&machine.network, machine.is_up());

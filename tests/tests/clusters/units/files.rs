@@ -8,6 +8,8 @@ use std::process::Command;
 const UNITS: &[&str] = &[
     "quorate-agent.service",
     "quorate-collector.service",
+    "quorate-counter.socket",
+    "quorate-counter@.service",
     "quorate-notify.socket",
     "quorate-notify@.service",
     "quorate-shutdown.service",

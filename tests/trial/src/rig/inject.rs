@@ -168,8 +168,7 @@ impl Rig {
             Event::Node(fault, node) => self.inject_node_fault(*fault, *node)?,
             Event::Mistake(node, name) => {
                 let mistake = self.mistake(name)?;
-                self.node(*node)?
-                    .run(&self.site.fill(&mistake.command, *node))?;
+                self.run_for(mistake, &mistake.command, *node)?;
             }
             Event::Edit(edit, node) => self.edit(*edit, *node)?,
             Event::Units(edit, node) => self.edit_units(*edit, *node)?,
@@ -230,7 +229,7 @@ impl Rig {
             Event::Node(NodeFault::PowerOff, node) => self.boot(*node),
             Event::RouterDies => self.router()?.run("ip link set uplink up"),
             Event::Mistake(node, name) => match &self.mistake(name)?.repair {
-                Some(command) => self.node(*node)?.run(&self.site.fill(command, *node)),
+                Some(command) => self.run_for(self.mistake(name)?, command, *node),
                 None => self.reload_network(*node),
             },
             _ => bail!("the rig cannot repair {fault}; add that to tests/trial/src/rig/inject.rs"),
@@ -242,6 +241,15 @@ impl Rig {
             .mistakes
             .get(name)
             .context("the site has no such mistake")
+    }
+
+    fn run_for(&self, mistake: &Mistake, command: &str, node: Node) -> Result<()> {
+        let machine = if mistake.on_switch {
+            &self.fabric.machine
+        } else {
+            self.node(node)?
+        };
+        machine.run(&self.site.fill(command, node))
     }
 
     fn router(&self) -> Result<&Machine> {

@@ -178,6 +178,10 @@ impl Rig {
                 "nsenter --net=/run/netns/ct{id} ping -q {gateway}"
             ))?;
         }
+        if let Some(command) = &guest.group.runs {
+            let command = self.site.fill(command, guest.node);
+            machine.start(&format!("nsenter --net=/run/netns/ct{id} {command}"))?;
+        }
         for server in storage_servers(&self.site, address) {
             machine.start(&format!("nsenter --net=/run/netns/ct{id} {server}"))?;
         }

@@ -2,7 +2,6 @@
 
 mod announced;
 mod bridge;
-mod silent;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +30,6 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     let mut all = bridge::missing_for_needs(world);
     all.extend(bridge::missing_on_bridges(world, &tags));
     all.extend(announced::unannounced_vlans(world, &tags));
-    all.extend(silent::silent_vlans(world));
     let all = strongest_evidence(all);
 
     // Each interface gets one fault, which keeps only evidence as strong as its first.
@@ -82,10 +80,6 @@ fn fault(node: &FreshNode<'_>, blamed: IfaceName, vlans: &MissingVlans) -> Fault
         },
         VlanEvidence::Taken { .. } => fault.seen_by([name], Family::Links),
         VlanEvidence::NotAnnounced { .. } => fault.seen_by([name], Family::Lldp),
-        VlanEvidence::Silent { peers, .. } => fault
-            .seen_by([name], Family::Bridges)
-            .seen_by([name], Family::Links)
-            .seen_by(peers, Family::Bridges),
     };
 
     // The guests' configurations say which VLANs matter.
@@ -122,7 +116,6 @@ fn blamed_interface(
         VlanEvidence::NotOnBridge { bridge, .. } | VlanEvidence::Taken { bridge, .. } => {
             bridge.clone()
         }
-        VlanEvidence::Silent { .. } => port.clone(),
         VlanEvidence::NotAnnounced { .. } => {
             bond_without_vlan(world, node, missing, all).unwrap_or_else(|| port.clone())
         }

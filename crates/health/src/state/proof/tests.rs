@@ -50,6 +50,7 @@ fn hear(fixture: &mut ClusterFixture, node: &str, traffic: Option<(u32, Silence)
             vlan: Some(vlan(30)),
             addresses,
             silence,
+            stations: Default::default(),
         }));
     });
 }
@@ -218,6 +219,7 @@ fn guest_of_the_node_cannot_fake_a_proof() {
             vlans: None,
         }];
         vnet.seen = Some(vec![LearntAddresses {
+            stations: Default::default(),
             port: iface("vmbr0.30"),
             vlan: None,
             addresses: 50,

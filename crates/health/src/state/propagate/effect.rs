@@ -49,7 +49,7 @@ impl Effect {
             Kind::Loop(fault) if !fault.does_harm() => Self::Harmless,
             // A failed probe shows that a place loses something, not that all of it is broken. The
             // needs that it breaks have their own evidence.
-            Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_) => Self::Impairs,
+            Kind::Path(_) | Kind::Card(_) | Kind::Knet(_) | Kind::Loop(_) => Self::Impairs,
             Kind::Storage(_) => Self::Breaks,
 
             Kind::Ceph(fault) if fault.stops_io() => Self::Breaks,
@@ -160,6 +160,7 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
             }
         }
         (Kind::Network(kind), at) => marks.extend(network::marks(world, at, kind, state)),
+        (Kind::Card(fault), at) => return super::card::marks(at, fault),
         (Kind::Host(fault), Element::Cluster) => return host::marks(fault, state),
         (kind @ (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)), at) => {
             // The state of the cluster is that of its votes.

@@ -1,5 +1,6 @@
 //! Derives everything else from the faults: states, what fails with each, and how severe that is.
 
+mod card;
 mod effect;
 mod host;
 mod loss;

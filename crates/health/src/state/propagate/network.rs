@@ -20,7 +20,6 @@ pub(super) fn effect(fault: &NetworkFault) -> Effect {
             SwitchSymptom::Flaps { .. } | SwitchSymptom::SomeLinksLost { .. } => Effect::Impairs,
             _ => Effect::Breaks,
         },
-        NetworkFault::Vlans(vlans) if vlans.may_be_quiet() => Effect::Latent,
         _ => Effect::Impairs,
     }
 }
@@ -242,8 +241,15 @@ impl Health<'_> {
         if let Some(elements) = vlans.elements(name) {
             problem.shows_at = elements;
         }
-        // A suspicion explains nothing.
+        // A suspicion explains only that guests get no answers in these VLANs.
         if !vlans.evidence.is_certain() {
+            for (port, vlan) in &vlans.lacked {
+                let is_in_vlan =
+                    |need: &Need| vlan.is_some_and(|vlan| need.uses_vlan(port, vlan.get()));
+                problem
+                    .explains
+                    .extend(self.unanswered_networks(name, is_in_vlan));
+            }
             return;
         }
 

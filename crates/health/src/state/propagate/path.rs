@@ -128,7 +128,8 @@ impl Health<'_> {
         }
 
         for &(name, need) in &users {
-            let is_lost = self.breaks(fault, name, need);
+            let is_certain = !self.lacks_second_witness(name, need);
+            let is_lost = is_certain && self.breaks(fault, name, need);
             if is_lost {
                 problem.explains.insert(need.on(name));
             }
@@ -138,19 +139,25 @@ impl Health<'_> {
                 problem.lost_needs.push((name, need));
             }
 
-            if fault.figures.is_heavy_loss() && need.is_vital() {
+            if is_certain && fault.figures.is_heavy_loss() && need.is_vital() {
                 problem.severity = Severity::Critical;
             }
         }
         self.explain_needs(fault, &users, problem);
 
         match fault.trouble {
-            Trouble::Deaf => problem.shows_at.clone_from(&problem.explains),
             Trouble::NoGateway(_) => {
                 problem.shows_at = users
                     .iter()
                     .map(|(name, need)| world.server_or_need(name, need))
                     .collect();
+                // Guests on the same ports usually have the same router.
+                for (name, gateway) in &users {
+                    let is_beside = |need: &Need| gateway.ports().any(|port| need.uses(&port.name));
+                    problem
+                        .explains
+                        .extend(self.unanswered_networks(name, is_beside));
+                }
             }
             Trouble::Unreachable => {}
             // A fault of the ports at which it shows explains a loss on the way to a server.
@@ -227,7 +234,7 @@ impl Health<'_> {
     fn breaks(&self, fault: &PathFault, name: &NodeName, need: &Need) -> bool {
         let by_tests = self.world.graph.tested.breaks_all(name, need, &need.paths);
         match fault.trouble {
-            Trouble::Deaf | Trouble::Unreachable => true,
+            Trouble::Unreachable => true,
             // Servers in the node's own subnets do not need it.
             Trouble::NoGateway(_) | Trouble::Unrouted => false,
             Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_) | Trouble::ServerLost => {

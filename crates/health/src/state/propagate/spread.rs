@@ -25,6 +25,7 @@ impl Health<'_> {
             Kind::Network(fault) => self.spread_network(fault, problem),
             Kind::Path(fault) if fault.is_needed => self.spread_path(fault, problem),
             Kind::Path(_) => {}
+            Kind::Card(fault) => self.spread_guest_cards(fault, problem),
             Kind::Knet(fault) => self.spread_knet(fault, problem),
             Kind::Loop(fault) => self.spread_loop(fault, problem),
             Kind::Storage(fault) => self.spread_storage(fault, problem),

@@ -105,6 +105,7 @@ impl Health<'_> {
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)
             }
+            Kind::Card(_) => guest_network_stakes(problem),
             Kind::Link(_)
             | Kind::Setting(_)
             | Kind::Network(_)
@@ -177,6 +178,20 @@ impl Health<'_> {
         }
         stakes
     }
+}
+
+/// Returns the networks in which guests get no answers. The node's own traffic on the same ports works,
+/// and a guest that arrives does not share the trouble of a single card.
+fn guest_network_stakes(problem: &Problem<'_>) -> Stakes {
+    let needs = problem.lost_needs.iter().chain(&problem.impaired_needs);
+    needs
+        .map(|&(name, need)| {
+            (
+                Stake::Need(name.clone(), need.purpose.clone()),
+                State::Degraded,
+            )
+        })
+        .collect()
 }
 
 /// Whether a problem on a corosync link can cost packets now, and not only redundancy or a little time.

@@ -1,7 +1,6 @@
 //! The words for missing VLANs.
 
 use facts::name::{IfaceName, NodeName};
-use facts::report::Family;
 use facts::shell;
 
 use crate::fault::{BridgeKind, MissingVlans, VlanEvidence};
@@ -57,13 +56,6 @@ pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
             ))
             .undo(UNDO_ON_SWITCH)
         }
-        VlanEvidence::Silent { bridge, peers, .. } => {
-            let headline = match vlans.is_empty() {
-                true => format!("{node} receives no untagged traffic on {port}"),
-                false => format!("{vlans_are} probably missing on the switch at {node} {port}"),
-            };
-            silence(headline, node, bridge, port, peers)
-        }
     }
 }
 
@@ -95,40 +87,4 @@ fn bridge_fix(
             shell!("ovs-vsctl list port {}", uplink)
         ),
     }
-}
-
-fn silence(
-    headline: String,
-    node: &NodeName,
-    bridge: &IfaceName,
-    port: &IfaceName,
-    peers: &[NodeName],
-) -> Words {
-    let others = match peers {
-        [peer] => format!("that of {peer} does"),
-        _ => format!("those of {} other nodes do", peers.len()),
-    };
-
-    let mut words = Words::new(
-        headline,
-        format!("{bridge} hears nothing there, but {others}"),
-    )
-    .seen_on(
-        node,
-        Family::Bridges,
-        format!("{bridge}: no address learnt on {port}"),
-    )
-    .seen_on(node, Family::Links, format!("{port}: has a link"));
-    for peer in peers {
-        words = words.seen_on(peer, Family::Bridges, format!("{bridge}: addresses learnt"));
-    }
-
-    words
-        .fix(format!(
-            "On the switch, compare the VLANs of this port with those of another node's. `{}` on {node} \
-             shows what arrives.",
-            shell!("bridge fdb show br {} | grep {}", bridge, port)
-        ))
-        .fix("With frame tests enabled, `quorate network test` settles it.")
-        .undo(UNDO_ON_SWITCH)
 }

@@ -124,6 +124,7 @@ fn finding(problem: Problem<'_>) -> Finding {
             path.trouble,
             Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_)
         ),
+        Kind::Card(_) => false,
         _ => fault.at.node().is_some(),
     };
     if names_lost_needs {
@@ -203,6 +204,7 @@ fn announce_resets(
 /// it changes.
 fn extent(kind: &Kind) -> Option<u32> {
     match kind {
+        Kind::Card(fault) => u32::try_from(fault.cards.len()).ok(),
         Kind::Link(LinkFault::Slow { mbps, .. }) => Some(*mbps),
         Kind::Link(LinkFault::LacksPorts(count)) if count.refused.is_empty() => {
             u32::try_from(count.working).ok()

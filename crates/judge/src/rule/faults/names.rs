@@ -90,7 +90,8 @@ rules! {
     PORT_CHANGED: "port-changed", IfItLasts, Expected, BINDING, "the configuration matches its cards again";
     PORT_DOWN: "port-down", IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
     PORT_UNREACHABLE: "port-unreachable", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
-    PORT_HEARS_NOTHING: "port-hears-nothing", IfItLasts, Expected, ACCEPTABLE, "no guest waits for frames there any more";
+    GUEST_DETACHED: "guest-detached", AtOnce, Expected, BINDING, "no guest is detached any more";
+    GUEST_UNANSWERED: "guest-unanswered", AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
     BOND_LEFT_LACP: "bond-left-lacp", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
 
     CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", IfItLasts, Expected, BINDING, "Ceph's heartbeats are fast again";
@@ -157,11 +158,12 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
         Kind::Path(fault) => match fault.trouble {
             Trouble::LacksVlans => VLAN_MISSING,
             Trouble::Narrow(_) => MTU_MISMATCH,
-            Trouble::Deaf => PORT_HEARS_NOTHING,
             Trouble::Unreachable => PORT_UNREACHABLE,
             Trouble::NoGateway(_) => GATEWAY_DOWN,
             _ => PATH_TEST_FAILED,
         },
+        Kind::Card(fault) if fault.trouble == CardTrouble::Detached => GUEST_DETACHED,
+        Kind::Card(_) => GUEST_UNANSWERED,
         Kind::Knet(fault) => rule_of_knet(fault),
         Kind::Loop(_) => BRIDGE_LOOP,
 

@@ -127,6 +127,7 @@ impl Sources<'_> {
             Family::Tests => Fact::Tests(self.known(self.tests()?)),
 
             Family::Guests => Fact::Guests(self.known(self.guests()?)),
+            Family::GuestPorts => Fact::GuestPorts(self.known(self.guest_ports()?)),
             Family::Ha => Fact::Ha(self.known(self.ha()?)),
             Family::Storage => Fact::Storage(self.known(self.storage()?)),
             Family::Ceph => Fact::Ceph(self.ceph()?),

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use anyhow::Result;
 use facts::bond::{Bond, BondPort, Churn};
 use facts::bridge::{Bridge, LearntAddresses, Silence};
+use facts::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
 use facts::hardware_address::HardwareAddress;
 use facts::interfaces::Interfaces;
 use facts::link::{Link, Statistics};
@@ -146,9 +147,41 @@ impl Sources<'_> {
                 vlan: vlan.map(|id| VlanId::new(id.into())).transpose()?,
                 addresses,
                 silence,
+                stations: Default::default(),
             });
         }
         Ok(rows)
+    }
+
+    /// Only the traffic of busy guests is simulated, so the agents of a site without any do not count.
+    pub(super) fn guest_ports(&self) -> Result<GuestPorts> {
+        let mut ports = Vec::new();
+        for guest in self
+            .simulator
+            .ha
+            .guests_on(self.node)
+            .filter(|guest| guest.is_running && !guest.group.bridge.is_empty())
+        {
+            let prefix = if guest.group.vm { "tap" } else { "veth" };
+            ports.push(GuestPort {
+                guest: guest.id.try_into()?,
+                name: IfaceName::new(format!("{prefix}{}i0", guest.id))?,
+                bridge: IfaceName::new(&guest.group.bridge)?,
+                vlan: guest
+                    .group
+                    .tag
+                    .map(|tag| VlanId::new(tag.into()))
+                    .transpose()?,
+                attachment: Attachment::Attached,
+                answers: match self.simulator.paths.talks.get(&guest.id) {
+                    Some((_, noticed)) if noticed.value => Answers::Steady,
+                    Some(_) => Answers::Missing,
+                    None => Answers::Idle,
+                },
+            });
+        }
+        let is_counted = self.site.guests.values().any(|group| group.busy);
+        Ok(GuestPorts { is_counted, ports })
     }
 
     pub(super) fn interfaces(&self) -> Interfaces {

@@ -37,7 +37,7 @@ fn overlay(fails: impl Fn(u32, u32) -> bool) -> ClusterFixture {
 }
 
 /// Moves the guests to a bridge, and adds tests between its link-local addresses.
-fn with_tests_on(
+pub(super) fn with_tests_on(
     bridge: &str,
     mut fixture: ClusterFixture,
     fails: impl Fn(u32, u32) -> bool,
@@ -418,10 +418,11 @@ fn card_that_only_guests_use_is_blamed_like_any_other() {
     assert_eq!(alarms(&fixture), "");
 
     set_echoes(&mut fixture, "fe80", bad_end(2, Lossy));
-    expect!["critical pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) loses packets: about 30 % of the test packets; it carries guest network vmbr1"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) loses packets: about 30 % of the test packets; it carries guest network vmbr1"].assert_eq(&alarms(&fixture));
 
     set_echoes(&mut fixture, "fe80", bad_end(2, Lost));
-    expect![[r#"critical pve-02/nic3: VM 102 "web-2" has no network: sw-g port Ethernet2 (pve-02 nic3) passes no test packets: no path to guest network vmbr1"#]].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) passes no test packets"]
+        .assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -429,25 +430,6 @@ fn card_without_echo_tests_does_not_pass() {
     let summary = network_test::summary(&separate().scene());
     expect!["pve-01..03: guest network vmbr1: traffic arrives, but loss is not measured"]
         .assert_eq(&summary.unproven.join("\n"));
-}
-
-#[test]
-fn deaf_card_also_cuts_off_the_vlans_without_tests() {
-    let mut fixture = with_tests_on("vmbr1", separate(), |from, to| from == 2 || to == 2);
-    fixture.advance_s(60).edit("pve-02", |report| {
-        let host = value(&mut report.host);
-        host.uptime_s += 60;
-        for port in &mut host.traffic {
-            port.tx_packets += 60;
-        }
-    });
-    let rule = crate::rule::faults::PORT_HEARS_NOTHING;
-    assert!(fixture.found(rule).is_empty(), "the tests report it");
-
-    fixture.edit("pve-02", |report| {
-        card(report).vlan = facts::name::VlanId::new(30).ok();
-    });
-    assert_eq!(fixture.found(rule), ["critical pve-02/nic3"]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod boot;
 mod cables;
 mod ceph;
 mod echoes;
+mod guest_cards;
 mod ha;
 mod heartbeats;
 mod hosts;

@@ -1,7 +1,6 @@
 //! Failed tests, and answers that stay out.
 
 use expect_test::expect;
-use facts::bridge::{LearntAddresses, Silence};
 use facts::cmap::{Cmap, CmapValue};
 use facts::network_tests::Delivery;
 use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
@@ -199,9 +198,6 @@ fn all_evidence_for_one_vlan_of_a_bond_is_one_finding() {
         (found.severity, found.evidence[0].family)
     };
 
-    fixture.edit("pve-02", |report| hear(report, &[(1, 20)]));
-    assert_eq!(evidence(&fixture), (Severity::Warning, Family::Bridges));
-
     fixture.edit("pve-02", |report| {
         for neighbour in value(&mut report.lldp) {
             neighbour.vlans.retain(|id| *id != vlan(30));
@@ -216,22 +212,6 @@ fn all_evidence_for_one_vlan_of_a_bond_is_one_finding() {
         }
     });
     assert_eq!(evidence(&fixture), (Severity::Critical, Family::Tests));
-}
-
-fn learnt(port: &str, id: Option<u64>, addresses: u32) -> LearntAddresses {
-    LearntAddresses {
-        port: iface(port),
-        vlan: id.map(vlan),
-        addresses,
-        silence: Silence::None,
-    }
-}
-
-fn hear(report: &mut NodeReport, vlans: &[(u64, u32)]) {
-    let rows = vlans
-        .iter()
-        .map(|(id, count)| learnt("bond0", Some(*id), *count));
-    value(&mut report.bridges)[0].seen = Some(rows.collect());
 }
 
 fn set_mtu(fixture: &mut ClusterFixture, node: &str, interfaces: &[&str], mtu: u32) {
@@ -400,85 +380,6 @@ fn gateway_is_dead_only_if_resolution_fails() {
     expect!["warning pve-03/vmbr0: pve-03 does not reach its gateway 10.10.0.254: it gets no answer on vmbr0"].assert_eq(&alarms(&fixture));
     fixture.edit_all(|_, report| fail(report));
     expect!["critical gateway 10.10.0.254: gateway 10.10.0.254 does not answer: pve-01..03 have no way out"].assert_eq(&alarms(&fixture));
-}
-
-/// Lets a minute pass, in which every port sends `sent` frames. The port `name` of the `deaf`
-/// nodes receives none.
-fn minute(fixture: &mut ClusterFixture, name: &str, deaf: &[u32], sent: u64) {
-    fixture.advance_s(60).edit_all(|node, report| {
-        let host = value(&mut report.host);
-        host.uptime_s += 60;
-        for port in &mut host.traffic {
-            port.tx_packets += sent;
-            if port.name != iface(name) || !deaf.contains(&number_of(node)) {
-                port.rx_packets += 1;
-            }
-        }
-    });
-}
-
-#[test]
-fn blames_the_port_or_the_switch_until_a_frame_arrives() {
-    let mut fixture = separate();
-    minute(&mut fixture, "nic3", &[2], 60);
-    expect![[r#"critical pve-02/nic3: VM 102 "web-2" has no network: nothing arrives at pve-02 nic3: the link is up, and guests keep sending; no path to guest network vmbr1"#]].assert_eq(&fixture.sentences(PORT_HEARS_NOTHING));
-
-    minute(&mut fixture, "nic3", &[1, 2, 3], 60);
-    minute(&mut fixture, "nic3", &[1, 2, 3], 0);
-    expect![[r#"critical switch sw-g: 3 guests have no network: switch sw-g passes nothing to pve-01 nic3, pve-02 nic3 and pve-03 nic3: the link is up, and guests keep sending; no path to guest network vmbr1; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&fixture.sentences(PORT_HEARS_NOTHING));
-
-    minute(&mut fixture, "nic3", &[], 60);
-    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
-}
-
-#[test]
-fn reboot_does_not_repair_a_deaf_port() {
-    for is_deaf_before in [true, false] {
-        let mut fixture = separate();
-        minute(&mut fixture, "nic3", &[2], u64::from(is_deaf_before) * 60);
-        fixture.reboot("pve-02").edit("pve-02", |report| {
-            let host = value(&mut report.host);
-            host.uptime_s = 0;
-            for port in &mut host.traffic {
-                (port.rx_packets, port.tx_packets) = (0, 0);
-            }
-        });
-
-        minute(&mut fixture, "nic3", &[2], u64::from(!is_deaf_before) * 60);
-        assert_eq!(fixture.found(PORT_HEARS_NOTHING), ["critical pve-02/nic3"]);
-    }
-}
-
-#[test]
-fn switch_that_has_stopped_lldp_can_be_quiet() {
-    let mut fixture = separate();
-    fixture.edit("pve-02", |report| value(&mut report.lldp).clear());
-    minute(&mut fixture, "nic3", &[], 60);
-
-    minute(&mut fixture, "nic3", &[2], 60);
-    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
-}
-
-#[test]
-fn ignores_idle_ports_and_those_with_echo_tests() {
-    for (port, sent) in [("nic3", 4), ("nic2", 60)] {
-        let mut fixture = separate();
-        for _ in 0..10 {
-            minute(&mut fixture, port, &[1, 2, 3], sent);
-        }
-        assert!(fixture.found(PORT_HEARS_NOTHING).is_empty(), "{port}");
-    }
-}
-
-#[test]
-fn without_lldp_two_nodes_must_miss_each_other() {
-    let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &["10.20.0"], &[]);
-    fixture.edit_all(|_, report| card(report).bridge = Some("vmbr1".to_owned()));
-
-    minute(&mut fixture, "nic3", &[2], 60);
-    assert!(fixture.found(PORT_HEARS_NOTHING).is_empty());
-    minute(&mut fixture, "nic3", &[2, 3], 60);
-    assert_eq!(fixture.found(PORT_HEARS_NOTHING), ["critical pve-02/nic3"]);
 }
 
 #[test]

@@ -1,0 +1,236 @@
+//! The kernel's filters (classic BPF) that pick the frames to count. They look only at headers. A
+//! socket's filter decides what that socket sees, and never what the guest gets.
+
+use socket2::{SockFilter, Socket};
+
+/// The operation, the instructions to skip if its condition holds and if it does not, and a value.
+#[derive(Clone, Copy)]
+pub(super) struct Op(u16, u8, u8, u32);
+
+type Program = Vec<Op>;
+pub(super) type Mac = [u8; 6];
+
+const LOAD_WORD: u16 = 0x20;
+const LOAD_HALF: u16 = 0x28;
+const LOAD_BYTE: u16 = 0x30;
+/// These add the register X, which has the length of the IP header, to their offset.
+const LOAD_HALF_AFTER_IP: u16 = 0x48;
+const LOAD_BYTE_AFTER_IP: u16 = 0x50;
+const SET_X: u16 = 0x01;
+const SET_X_TO_IPV4_LENGTH: u16 = 0xb1;
+const COPY_TO_X: u16 = 0x07;
+const AND: u16 = 0x54;
+const SUBTRACT_X: u16 = 0x1c;
+const SKIP: u16 = 0x05;
+const IF_EQUAL: u16 = 0x15;
+const RETURN: u16 = 0x06;
+
+/// The value is the number of bytes that the socket gets. Zero would not be counted.
+const COUNT: Op = op(RETURN, 1);
+const IGNORE: Op = op(RETURN, 0);
+
+/// SKF_AD_OFF plus SKF_AD_PKTTYPE. Seen from the node, the frames for a guest are outgoing.
+const DIRECTION: Op = op(LOAD_WORD, 0xffff_f004);
+const OUTGOING: u32 = 4;
+
+// Offsets in a frame. The kernel keeps a VLAN tag elsewhere.
+const DESTINATION: u32 = 0;
+const SOURCE: u32 = 6;
+const PAYLOAD: u32 = 14;
+
+const ETHER_TYPE: Op = op(LOAD_HALF, 12);
+const ARP: u32 = 0x0806;
+const ARP_OPERATION: Op = op(LOAD_HALF, PAYLOAD + 6);
+const ICMP_TYPE: Op = op(LOAD_BYTE_AFTER_IP, PAYLOAD);
+const ICMP: u32 = 1;
+const TCP: u32 = 6;
+const UDP: u32 = 17;
+const ICMP6: u32 = 58;
+const PING: u32 = 8;
+const PING6: u32 = 128;
+const ROUTER_ADVERTISEMENT: u32 = 134;
+const NEIGHBOUR_SOLICITATION: u32 = 135;
+const NEIGHBOUR_ADVERTISEMENT: u32 = 136;
+/// DNS, NTP and QUIC. Other UDP, such as syslog, may never be answered.
+const ANSWERED_PORTS: [u32; 3] = [53, 123, 443];
+
+pub(super) fn attach(socket: &Socket, program: &[Op]) -> std::io::Result<()> {
+    let convert = |&Op(code, yes, no, value): &Op| SockFilter::new(code, yes, no, value);
+    socket.attach_filter(&Vec::from_iter(program.iter().map(convert)))
+}
+
+/// Picks what the card sends beyond its node and expects an answer to.
+pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
+    let port = op(LOAD_HALF_AFTER_IP, PAYLOAD + 2);
+    let protocols = [
+        when(TCP, &[COUNT]),
+        when(UDP, &count_only(port, &ANSWERED_PORTS)),
+        when(ICMP, &count_only(ICMP_TYPE, &[PING])),
+        when(ICMP6, &count_only(ICMP_TYPE, &[PING6])),
+        vec![IGNORE],
+    ];
+
+    [
+        from_card(card),
+        // The lowest bit marks multicast.
+        vec![op(LOAD_BYTE, DESTINATION), op(AND, 1)],
+        require(0),
+        ignore_addresses(DESTINATION, locals),
+        by_ip_protocol(&protocols.concat()),
+        vec![IGNORE],
+    ]
+    .concat()
+}
+
+/// Picks what the card gets from beyond its node. That leaves out the questions of others, which also
+/// arrive if only the way out is cut, and ARP, which passes a firewall that drops all else.
+pub(super) fn answers(card: Mac, locals: &[Mac]) -> Program {
+    const SYN: u32 = 0x02;
+    const SYN_WITH_ECN: u32 = 0xc2;
+    let flags = op(LOAD_BYTE_AFTER_IP, PAYLOAD + 13);
+    let no_answers = [
+        PING6,
+        ROUTER_ADVERTISEMENT,
+        NEIGHBOUR_SOLICITATION,
+        NEIGHBOUR_ADVERTISEMENT,
+    ];
+    let protocols = [
+        when(TCP, &count_except(flags, &[SYN, SYN_WITH_ECN])),
+        when(ICMP, &count_except(ICMP_TYPE, &[PING])),
+        when(ICMP6, &count_except(ICMP_TYPE, &no_answers)),
+        vec![COUNT],
+    ];
+
+    [
+        to_card(card),
+        ignore_addresses(SOURCE, locals),
+        by_ip_protocol(&protocols.concat()),
+        count_except(ETHER_TYPE, &[ARP]),
+    ]
+    .concat()
+}
+
+/// Picks the card's requests for a neighbour's address. Nobody answers those that test or announce
+/// its own address.
+pub(super) fn lookups(card: Mac) -> Program {
+    let (sender, target) = (op(LOAD_WORD, PAYLOAD + 14), op(LOAD_WORD, PAYLOAD + 24));
+    let arp = [
+        vec![sender],
+        when(0, &[IGNORE]),
+        vec![op(COPY_TO_X, 0), target, op(SUBTRACT_X, 0)],
+        when(0, &[IGNORE]),
+        count_only(ARP_OPERATION, &[1]),
+    ];
+    let ipv6_source = op(LOAD_WORD, PAYLOAD + 8);
+    let discovery = [
+        require(ICMP6),
+        vec![ipv6_source],
+        when(0, &[IGNORE]),
+        count_only(ICMP_TYPE, &[NEIGHBOUR_SOLICITATION]),
+    ];
+
+    [
+        from_card(card),
+        by_ip_protocol(&discovery.concat()),
+        require(ARP),
+        arp.concat(),
+    ]
+    .concat()
+}
+
+/// Picks the replies to [`lookups`], also those from within the node.
+pub(super) fn replies(card: Mac) -> Program {
+    let discovery = [
+        require(ICMP6),
+        count_only(ICMP_TYPE, &[NEIGHBOUR_ADVERTISEMENT]),
+    ];
+    [
+        to_card(card),
+        by_ip_protocol(&discovery.concat()),
+        require(ARP),
+        count_only(ARP_OPERATION, &[2]),
+    ]
+    .concat()
+}
+
+fn from_card(card: Mac) -> Program {
+    [
+        vec![DIRECTION],
+        when(OUTGOING, &[IGNORE]),
+        vec![load_address(SOURCE)],
+        require(tail(card)),
+    ]
+    .concat()
+}
+
+fn to_card(card: Mac) -> Program {
+    [
+        vec![DIRECTION],
+        require(OUTGOING),
+        vec![load_address(DESTINATION)],
+        require(tail(card)),
+    ]
+    .concat()
+}
+
+fn ignore_addresses(offset: u32, addresses: &[Mac]) -> Program {
+    let mut program = vec![load_address(offset)];
+    // A condition can skip at most 255 instructions.
+    for group in addresses.chunks(u8::MAX.into()) {
+        for (address, to_end) in group.iter().zip(1..=u8::MAX).rev() {
+            program.push(Op(IF_EQUAL, to_end, 0, tail(*address)));
+        }
+        program.extend([op(SKIP, 1), IGNORE]);
+    }
+    program
+}
+
+/// The last four bytes tell addresses apart well enough, and take one comparison.
+fn tail([_, _, last @ ..]: Mac) -> u32 {
+    u32::from_be_bytes(last)
+}
+
+fn load_address(offset: u32) -> Op {
+    op(LOAD_WORD, offset + 2)
+}
+
+/// For an IP packet, ends with `block`, which starts with the protocol's number. For any other frame,
+/// goes on with its EtherType.
+fn by_ip_protocol(block: &[Op]) -> Program {
+    let ipv4 = [
+        op(SET_X_TO_IPV4_LENGTH, PAYLOAD),
+        op(LOAD_BYTE, PAYLOAD + 9),
+    ];
+    let ipv6 = [op(SET_X, 40), op(LOAD_BYTE, PAYLOAD + 6)];
+    [
+        vec![ETHER_TYPE],
+        when(0x0800, &[&ipv4, block].concat()),
+        when(0x86dd, &[&ipv6, block].concat()),
+    ]
+    .concat()
+}
+
+fn count_only(load: Op, values: &[u32]) -> Program {
+    let cases = values.iter().flat_map(|value| when(*value, &[COUNT]));
+    [vec![load], cases.collect(), vec![IGNORE]].concat()
+}
+
+fn count_except(load: Op, values: &[u32]) -> Program {
+    let cases = values.iter().flat_map(|value| when(*value, &[IGNORE]));
+    [vec![load], cases.collect(), vec![COUNT]].concat()
+}
+
+/// Runs `block` if the loaded value is this one.
+fn when(value: u32, block: &[Op]) -> Program {
+    let length = u8::try_from(block.len()).unwrap_or(u8::MAX);
+    [&[Op(IF_EQUAL, 0, length, value)], block].concat()
+}
+
+/// Ignores the frame unless the loaded value is this one.
+fn require(value: u32) -> Program {
+    vec![Op(IF_EQUAL, 1, 0, value), IGNORE]
+}
+
+const fn op(code: u16, value: u32) -> Op {
+    Op(code, 0, 0, value)
+}
