@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use facts::ceph::{DaemonKind, OkToStop};
+use facts::name::NodeName;
 use facts::network_tests::Step;
 use facts::notification::Notification;
 use facts::parse::ceph;
@@ -24,7 +25,7 @@ use crate::logins::LoginHandle;
 use crate::network_test::{Snapshot, TesterHandle};
 use crate::notify;
 use crate::source::pve_version::CounterChecks;
-use crate::source::{self, Wake};
+use crate::source::{self, Wake, rehearsal};
 use crate::wakes::Wakes;
 
 /// Maximum number of Ceph probes per daemon kind within `RATE_WINDOW`.
@@ -38,7 +39,7 @@ const MAX_NOTIFICATIONS: usize = 30;
 const RATE_WINDOW: Duration = Duration::from_secs(60);
 /// Time limit for an `/etc/pve` probe. A healthy file system answers in about a millisecond.
 const ETC_PVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long an answer waits for the guests and the test logins. The collector waits 8 s.
+/// How long an answer waits for the guests and the test logins, or for a rehearsal. The collector waits 8 s.
 const GUESTS_TIMEOUT: Duration = Duration::from_millis(5_500);
 const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long an answer waits for Ceph's state. The collector waits 7 s.
@@ -53,7 +54,7 @@ const MAX_ID_BYTES: usize = 64;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum ProbeRefusal {
     #[error(
-        "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, notifications, and ceph ok-to-stop"
+        "unknown probe; this agent supports only the /etc/pve check, network tests, the check of guests, the rehearsal, notifications, and ceph ok-to-stop"
     )]
     Unknown,
     #[error("asked {limit} times in {} s; ask again later", RATE_WINDOW.as_secs())]
@@ -99,6 +100,7 @@ impl From<ProbeRefusal> for ReadError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeKind {
     Guests,
+    Rehearsal,
     EtcPve,
     CephOkToStop(DaemonKind),
     Echo,
@@ -110,7 +112,7 @@ impl ProbeKind {
     /// Returns the maximum number of probes of this kind per minute.
     fn limit(&self) -> usize {
         match self {
-            Self::EtcPve | Self::Echo | Self::Guests => MAX_ETC_PVE_PROBES,
+            Self::EtcPve | Self::Echo | Self::Guests | Self::Rehearsal => MAX_ETC_PVE_PROBES,
             Self::Frames => MAX_FRAME_STEPS,
             Self::Notify => MAX_NOTIFICATIONS,
             Self::CephOkToStop(_) => MAX_CEPH_PROBES,
@@ -173,6 +175,7 @@ impl Prober {
         match question {
             ProbeQuestion::EtcPve => check_etc_pve(&self.counter_checks, &self.latest_facts).await,
             ProbeQuestion::Guests(logins) => self.check_guests(logins).await,
+            ProbeQuestion::Rehearse(leaving) => Ok(self.rehearse(&leaving).await.to_string()),
             ProbeQuestion::NetworkTest(step) => self.network_test(step).await,
             ProbeQuestion::Notify(notification) => send_notification(&notification).await,
             ProbeQuestion::CephOkToStop { what, ids } => {
@@ -235,6 +238,22 @@ impl Prober {
             .wait_for_reading_since(Family::Guests, changed_ms);
         let has_guests = timeout_at(until, read).await.is_ok();
         Ok((has_guests && has_logins).to_string())
+    }
+
+    /// Has the steps of a boot tried. Returns whether the results were published in time.
+    async fn rehearse(&self, leaving: &[String]) -> bool {
+        // A source that is turned off or hangs has no old result that could pass for a new one.
+        let last = self.latest_facts.newest(Family::Rehearsal);
+        let is_failed = last.is_some_and(|read| read.fact.read_state().failed.is_some());
+
+        rehearsal::ask_for(leaving.iter().filter_map(|name| NodeName::new(name).ok()));
+        let asked_ms = boottime_ms_at(Instant::now());
+        self.wakes.wake(Wake::Rehearsal);
+
+        let published = self
+            .latest_facts
+            .wait_for_reading_since(Family::Rehearsal, asked_ms);
+        is_failed || timeout(GUESTS_TIMEOUT, published).await.is_ok()
     }
 
     /// Tests the ssh logins. Returns whether the published results are those of this request.
@@ -325,6 +344,7 @@ impl ProbeHistory {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum ProbeQuestion {
     Guests(v1::TestLogins),
+    Rehearse(Vec<String>),
     EtcPve,
     CephOkToStop { what: DaemonKind, ids: Vec<String> },
     NetworkTest(Step),
@@ -338,6 +358,7 @@ impl ProbeQuestion {
             v1::probe::Question::CheckGuests(check) => {
                 Ok(Self::Guests(check.logins.unwrap_or_default()))
             }
+            v1::probe::Question::Rehearse(rehearse) => Ok(Self::Rehearse(rehearse.leaving)),
             v1::probe::Question::NetworkTest(test) => {
                 let step = serde_json::from_str(&test.step_json);
                 step.map(Self::NetworkTest)
@@ -377,6 +398,7 @@ impl ProbeQuestion {
         match self {
             Self::EtcPve => ProbeKind::EtcPve,
             Self::Guests(_) => ProbeKind::Guests,
+            Self::Rehearse(_) => ProbeKind::Rehearsal,
             Self::CephOkToStop { what, .. } => ProbeKind::CephOkToStop(what.clone()),
             Self::NetworkTest(Step::Echo) => ProbeKind::Echo,
             Self::NetworkTest(_) => ProbeKind::Frames,

@@ -75,14 +75,14 @@ fn all_errors_are_reported_with_their_lines() {
          [collector]\n\
          address = 'x'\n",
         &expect![[r#"
-            agent.toml:1: unknown key `sokcet`; did you mean `socket`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
-            agent.toml:2: unknown key `max_mib`; did you mean `spool.max_mib`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
+            agent.toml:1: unknown key `sokcet`; did you mean `socket`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo, guests.count_frames
+            agent.toml:2: unknown key `max_mib`; did you mean `spool.max_mib`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo, guests.count_frames
             agent.toml:3: `state_dir` must be an absolute path in quotes, and is "relative"
-            agent.toml:5: unknown key `journal.namespaces`; did you mean `journal.namespace`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
+            agent.toml:5: unknown key `journal.namespaces`; did you mean `journal.namespace`? Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo, guests.count_frames
             agent.toml:6: `journal.directory` must be an absolute path in quotes, and is a number
             agent.toml:8: `spool.max_mib` must be a whole number of MiB from 1 to 1024, and is 0
-            agent.toml:10: `sources.disabled` has the unknown source "cehp"; did you mean "ceph"? Known sources: bonds, links, bridges, routes, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent, tests, logins
-            agent.toml:11: unknown key `collector`. Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo
+            agent.toml:10: `sources.disabled` has the unknown source "cehp"; did you mean "ceph"? Known sources: bonds, links, bridges, routes, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent, tests, guest_ports, logins, rehearsal
+            agent.toml:11: unknown key `collector`. Known keys: state_dir, socket, journal.directory, journal.namespace, spool.max_mib, sources.disabled, tests.echo, guests.count_frames
         "#]],
     );
 }

@@ -103,6 +103,16 @@ impl ToolOutput {
     }
 }
 
+/// Whether the agent's lack of privileges can have caused this error, which the real daemon would not get.
+pub(crate) fn is_denial(error: &str) -> bool {
+    let denials = [
+        "Permission denied",
+        "Operation not permitted",
+        "Read-only file system",
+    ];
+    denials.iter().any(|denial| error.contains(denial))
+}
+
 /// Runs a command. Returns `None` if it is not installed.
 ///
 /// If standard output is empty, standard error is returned instead. The parser decides whether the

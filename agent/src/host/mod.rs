@@ -30,7 +30,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-pub(crate) use command::{HostCommand, ToolOutput};
+pub(crate) use command::{HostCommand, ToolOutput, is_denial};
 pub(crate) use socket::ObjectEnd;
 pub(crate) use timeouts::Timeouts;
 
@@ -372,6 +372,18 @@ impl Host {
         Err(command::run_error(&program, io::ErrorKind::NotFound.into()))
     }
 
+    /// Runs a program whose output no capture has. Returns `None` if it is not installed.
+    pub(crate) fn run_tool(
+        &self,
+        program: &str,
+        args: &[&str],
+    ) -> Result<Option<ToolOutput>, HostError> {
+        match &self.timeouts {
+            Some(timeouts) => command::run(program, args, &Resource::named(program), timeouts),
+            None => Ok(None),
+        }
+    }
+
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
     pub(crate) fn test_corosync_conf(&self, text: &str) -> Result<Option<String>, HostError> {
         const PROGRAM: &str = "/usr/sbin/corosync";
@@ -427,13 +439,20 @@ impl Host {
         let full = self.root.join(path.trim_start_matches('/'));
 
         // A local storage can have a link to a file server, whose death must not block its lane.
+        let target = PathBuf::from(self.follow_links(path)?);
         let mounts = timeouts.mounts();
-        let until = mounts.names();
-        let target = self.run_in_child(timeouts, &full, Operation::FollowLinks { until });
-        let target = PathBuf::from(target.ok()??.as_str()?);
-
         let path = mounts.mount_containing(&target).map_or(&full, |_| &target);
         self.run_in_child(timeouts, path, operation).ok()?
+    }
+
+    /// Follows the links in a path of a live node, as far as the first mount that can hang.
+    pub(crate) fn follow_links(&self, path: &str) -> Option<String> {
+        let timeouts = self.timeouts.as_ref()?;
+        let full = self.root.join(path.trim_start_matches('/'));
+
+        let until = timeouts.mounts().names();
+        let target = self.run_in_child(timeouts, &full, Operation::FollowLinks { until });
+        Some(target.ok()??.as_str()?.to_owned())
     }
 
     /// Returns the names of the mounts that have not answered an access yet.

@@ -85,8 +85,8 @@ impl SourceLoop {
                 return;
             };
             let rest = match self.source.family {
-                // A verdict waits for this reading, and its questions have their own rate limit.
-                Family::Ceph => Duration::ZERO,
+                // A verdict waits for these readings, and its questions have their own rate limit.
+                Family::Ceph | Family::Rehearsal => Duration::ZERO,
                 _ => rest_after(cost).min(pause),
             };
             self.wait(pause, rest).await;

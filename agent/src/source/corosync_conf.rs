@@ -16,7 +16,7 @@ use facts::text::error_chain;
 use jiff::Timestamp;
 use ring::digest::{SHA256, digest};
 
-use crate::host::{Host, HostError, RawText};
+use crate::host::{Host, HostError, RawText, is_denial};
 use crate::lock::locked;
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -35,12 +35,6 @@ const MAX_KEY_BYTES: u64 = 4096;
 const MIN_PORT: u16 = 1024;
 /// Maximum number of ring names that are resolved.
 const MAX_NAMES: usize = 256;
-/// Errors that the agent's lack of privileges can cause, and that the real corosync would not get.
-const DENIALS: [&str; 3] = [
-    "Permission denied",
-    "Operation not permitted",
-    "Read-only file system",
-];
 
 /// The time at which corosync read its key, and that key's digest. It never leaves this process.
 struct KeyInUse(Option<(Timestamp, Vec<u8>)>);
@@ -182,7 +176,7 @@ fn run_corosync_test(host: &Host, text: &str, start: &mut NextStart) -> Result<(
         Err(reason) => Some(reason),
     };
     match rejection {
-        Some(why) if DENIALS.iter().any(|denial| why.contains(denial)) => {
+        Some(why) if is_denial(&why) => {
             start.errors.push(format!("`corosync -t` failed: {why}"));
         }
         rejection => start.rejection = rejection,

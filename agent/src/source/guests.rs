@@ -5,7 +5,7 @@
 //! `.vmlist` on each write, so a live node rereads only files whose version changed. The files of
 //! guests on other nodes are left to those nodes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
 use facts::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
@@ -20,11 +20,13 @@ use crate::source::members::own_name;
 use crate::source::pve_version;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 
-mod devices;
+mod arriving;
+pub(super) mod devices;
 mod qnetd;
 mod running;
 mod start_files;
 
+pub(super) use arriving::missing_for;
 use running::{RunningGuests, VerifiedPids};
 
 const LIST: &str = "etc/pve/.vmlist";
@@ -63,6 +65,20 @@ pub(crate) fn collect(host: &Host) -> Reading<Guests> {
     }
     let mut cache = locked(&CACHE);
     collect_with(host, &mut cache)
+}
+
+/// Returns the paths of the node that its guests use, as of their last reading.
+pub(super) fn host_paths() -> BTreeSet<String> {
+    let mut paths = BTreeSet::new();
+    for (_, config) in locked(&CACHE).configs.values() {
+        let files = config.value.next_start().files.iter();
+        paths.extend(
+            files
+                .filter(|file| file.volume().is_none())
+                .map(|file| file.name.clone()),
+        );
+    }
+    paths
 }
 
 /// Reads this node's guests, and reuses the unchanged files in `cache`.

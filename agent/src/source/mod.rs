@@ -26,6 +26,7 @@ pub(crate) mod power;
 pub(crate) mod pve_version;
 mod quorumtool;
 mod reading_builder;
+pub(crate) mod rehearsal;
 pub(crate) mod routes;
 mod storage;
 mod task_logs;
@@ -93,6 +94,8 @@ pub(crate) enum Wake {
     Tasks,
     /// The journal's files were written to.
     Journal,
+    /// A verdict waits for the steps of a boot to be tried.
+    Rehearsal,
 }
 
 /// All sources, in report order.
@@ -127,6 +130,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Tests, |_| Fact::Tests(Reading::Absent)),
     source(Family::GuestPorts, |_| Fact::GuestPorts(Reading::Absent)),
     source(Family::Logins, |_| Fact::Logins(Reading::Absent)),
+    source(Family::Rehearsal, |host| Fact::Rehearsal(rehearsal::collect(host))).woken_by(&[Wake::Rehearsal, Wake::Etc]),
 ];
 
 const fn source(family: Family, collect: fn(&Host) -> Fact) -> Source {
@@ -201,7 +205,8 @@ pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
 }
 
 /// All commands of all sources, which a capture records. The agent runs no others, except that it
-/// asks Ceph through [`Host::ask_ceph`], and tests logins through [`Host::ssh`].
+/// asks Ceph through [`Host::ask_ceph`], tests logins through [`Host::ssh`], and rehearses a boot
+/// through [`Host::run_tool`].
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     links::COMMANDS,
     bridges::COMMANDS,

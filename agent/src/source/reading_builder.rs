@@ -27,6 +27,10 @@ pub(crate) struct ReadingBuilder {
 }
 
 impl ReadingBuilder {
+    pub(crate) fn into_problems(self) -> Vec<Problem> {
+        self.problems
+    }
+
     /// Returns the parsed value of a text, and records unreadable parts as problems.
     pub(crate) fn accept_parsed<T>(
         &mut self,

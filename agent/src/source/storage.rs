@@ -96,6 +96,19 @@ pub(crate) fn collect(host: &Host) -> Reading<Storage> {
     builder.finish(anything.then_some(storage))
 }
 
+/// Returns the configured storages for another source. [`collect`] reports the problems.
+pub(super) fn read_configs(host: &Host) -> Option<Vec<StorageConfig>> {
+    let mut storages = match host.read(CONFIG).ok()? {
+        Some(file) => storage::parse(&file.text).ok()?.value,
+        None => Vec::new(),
+    };
+
+    // Proxmox VE has this storage even if the file does not. The first of a name counts.
+    let local = storage::parse("dir: local\n\tpath /var/lib/vz\n").ok()?;
+    storages.extend(local.value);
+    Some(storages)
+}
+
 /// Reads the replication jobs with the state of their last runs. Returns `None` without a job list.
 fn read_replication_jobs(
     host: &Host,

@@ -2,6 +2,7 @@
 //!
 //! Before a node answers, it reports all pending changes under `/etc/pve`.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use facts::logins::Login;
@@ -9,13 +10,15 @@ use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use judge::gate::Request;
-use proto::v1::{CheckGuests, EtcPve, TestLogins, probe::Question};
+use proto::v1::{CheckGuests, EtcPve, Rehearse, TestLogins, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::declarations::Declarations;
 use crate::grpc::ceph::{self, Reuse};
-use crate::keeper::fresh_answers::{ETC_PVE_WITHIN, EtcPveAnswers, FreshAnswers, GuestCheck, Hang};
+use crate::keeper::fresh_answers::{
+    ETC_PVE_WITHIN, EtcPveAnswers, FreshAnswers, GuestCheck, Hang, RehearsalRound,
+};
 use crate::keeper::handle::Keeper;
 use crate::keeper::state::QuestionError;
 use crate::network_test;
@@ -75,8 +78,8 @@ pub(crate) async fn ask_for_preview(keeper: &Keeper, declared: &Declarations) ->
 }
 
 /// Checks `/etc/pve` everywhere. Then the wanted nodes look for their guests' disks, and test the ssh
-/// logins that a migration needs. Those results arrive as facts. Also returns the nodes that did not
-/// finish in time.
+/// logins that a migration needs, while all nodes rehearse. Those results arrive as facts. Also returns
+/// the nodes that did not finish in time.
 pub(crate) async fn check_guests(
     keeper: &Keeper,
     reuse: Reuse,
@@ -86,8 +89,9 @@ pub(crate) async fn check_guests(
     // sshd reads root's keys from /etc/pve, so a login would hang with it.
     let etc_pve = check_etc_pve(keeper).await;
 
+    let leaving = BTreeSet::from_iter(nodes_with_pmxcfs(keeper).into_iter().filter(is_wanted));
     let mut asked = JoinSet::new();
-    for node in nodes_with_pmxcfs(keeper).into_iter().filter(is_wanted) {
+    for node in leaving.clone() {
         let (keeper, peers) = (keeper.clone(), etc_pve.working.clone());
         asked.spawn(async move {
             // A task of its own keeps its permit, also if the caller has gone.
@@ -97,8 +101,56 @@ pub(crate) async fn check_guests(
         });
     }
 
-    let late = asked.join_all().await.into_iter().flatten().collect();
+    let rehearsed = timeout_at(until, rehearse(keeper, &etc_pve.working, &leaving)).await;
+    let mut late = rehearsed.unwrap_or_else(|_| Vec::from_iter(leaving));
+    late.extend(asked.join_all().await.into_iter().flatten());
+    late.sort();
+    late.dedup();
     (etc_pve, late)
+}
+
+/// Has `nodes` try the steps of a boot, and of the arrival of the guests of `leaving`. Returns those that
+/// did not finish in time. Callers that arrived before the nodes were asked share the result.
+async fn rehearse(
+    keeper: &Keeper,
+    nodes: &[NodeName],
+    leaving: &BTreeSet<NodeName>,
+) -> Vec<NodeName> {
+    if leaving.is_empty() {
+        return Vec::new();
+    }
+    let arrived_ms = keeper.now().mono_ms;
+    let mut last = keeper.answer_cache().rehearsal.lock().await;
+    if let Some(round) = &*last
+        && arrived_ms < round.asked_ms
+        && round.leaving.is_superset(leaving)
+    {
+        return round.late.clone();
+    }
+
+    let asked_ms = keeper.now().mono_ms;
+    let mut asked = JoinSet::new();
+    for node in nodes.iter().cloned() {
+        let others = leaving.iter().filter(|name| **name != node);
+        let question = Question::Rehearse(Rehearse {
+            leaving: others.map(ToString::to_string).collect(),
+        });
+        let keeper = keeper.clone();
+        asked.spawn(async move {
+            let answer = keeper.ask(&node, question).await;
+            (!answer.is_ok_and(|json| json == "true")).then_some(node)
+        });
+    }
+
+    let late = Vec::from_iter(asked.join_all().await.into_iter().flatten());
+    // The verdict must see the results.
+    keeper.is_responsive().await;
+    *last = Some(RehearsalRound {
+        asked_ms,
+        leaving: leaving.clone(),
+        late: late.clone(),
+    });
+    late
 }
 
 /// Has the node check its guests and log in at `peers`, and returns whether it did not finish in

@@ -1,6 +1,6 @@
 //! Answers fetched from nodes just before a verdict, because their reports may be seconds old.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -104,6 +104,15 @@ pub(crate) struct GuestCheck {
     pub(crate) is_late: bool,
 }
 
+/// The latest rehearsal of all nodes.
+#[derive(Debug)]
+pub(crate) struct RehearsalRound {
+    pub(crate) asked_ms: u64,
+    /// The nodes whose guests were looked for.
+    pub(crate) leaving: BTreeSet<NodeName>,
+    pub(crate) late: Vec<NodeName>,
+}
+
 /// The caller holds the lock until the answer arrives.
 type LastAsked = Arc<Mutex<Option<GuestCheck>>>;
 
@@ -122,6 +131,7 @@ impl Default for LoginPermits {
 pub(crate) struct AnswerCache {
     /// When the nodes were asked, and their answers.
     pub(crate) etc_pve: Mutex<Option<(u64, EtcPveAnswers)>>,
+    pub(crate) rehearsal: Mutex<Option<RehearsalRound>>,
     pub(crate) login_permits: LoginPermits,
     mons: Mutex<Vec<CachedAnswers>>,
     osds: Mutex<Vec<CachedAnswers>>,

@@ -56,6 +56,7 @@ pub mod tasks;
 pub mod units;
 
 pub mod parse;
+pub mod rehearsal;
 pub mod report;
 
 pub mod change;

@@ -76,6 +76,9 @@ impl Fact {
             Self::Ceph(reading) => count_if_known(reading, Ceph::faults),
             Self::Boot(reading) => count_if_known(reading, Boot::faults),
             Self::CorosyncConf(reading) => count_if_known(reading, |files| files.faults()),
+            Self::Rehearsal(reading) => count_if_known(reading, |tried| {
+                tried.rejections.len() + tried.blocked.len()
+            }),
             // These are read often, or as soon as they change.
             Self::Bonds(_)
             | Self::Links(_)

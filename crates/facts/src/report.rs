@@ -36,6 +36,7 @@ use crate::packages::Packages;
 use crate::power::Power;
 use crate::read_error::ReadError;
 use crate::reading::{Problem, Reading, ReadingState};
+use crate::rehearsal::Rehearsal;
 use crate::routes::Routes;
 use crate::storage::{Storage, StorageConfig};
 use crate::tasks::Tasks;
@@ -335,6 +336,7 @@ families! {
     guest_ports: GuestPorts(GuestPorts) every 60 s,
     // The agent repeats its last results. It logs in far less often.
     logins: Logins(Logins) every 300 s,
+    rehearsal: Rehearsal(Rehearsal) every 300 s,
 }
 
 impl Fact {

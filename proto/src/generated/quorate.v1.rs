@@ -218,6 +218,9 @@ pub enum Family {
     /// Whether the guests' cards are attached, and get answers.
     #[serde(rename = "guest_ports")]
     GuestPorts = 32,
+    /// What failed when the node tried the steps of a boot, or of a guest's arrival.
+    #[serde(rename = "rehearsal")]
+    Rehearsal = 33,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -255,6 +258,7 @@ impl Family {
             Self::Tests => "FAMILY_TESTS",
             Self::Logins => "FAMILY_LOGINS",
             Self::GuestPorts => "FAMILY_GUEST_PORTS",
+            Self::Rehearsal => "FAMILY_REHEARSAL",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -289,6 +293,7 @@ impl Family {
             "FAMILY_TESTS" => Some(Self::Tests),
             "FAMILY_LOGINS" => Some(Self::Logins),
             "FAMILY_GUEST_PORTS" => Some(Self::GuestPorts),
+            "FAMILY_REHEARSAL" => Some(Self::Rehearsal),
             _ => None,
         }
     }
@@ -4158,7 +4163,7 @@ pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8, 9")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8, 9, 10")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -4177,6 +4182,8 @@ pub mod probe {
         CheckGuests(super::CheckGuests),
         #[prost(message, tag = "9")]
         Notify(super::Notify),
+        #[prost(message, tag = "10")]
+        Rehearse(super::Rehearse),
     }
 }
 /// Passes an alert to Proxmox VE's notification system.
@@ -4208,6 +4215,14 @@ pub struct TestLogins {
     /// Without this, a result of the last minutes is enough. The agent's limit holds in any case.
     #[prost(bool, tag = "2")]
     pub must_be_fresh: bool,
+}
+/// Tries the steps of a boot, and of the arrival of guests. The results arrive as the family
+/// `rehearsal` before the answer, which is `false` if they were not there in time.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Rehearse {
+    /// The nodes whose guests may come. The agent ignores names that are not in its cluster.
+    #[prost(string, repeated, tag = "1")]
+    pub leaving: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// Checks if /etc/pve responds.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -241,6 +241,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::proc::processor(text);
         let _ = parse::proc::reclaimable_arc_bytes(text);
         let _ = parse::proc::udp_listeners(text);
+        let _ = parse::proc::tcp_connections(text);
     }),
     ("pve_version", |text| {
         if let Ok(parsed) = parse::pve_version::parse(text) {
@@ -265,6 +266,7 @@ const PARSERS: &[(&str, Parser)] = &[
     ("systemctl", |text| {
         let _ = parse::systemctl::show(text);
         let _ = parse::systemctl::list_jobs(text);
+        let _ = parse::systemctl::is_mounted_at_boot(text);
     }),
     ("tasks", |text| {
         let _ = parse::tasks::parse_active(text);

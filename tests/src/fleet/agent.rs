@@ -499,7 +499,7 @@ impl Agent {
 /// Answers that `/etc/pve` works and that the tests have run. The facts already have their results.
 fn answer_probe(question: Option<&Question>) -> Result<ProbeAnswer> {
     Ok(match question {
-        Some(Question::EtcPve(_) | Question::CheckGuests(_)) => {
+        Some(Question::EtcPve(_) | Question::CheckGuests(_) | Question::Rehearse(_)) => {
             ProbeAnswer::Json("true".to_owned())
         }
         Some(Question::NetworkTest(_)) => {

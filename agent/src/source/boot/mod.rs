@@ -24,7 +24,7 @@ pub(super) const MOUNTS: &str = "proc/mounts";
 /// read-only.
 pub(super) const SYSTEM_MOUNTS: &str = "proc/1/mounts";
 /// Exists if systemd is the init system.
-const SYSTEMD: &str = "run/systemd/system";
+pub(super) const SYSTEMD: &str = "run/systemd/system";
 /// Exists in a container, which does not boot a kernel.
 const CONTAINER: &str = "run/systemd/container";
 pub(crate) const FILES: &[&str] = &[MOUNTS];

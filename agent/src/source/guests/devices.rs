@@ -21,14 +21,14 @@ const CLASSES: &[(&str, &str)] = &[
 /// This directory exists only while a serial adapter is plugged in.
 const SERIAL: &str = "serial/by-id";
 
-pub(super) struct Devices<'a> {
+pub(crate) struct Devices<'a> {
     host: &'a Host,
     /// The directories below `/dev` in which udev has links.
     link_dirs: BTreeSet<String>,
 }
 
 impl<'a> Devices<'a> {
-    pub(super) fn read(host: &'a Host) -> Self {
+    pub(crate) fn read(host: &'a Host) -> Self {
         let mut link_dirs = BTreeSet::new();
         for link in host.list(LINKS).ok().flatten().unwrap_or_default() {
             if let Some((dir, _)) = link.rsplit_once(SLASH) {
@@ -39,7 +39,7 @@ impl<'a> Devices<'a> {
     }
 
     /// Returns whether a path below `/dev` is missing. Returns `false` if that cannot be told.
-    pub(super) fn is_missing(&self, path: &str) -> bool {
+    pub(crate) fn is_missing(&self, path: &str) -> bool {
         let path = path.trim_end_matches('/');
         let (dir, name) = path.rsplit_once('/').unwrap_or(("", path));
         if path.starts_with(SERIAL) && !self.link_dirs.contains(SERIAL) {

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use facts::guests::{Guest, StartFile};
-use facts::parse;
 use facts::storage::{StorageConfig, StorageKind};
 
 use super::devices::Devices;
@@ -31,7 +30,7 @@ type Wanted<'a> = BTreeMap<String, BTreeMap<String, Vec<&'a mut StartFile>>>;
 /// that cannot be checked is not a problem of the reading: a dead file server must not make the
 /// guests unknown.
 pub(super) fn mark_missing(host: &Host, guests: &mut [Guest]) {
-    let storages = LazyCell::new(|| read_storage_configs(host).unwrap_or_default());
+    let storages = LazyCell::new(|| storage::read_configs(host).unwrap_or_default());
     let devices = LazyCell::new(|| Devices::read(host));
 
     let mut wanted = Wanted::new();
@@ -82,19 +81,6 @@ fn mark_missing_files(host: &Host, wanted: Wanted<'_>) {
             return;
         }
     }
-}
-
-fn read_storage_configs(host: &Host) -> Option<Vec<StorageConfig>> {
-    let file = host.read(storage::CONFIG).ok()?;
-    let mut storages = match file {
-        Some(file) => parse::storage::parse(&file.text).ok()?.value,
-        None => Vec::new(),
-    };
-
-    // Proxmox VE has this storage even if the file does not. The first of a name counts.
-    let local = parse::storage::parse("dir: local\n\tpath /var/lib/vz\n").ok()?;
-    storages.extend(local.value);
-    Some(storages)
 }
 
 /// Returns the file or device on this node behind a guest's volume or path, or `None` if it cannot
@@ -165,6 +151,7 @@ mod tests {
     use std::time::Duration;
 
     use facts::guests::GuestKind;
+    use facts::parse;
 
     use super::*;
     use crate::host::Timeouts;

@@ -160,6 +160,34 @@ async fn each_verdict_asks_its_nodes_to_log_in() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_healthy_nodes_rehearse_for_a_verdict() {
+    let keeper = keeper(Arc::new(Memory::new()), None);
+    let target = agent(&keeper, "pve-01", yes()).await;
+    let other = agent(&keeper, "pve-02", yes()).await;
+    let sick = agent(&keeper, "pve-03", failed(ReadError::timeout("late"))).await;
+    agent(&keeper, "slow", Some(Answer::Json("false".to_owned()))).await;
+
+    ask_without_ceph(&keeper).await;
+    check_guests(&keeper, Reuse::Recent, |_| false).await;
+    let (_, late) = check_guests(&keeper, Reuse::Recent, |node| node.as_str() == "pve-01").await;
+    assert_eq!(late, [NodeName::new("slow").unwrap()]);
+
+    let leaving = |questions: Questions| {
+        let mut all = Vec::new();
+        for question in questions.lock().unwrap().iter() {
+            if let Question::Rehearse(rehearse) = question {
+                all.push(rehearse.leaving.join(" "));
+            }
+        }
+        all
+    };
+    assert_eq!(
+        [target, other, sick].map(leaving),
+        [&[""][..], &["pve-01"], &[]]
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn no_login_goes_to_a_sick_node() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let target = agent(&keeper, "pve-01", yes()).await;

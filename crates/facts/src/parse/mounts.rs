@@ -2,30 +2,83 @@
 //! Also parses fstab(5), which has the same columns.
 
 use core::net::IpAddr;
+use std::path::Path;
 
 use crate::boot::{FileSystem, RequiredMount};
 use crate::text::{Parsed, Unreadable, lines};
 
-/// Returns the entries of `/etc/fstab` whose block device `local-fs.target` requires.
-pub fn required(fstab: &str) -> Vec<RequiredMount> {
-    fstab.lines().filter_map(required_mount).collect()
+/// A line of the mount table, or of `/etc/fstab`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mount<'a> {
+    pub source: String,
+    /// Without a final slash, unless it is `/`.
+    pub place: String,
+    pub kind: &'a str,
+    options: &'a str,
 }
 
-/// Parses one line of `/etc/fstab`. Returns `None` unless the boot waits for its block device.
-fn required_mount(line: &str) -> Option<RequiredMount> {
+impl Mount<'_> {
+    fn has_option(&self, wanted: &str) -> bool {
+        self.options.split(',').any(|option| option == wanted)
+    }
+
+    /// Whether this entry of `/etc/fstab` is mounted without anybody's asking.
+    pub fn is_automatic(&self) -> bool {
+        !self.has_option("noauto") || self.has_option("x-systemd.automount")
+    }
+
+    /// Returns the path of its block device below `/dev`, if it has one.
+    pub fn device(&self) -> Option<String> {
+        device_path(&self.source).filter(|_| !self.has_option("bind") && !self.has_option("rbind"))
+    }
+
+    pub fn holds(&self, path: &str) -> bool {
+        Path::new(path).starts_with(&self.place)
+    }
+}
+
+pub fn entries(text: &str) -> impl Iterator<Item = Mount<'_>> {
+    text.lines().filter_map(entry)
+}
+
+fn entry(line: &str) -> Option<Mount<'_>> {
     let mut words = line.split_ascii_whitespace();
     let (source, place) = (words.next()?, words.next()?);
-    // The boot goes on without swap, after a delay.
-    let is_swap = words.next() == Some("swap");
-    let options = words.next().unwrap_or_default();
-    if !place.starts_with('/') || is_swap || options.split(',').any(makes_optional) {
+    if source.starts_with('#') || !place.starts_with('/') {
         return None;
     }
 
-    Some(RequiredMount {
-        device: device_path(&source.replace(r"\040", " "))?,
-        mount_point: place.replace(r"\040", " "),
+    Some(Mount {
+        source: source.replace(r"\040", " "),
+        place: format!("/{}", place.trim_matches('/').replace(r"\040", " ")),
+        kind: words.next().unwrap_or_default(),
+        options: words.next().unwrap_or_default(),
     })
+}
+
+/// Returns the mount that holds `path`: the longest above it, and of those the last. Symbolic links
+/// are not followed.
+pub fn holder<'a>(table: &'a str, path: &str) -> Option<Mount<'a>> {
+    let above = entries(table).filter(|mount| mount.holds(path));
+    above.max_by_key(|mount| mount.place.len())
+}
+
+/// Returns the entries of `/etc/fstab` whose block device `local-fs.target` requires.
+pub fn required(fstab: &str) -> Vec<RequiredMount> {
+    let mut all = Vec::new();
+    for mount in entries(fstab) {
+        // The boot goes on without swap, after a delay.
+        if mount.kind != "swap"
+            && !mount.options.split(',').any(makes_optional)
+            && let Some(device) = mount.device()
+        {
+            all.push(RequiredMount {
+                device,
+                mount_point: mount.place,
+            });
+        }
+    }
+    all
 }
 
 /// Whether the boot does not wait for a mount with this option.
@@ -36,11 +89,11 @@ fn makes_optional(option: &str) -> bool {
     is_of_unit
         || matches!(
             option,
-            "nofail" | "noauto" | "_netdev" | "x-systemd.automount" | "bind" | "rbind"
+            "nofail" | "noauto" | "_netdev" | "x-systemd.automount"
         )
 }
 
-/// Returns the path below `/dev` that systemd waits for. A comment has none.
+/// Returns the path below `/dev` that systemd waits for.
 fn device_path(source: &str) -> Option<String> {
     if let Some(path) = source.strip_prefix("/dev/") {
         let parts = path.split('/').filter(|part| !part.is_empty());
@@ -96,24 +149,7 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
 
 /// Returns the address of the NFS or CIFS server that holds `path`. Symbolic links are not followed.
 pub fn server_of(text: &str, path: &str) -> Option<IpAddr> {
-    // The longest mount point above the path holds it. A later mount hides an earlier one.
-    let mut holder: Option<(usize, &str, &str)> = None;
-    for line in lines(text) {
-        let mut words = line.text.split_ascii_whitespace().skip(1);
-        let (Some(place), Some(kind), Some(options)) = (words.next(), words.next(), words.next())
-        else {
-            continue;
-        };
-        let place = place.replace("\\040", " ");
-        let place = place.trim_end_matches('/');
-        let rest = path.strip_prefix(place);
-        let is_above = rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        if is_above && holder.is_none_or(|(length, _, _)| place.len() >= length) {
-            holder = Some((place.len(), kind, options));
-        }
-    }
-
-    let (_, kind, options) = holder?;
+    let Mount { kind, options, .. } = holder(text, path)?;
     if !matches!(kind, "nfs" | "nfs4" | "cifs" | "smb3") {
         return None;
     }

@@ -1,6 +1,7 @@
 //! Parses a node's uptime, processor and sockets (proc(5)), and the size of ZFS's cache.
 
 use core::net::{IpAddr, SocketAddr};
+use std::collections::BTreeSet;
 
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
@@ -34,8 +35,52 @@ pub fn udp_listeners(text: &str) -> Vec<SocketAddr> {
 /// connected.
 fn parse_udp_listener(line: &str) -> Option<SocketAddr> {
     let mut words = line.split_ascii_whitespace().skip(1);
-    let (address, port) = words.next()?.split_once(':')?;
-    words.next().filter(|remote| remote.ends_with(":0000"))?;
+    let local = parse_socket_address(words.next()?)?;
+    words.next()?.ends_with(":0000").then_some(local)
+}
+
+/// An established TCP connection that the node has opened itself.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TcpConnection {
+    pub local: SocketAddr,
+    pub remote: SocketAddr,
+    /// Whether the kernel repeats data or probes that got no answer.
+    pub is_stalled: bool,
+}
+
+/// Returns the outgoing connections in `/proc/net/tcp` and `tcp6`, which must be in one text.
+pub fn tcp_connections(text: &str) -> Vec<TcpConnection> {
+    const ESTABLISHED: &str = "01";
+    const LISTENING: &str = "0A";
+
+    let (mut connections, mut own_ports) = (Vec::new(), BTreeSet::new());
+    for line in text.lines() {
+        let words = Vec::from_iter(line.split_ascii_whitespace());
+        let [_, local, remote, state, _, _, retransmits, _, probes, ..] = words[..] else {
+            continue;
+        };
+        let Some((local, remote)) = parse_socket_address(local).zip(parse_socket_address(remote))
+        else {
+            continue;
+        };
+
+        if state == LISTENING {
+            own_ports.insert(local.port());
+        } else if state == ESTABLISHED {
+            connections.push(TcpConnection {
+                local: SocketAddr::new(local.ip().to_canonical(), local.port()),
+                remote: SocketAddr::new(remote.ip().to_canonical(), remote.port()),
+                is_stalled: retransmits != "00000000" || probes != "0",
+            });
+        }
+    }
+
+    connections.retain(|connection| !own_ports.contains(&connection.local.port()));
+    connections
+}
+
+fn parse_socket_address(word: &str) -> Option<SocketAddr> {
+    let (address, port) = word.split_once(':')?;
 
     // The kernel prints each four bytes as a number in the machine's byte order.
     let mut bytes = Vec::new();

@@ -1,4 +1,4 @@
-//! Parses systemd's own state: `systemctl show` without a unit, and `systemctl list-jobs` (systemd,
+//! Parses systemd's own state: `systemctl show`, and `systemctl list-jobs` (systemd,
 //! src/systemctl).
 
 use super::assignments::assignments;
@@ -37,6 +37,37 @@ pub fn show(text: &str) -> Result<Parsed<Option<SystemdState>>, Unreadable> {
     } else {
         Err(systemctl_error(text))
     }
+}
+
+/// The properties that [`is_mounted_at_boot`] reads.
+pub const MOUNT_PROPERTIES: &str = "SourcePath,Transient,FragmentPath,WantedBy,RequiredBy,TriggeredBy,\
+    InactiveExitTimestampMonotonic,ActiveEnterTimestampMonotonic";
+
+/// Reads `systemctl show` for a mount that `/etc/fstab` does not have, and then for `multi-user.target`.
+/// Returns whether the next boot will mount it again, or `None` for any other text.
+pub fn is_mounted_at_boot(text: &str) -> Option<bool> {
+    let (mount, target) = text.split_once("\n\n")?;
+    let micros = |unit, key| property(unit, key)?.parse::<u64>().ok();
+
+    // A unit from fstab is as old as the last `daemon-reload`.
+    let has_file = !property(mount, "FragmentPath")?.is_empty()
+        && property(mount, "SourcePath")? != "/etc/fstab"
+        && property(mount, "Transient")? == "no";
+    let mut users = ["WantedBy", "RequiredBy", "TriggeredBy"].into_iter();
+    if has_file && users.any(|key| property(mount, key).is_some_and(|units| !units.is_empty())) {
+        return Some(true);
+    }
+
+    // systemd needs time for a mount of its own. One that just appeared during the boot came from the
+    // initrd or a script, which will make it again.
+    let mounted = micros(mount, "ActiveEnterTimestampMonotonic")?;
+    let has_appeared = micros(mount, "InactiveExitTimestampMonotonic")? == mounted;
+    let booted = micros(target, "ActiveEnterTimestampMonotonic")?;
+    Some(has_appeared && (booted == 0 || mounted <= booted))
+}
+
+fn property<'a>(unit: &'a str, key: &str) -> Option<&'a str> {
+    Some(assignments(unit).find(|found| found.key == key)?.value)
 }
 
 /// Reads the list of jobs, with its heading or without. `None`: systemd is not this node's init.
@@ -127,6 +158,31 @@ mod tests {
         );
         assert_eq!(systemd.queued_jobs, Some(3));
         assert_eq!(systemd.jobs.unwrap().listed.len(), 3);
+    }
+
+    #[test]
+    fn tells_what_mounts_again() {
+        for (text, expected) in [
+            (
+                include_str!("../../fixtures/systemctl/lab-257-show-mount-before-systemd"),
+                Some(true),
+            ),
+            (
+                include_str!("../../fixtures/systemctl/lab-257-show-mount-enabled-unit"),
+                Some(true),
+            ),
+            (
+                include_str!("../../fixtures/systemctl/lab-257-show-mount-disabled-unit"),
+                Some(false),
+            ),
+            (
+                include_str!("../../fixtures/systemctl/lab-257-show-mount-by-hand"),
+                Some(false),
+            ),
+            (RUNNING, None),
+        ] {
+            assert_eq!(is_mounted_at_boot(text), expected, "{text}");
+        }
     }
 
     #[test]

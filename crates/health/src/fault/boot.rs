@@ -1,9 +1,14 @@
 //! The faults that would spoil a node's next boot.
 
-use facts::name::IfaceName;
+use core::net::SocketAddr;
+use std::collections::BTreeSet;
+
+use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 use crate::delay::Delay;
+use crate::guest::Guest;
+use crate::purpose::Purpose;
 
 /// Half-installed packages are normal during an upgrade, which can take this long.
 const UPGRADE: Delay = Delay::timer(1_800_000);
@@ -22,6 +27,23 @@ pub enum BootFault {
         problems: Vec<BootProblem>,
         is_upgrading: bool,
     },
+    /// Nothing would mount these file systems, which guests use.
+    Mounts {
+        mount_points: BTreeSet<String>,
+        /// Those of the guests that should start by themselves.
+        stranded: BTreeSet<Guest>,
+    },
+    /// Old connections work, and new ones fail.
+    Connections(Vec<Blockage>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Blockage {
+    pub client: NodeName,
+    pub purpose: Purpose,
+    pub server: SocketAddr,
+    /// The node that has the server's address.
+    pub host: Option<NodeName>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -68,7 +90,9 @@ impl BootFault {
             }
             Self::Files { .. } => Delay::CONFIRM,
             Self::Setup { is_upgrading, .. } if *is_upgrading => UPGRADE,
-            Self::Setup { .. } => Delay::SPREAD,
+            Self::Setup { .. } | Self::Mounts { .. } => Delay::SPREAD,
+            // The old connections to a server that has just died look well for some seconds.
+            Self::Connections(_) => Delay::LASTING,
         }
     }
 }

@@ -1,8 +1,16 @@
 //! The words for a node's next boot.
 
+use std::collections::BTreeSet;
+
+use facts::name::enumerated;
+use facts::name_list::listed;
+use facts::report::Family;
+
 use super::Words;
 use crate::element::Element;
-use crate::fault::{BootFault, BootProblem, Outlook};
+use crate::fault::{Blockage, BootFault, BootProblem, Outlook};
+use crate::guest::Guest;
+use crate::purpose;
 
 /// The number of problems that are spelt out.
 const MAX_NAMED: usize = 4;
@@ -30,7 +38,41 @@ pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
         BootFault::Setup {
             outlook, problems, ..
         } => describe_setup(node, *outlook, problems),
+        BootFault::Mounts {
+            mount_points,
+            stranded,
+        } => describe_mounts(node, mount_points, stranded),
+        BootFault::Connections(all) => describe_connections(all),
     }
+}
+
+fn describe_mounts(node: &Element, mount_points: &BTreeSet<String>, stranded: &BTreeSet<Guest>) -> Words {
+    let places = enumerated(mount_points);
+    let headline = match stranded.len() {
+        0 => format!("guests would lack their files after a reboot of {node}"),
+        count => format!("{} would not start after a reboot of {node}", Guest::name_some(stranded, count)),
+    };
+
+    Words::new(headline, format!("nothing mounts {places} at boot"))
+        .seen(format!("{places} is mounted, but not by /etc/fstab or an enabled unit"))
+        .fix(format!("Add {places} to /etc/fstab on {node}. `findmnt --verify` checks that file."))
+}
+
+fn describe_connections(all: &[Blockage]) -> Words {
+    let Some(first) = all.first() else {
+        return Words::default();
+    };
+    let clients = listed(BTreeSet::from_iter(all.iter().map(|blockage| &blockage.client)));
+    let purposes = purpose::listed(BTreeSet::from_iter(all.iter().map(|blockage| &blockage.purpose)));
+
+    let mut words = Words::new(
+        format!("{clients} would lose {purposes} after a reboot"),
+        format!("old connections work, but {} cannot open a new one to {}", first.client, first.server),
+    );
+    for Blockage { client, server, .. } in all.iter().take(MAX_NAMED) {
+        words = words.seen_on(client, Family::Rehearsal, format!("no new connection to {server}"));
+    }
+    words.fix("Allow new connections in the firewall of both ends. `pve-firewall compile` shows the rules of a node.")
 }
 
 fn describe_setup(node: &Element, outlook: Outlook, problems: &[BootProblem]) -> Words {

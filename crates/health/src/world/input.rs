@@ -69,6 +69,7 @@ impl Input {
             Family::Tasks => Self::new("tasks", ForShutdown, Refusal),
             // A guest that has to migrate gets a warning of its own without them.
             Family::Logins => Self::new("ssh logins", Advice, Unused).sent_late(),
+            Family::Rehearsal => Self::new("rehearsal of a boot", WarnIfMissing, WarnIfMissing).sent_late(),
             Family::Storage => Self::new("storage", Refusal, Refusal),
             Family::Ceph => Self::new("Ceph daemons", Advice, Advice),
             Family::Power => Self::new("boot state", Required, Advice),

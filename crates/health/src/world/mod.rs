@@ -3,6 +3,7 @@
 mod bond;
 pub mod ceph;
 pub mod configured;
+pub mod guest;
 pub mod ha;
 pub mod input;
 pub mod knet;

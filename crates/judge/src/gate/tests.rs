@@ -35,6 +35,7 @@ mod outages;
 mod promises;
 mod properties;
 mod qdevice;
+mod rehearsal;
 mod sites;
 mod starts;
 mod way;

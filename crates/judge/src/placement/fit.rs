@@ -416,12 +416,24 @@ impl Fit<'_> {
         if self.transfer == Transfer::Live && file.is_for_cloud_init() {
             return None;
         }
+        if self.is_only_on_source(file) {
+            return Some((Cause::NotThere(file.name.clone()), self.certain_impact()));
+        }
         let (cause, impact) = self.check_missing_file(file)?;
 
         // On other storage, the destination can have its own copy.
         let is_shared = self.storage_of(file).and_then(StorageConfig::is_shared) == Some(true);
         let is_same_file = is_shared || self.stays_on_own_node();
         Some((cause, if is_same_file { impact } else { Possible }))
+    }
+
+    /// Whether the destination has looked for a file in vain that the guest's own node has.
+    fn is_only_on_source(&self, file: &StartFile) -> bool {
+        let tried = self.destination.and_then(|node| node.rehearsal());
+        tried.is_some_and(|tried| tried.missing_volumes.contains(&file.name))
+            && !file.is_missing
+            && !file.is_optional
+            && !self.stays_on_own_node()
     }
 
     /// Checks a path that LXC binds. A container loses nothing if it already runs without it.

@@ -71,6 +71,8 @@ pub enum Cause {
         slot: String,
         name: String,
     },
+    /// The node has looked for this volume or path, which no migration copies.
+    NotThere(String),
     LocalSnapshot(String),
     LinkedClone(String),
     LocalDisk(String),
@@ -181,6 +183,7 @@ impl fmt::Display for Obstacle {
             Cause::MissingFile { slot, name } => {
                 write!(f, "its {slot} needs {name}, which is missing")
             }
+            Cause::NotThere(name) => write!(f, "it needs {name}, which {node} does not have"),
             Cause::LocalSnapshot(slot) => write!(f, "a snapshot has its {slot} on local storage"),
             Cause::LinkedClone(slot) => {
                 write!(f, "its disk {slot} is a linked clone on local storage")

@@ -43,6 +43,9 @@ impl Obstacle {
             Cause::MissingFile { slot, name } => {
                 format!("Restore {name}, or remove it from {slot}.")
             }
+            Cause::NotThere(_) => format!(
+                "If {node} has a folder of its own there, take `shared` off the storage. Otherwise mount it or copy the file, or {elsewhere}."
+            ),
             Cause::LocalSnapshot(_) => "Delete the snapshot.".to_owned(),
             Cause::LinkedClone(slot) => format!("Move {slot} to shared storage."),
             Cause::LocalDisk(slot) => {

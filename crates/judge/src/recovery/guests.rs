@@ -3,35 +3,21 @@
 use std::collections::BTreeSet;
 
 use crate::scene::Scene;
-use facts::guests::Guest;
-use facts::ha::{HaService, ServiceState};
+use facts::ha::HaService;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::topology::storages;
+use health::world::guest::{is_kept_running, starts_by_itself};
 
 fn ha_service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
     node.ha()?.service(id)
 }
 
-/// Whether HA keeps the service running. One that it has given up on is an element of its own.
-fn is_kept_running(service: &HaService) -> bool {
-    use ServiceState::{Error, RequestStop, Stopped};
-    !matches!(service.state, Some(Stopped | RequestStop | Error))
-}
-
-/// Whether the guest starts by itself.
-fn is_meant_to_run(node: &FreshNode<'_>, guest: &Guest) -> bool {
-    match ha_service(node, &guest.service_id()) {
-        Some(service) => is_kept_running(service),
-        None => guest.config.as_ref().is_some_and(|config| config.onboot),
-    }
-}
-
 /// Whether a guest of this node is expected to run again after a reboot.
-pub(super) fn starts_by_itself(node: &FreshNode<'_>, id: u32) -> bool {
+pub(super) fn is_expected_back(node: &FreshNode<'_>, id: u32) -> bool {
     node.known_guests()
-        .any(|guest| guest.id == id && is_meant_to_run(node, guest))
+        .any(|guest| guest.id == id && starts_by_itself(node, guest))
 }
 
 /// Returns the node's storages that a guest on any node uses. Guests move here during a rollout, and
@@ -40,7 +26,7 @@ fn wanted_storages(scene: &Scene<'_>, node: &FreshNode<'_>) -> BTreeSet<String> 
     let mut wanted: BTreeSet<String> = BTreeSet::new();
     for other in scene.nodes() {
         for guest in other.known_guests() {
-            if guest.running == Some(true) || is_meant_to_run(&other, guest) {
+            if guest.running == Some(true) || starts_by_itself(&other, guest) {
                 wanted.extend(storages(guest).map(str::to_owned));
             }
         }

@@ -42,7 +42,7 @@ pub fn before(scene: &Scene<'_>, name: &NodeName) -> HealthBefore {
 
     let mut serving = scene.health().serving(name);
     serving.retain(|element| match element {
-        Element::Guest(id) => guests::starts_by_itself(&node, *id),
+        Element::Guest(id) => guests::is_expected_back(&node, *id),
         _ => true,
     });
 

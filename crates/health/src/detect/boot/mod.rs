@@ -1,10 +1,12 @@
-//! Finds the problems of a node's next boot: in its files, kernel, cards, boot loader and units.
+//! Finds the problems of a node's next boot: in its files, kernel, cards, boot loader and units, and
+//! in its rehearsal.
 
 mod cards;
 mod ceph;
 mod files;
 mod kernel;
 mod loader;
+mod rehearsal;
 mod units;
 
 use facts::report::{Facts as _, Family};
@@ -14,10 +16,13 @@ use crate::fault::{BootFault, BootProblem, Fault, Kind, Outlook};
 use crate::world::World;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
+    faults.extend(rehearsal::blocked_connections(world));
     for node in &world.nodes {
         faults.extend(files::fault(world, node));
+        faults.extend(rehearsal::lost_mounts(world, node));
 
-        let all = all_boot_problems(node);
+        let rejected = rehearsal::rejected_configurations(node);
+        let all = [all_boot_problems(node), rejected.clone()].concat();
         for outlook in [Outlook::Fails, Outlook::MightFail, Outlook::WeakPoint] {
             let mut problems = all.clone();
             problems.retain(|problem| problem.outlook == outlook);
@@ -30,7 +35,13 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
                 problems,
                 is_upgrading: is_upgrading(node),
             });
-            faults.push(Fault::on_node(node.name(), kind, Family::Boot));
+            let mut fault = Fault::on_node(node.name(), kind, Family::Boot);
+            if rejected.iter().any(|problem| problem.outlook == outlook) {
+                fault
+                    .witnesses
+                    .insert(0, (node.name().clone(), Family::Rehearsal));
+            }
+            faults.push(fault);
         }
     }
 }

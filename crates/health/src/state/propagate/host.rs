@@ -64,7 +64,15 @@ pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Problem<'h>) {
     }
 }
 
-pub(super) fn spread_boot(fault: &BootFault, problem: &mut Problem<'_>) {
+pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Problem<'h>) {
+    if let BootFault::Connections(all) = fault {
+        problem.shows_at.clear();
+        for blockage in all {
+            problem.nodes.extend([&blockage.client].into_iter().chain(&blockage.host));
+            problem.shows_at.insert(Element::Need(blockage.client.clone(), blockage.purpose.clone()));
+        }
+    }
+
     // The fault of a bond or bridge that lacks a port explains this one.
     if let BootFault::Files { incomplete, .. } = fault
         && !incomplete.is_empty()

@@ -29,7 +29,7 @@ pub enum Stake {
     SpareVote,
     /// That a node comes up with its network files, and has room and packages to do so.
     Files(NodeName),
-    /// A node's kernel, boot loader and units.
+    /// A node's kernel, boot loader and units, and the mounts and connections that it sets up at boot.
     Boot(NodeName),
     /// That a node's corosync starts from its files, and reaches the others.
     Rejoin(NodeName),
@@ -101,6 +101,17 @@ impl Health<'_> {
                 Outlook::WeakPoint => Stakes::new(),
                 _ => of_nodes(Stake::Boot, broken_if(*outlook == Outlook::Fails)),
             },
+            Kind::Boot(BootFault::Mounts { stranded, .. }) => {
+                of_nodes(Stake::Boot, broken_if(!stranded.is_empty()))
+            }
+            Kind::Boot(BootFault::Connections(all)) => {
+                let mut stakes = of_nodes(Stake::Boot, State::Broken);
+                // Each guest that arrives has connections of its own to Ceph.
+                for blockage in all.iter().filter(|blockage| blockage.purpose == Purpose::CephPublic) {
+                    stakes.insert(Stake::Need(blockage.client.clone(), Purpose::CephPublic), State::Broken);
+                }
+                stakes
+            }
 
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)

@@ -215,6 +215,9 @@ fn extent(kind: &Kind) -> Option<u32> {
         Kind::Host(HostFault::Unreliable(entries)) => {
             u32::try_from(entries.last()?.at.as_second() / 60).ok()
         }
+        Kind::Boot(BootFault::Mounts { mount_points, .. }) => {
+            u32::try_from(mount_points.len()).ok()
+        }
         // It covers exactly these problems. The next kernel series must warn again.
         Kind::Boot(BootFault::Setup { problems, .. }) => {
             let bytes = problems.iter().flat_map(|problem| problem.text.bytes());

@@ -134,6 +134,8 @@ rules! {
     NODE_WOULD_NOT_RETURN: "node-would-not-return", IfItLasts, Expected, BINDING, "the boot problem is fixed";
     BOOT_WOULD_FAIL: "boot-would-fail", IfItLasts, Expected, BINDING, "the next boot is repaired";
     BOOT_AT_RISK: "boot-at-risk", IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    MOUNT_NOT_AT_BOOT: "mount-not-at-boot", IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
+    CONNECTION_BLOCKED: "connection-blocked", IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
     UPDATE_FAILED: "update-failed", WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
     NO_BACKUP_SEEN: "no-backup-seen", WeakPoint, NeverExpected, ACCEPTABLE, "every guest has a recent backup";
     CEPH_WARNING: "ceph-warning", WeakPoint, NeverExpected, ACCEPTABLE, "Ceph no longer warns of it";
@@ -312,6 +314,8 @@ fn rule_of_host(fault: &HostFault) -> RuleId {
 fn rule_of_boot(fault: &BootFault) -> RuleId {
     match fault {
         BootFault::Files { .. } => NODE_WOULD_NOT_RETURN,
+        BootFault::Mounts { .. } => MOUNT_NOT_AT_BOOT,
+        BootFault::Connections(_) => CONNECTION_BLOCKED,
         BootFault::Setup { outlook, .. } => match outlook {
             Outlook::Fails => BOOT_WOULD_FAIL,
             Outlook::MightFail => BOOT_AT_RISK,

@@ -56,7 +56,7 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 /// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
 pub fn late_guests_on(node: &NodeName) -> Finding {
     let text = Text::new(
-        format!("{node} could not check its guests in time"),
+        format!("{node} could not check guests and storages in time"),
         "/etc/pve or a storage is slow, so a new change or a missing disk could go unnoticed",
     );
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), text)

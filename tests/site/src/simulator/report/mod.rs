@@ -133,6 +133,7 @@ impl Sources<'_> {
             Family::Ceph => Fact::Ceph(self.ceph()?),
             Family::Tasks => Fact::Tasks(self.known(self.tasks()?)),
             Family::Logins => Fact::Logins(self.known(self.logins()?)),
+            Family::Rehearsal => Fact::Rehearsal(self.known(Default::default())),
             Family::Certificates => Fact::Certificates(self.known(self.certificates())),
 
             Family::Packages => Fact::Packages(self.known(self.packages())),
