@@ -15,6 +15,7 @@ use facts::text::Parsed;
 
 use crate::host::Host;
 use crate::lock::locked;
+use crate::source::power;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use crate::source::task_logs::{self, BackupCache, LOGS};
 
@@ -48,10 +49,11 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
             .any(|list| matches!(list, Ok(Some(_))));
     let mut tasks = active.unwrap_or_default();
 
-    if let Some(history) = merge_task_indexes(newer, older) {
+    let history = merge_task_indexes(newer, older);
+    if let Some(history) = &history {
         let mut cache = locked(&BACKUP_CACHE);
-        tasks.backups = Some(task_logs::backups(host, &history, &mut cache));
-        tasks.failed_migrations = task_logs::failed_migrations(host, &history);
+        tasks.backups = Some(task_logs::backups(host, history, &mut cache));
+        tasks.failed_migrations = task_logs::failed_migrations(host, history);
     }
 
     if !host.is_captured() {
@@ -63,6 +65,10 @@ pub(crate) fn collect(host: &Host) -> Reading<Tasks> {
                 running.storage = backup_storage(host, &running.task);
             }
         }
+    }
+    // The source of the power state reports an unknown boot time.
+    if let Some(booted_at) = power::booted_at(host, &mut ReadingBuilder::default()) {
+        tasks.follow_starts(&history.unwrap_or_default(), booted_at);
     }
     builder.finish(found.then_some(tasks))
 }

@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::name::NodeName;
+use crate::text::excerpt;
 use crate::word::words;
 
 /// The longest pause between two migrations of a guest that count as attempts at the same move.
@@ -28,9 +29,71 @@ pub struct Tasks {
     /// The guests whose last two or more migrations from this node have failed, at any time.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed_migrations: BTreeMap<u32, FailedMigration>,
+    /// What has become of the guests' starts since the node booted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub starts: BTreeMap<u32, Start>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Start {
+    /// The boot could not start the guest, and neither could anybody since. It has the last error.
+    Failed(String),
+    /// The guest has started, or somebody has stopped it.
+    Settled,
 }
 
 impl Tasks {
+    pub fn is_starting_guests(&self) -> bool {
+        let mut running = self.running.iter().filter(|task| task.alive != Some(false));
+        running.any(|running| running.task.kind == TaskKind::StartAll)
+    }
+
+    /// Returns the error with which the boot has failed to start this guest.
+    pub fn start_error(&self, guest: u32) -> Option<&str> {
+        match self.starts.get(&guest)? {
+            Start::Failed(error) => Some(error),
+            Start::Settled => None,
+        }
+    }
+
+    /// Fills in `starts`. `history` has the tasks that the list of ended ones has dropped.
+    pub fn follow_starts(&mut self, history: &[EndedTask], booted_at: Timestamp) {
+        use TaskKind::{
+            ShutDownContainer, ShutDownVm, StartAll, StartContainer, StartVm, StopContainer, StopVm,
+        };
+
+        let mut ended = Vec::from_iter(history.iter().chain(&self.ended));
+        ended.retain(|ended| ended.task.started >= booted_at);
+        ended.sort_by_key(|ended| ended.task.started);
+
+        // The first bulk start is that of the boot.
+        let bulk_start = ended.iter().find(|ended| ended.task.kind == StartAll);
+        let boot_ended = bulk_start.map(|ended| ended.end());
+        let is_booting = self.is_starting_guests();
+
+        for ended in ended {
+            let Some(guest) = ended.task.guest() else {
+                continue;
+            };
+            let is_of_boot = boot_ended.map_or(is_booting, |end| ended.task.started <= end);
+
+            let start = match (&ended.task.kind, &ended.outcome, self.starts.get(&guest)) {
+                (_, _, Some(Start::Settled)) => continue,
+                (StartVm | StartContainer, Some(TaskOutcome::Failed(error)), known) => {
+                    if !is_of_boot && known.is_none() {
+                        continue;
+                    }
+                    Start::Failed(excerpt(error))
+                }
+                (StartVm | StartContainer, ..) if ended.is_success() => Start::Settled,
+                (StopVm | StopContainer | ShutDownVm | ShutDownContainer, ..) => Start::Settled,
+                _ => continue,
+            };
+            self.starts.insert(guest, start);
+        }
+    }
+
     /// Returns the storages that running tasks write to.
     pub fn written_storages(&self) -> impl Iterator<Item = &str> {
         let tasks = self.running.iter().filter(|task| task.alive != Some(false));
@@ -167,7 +230,7 @@ pub struct MigrationError {
 impl MigrationError {
     pub fn new(text: &str) -> Self {
         Self {
-            text: crate::text::excerpt(text),
+            text: excerpt(text),
             is_at_login: false,
         }
     }
@@ -231,5 +294,53 @@ impl TaskKind {
             self,
             Self::Console | Self::GuestConsole | Self::TerminalProxy | Self::UpdatePackageLists
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::tasks::parse_index;
+
+    /// Follows guest 100 through tasks such as `qmstart OK`. The boot starts guests during the first one.
+    fn follow(story: &[&str]) -> Option<Start> {
+        let line = |at: usize, kind: &str, id: &str, status: &str| {
+            format!(
+                "UPID:a:00000001:00000001:{at:08X}:{kind}:{id}:root@pam: {:08X} {status}\n",
+                at + 5
+            )
+        };
+        let mut index = line(50, "qmstart", "100", "OK") + &line(100, "startall", "", "OK");
+        for (step, task) in story.iter().enumerate() {
+            if let Some((kind, status)) = task.split_once(' ') {
+                index += &line(101 + 60 * step, kind, "100", status);
+            }
+        }
+
+        let mut tasks = Tasks::default();
+        let booted_at = Timestamp::from_second(90).unwrap();
+        tasks.follow_starts(&parse_index(&index, false).unwrap().value, booted_at);
+        tasks.starts.remove(&100)
+    }
+
+    #[test]
+    fn only_the_boot_can_fail_a_start() {
+        let failed = |error: &str| Some(Start::Failed(error.into()));
+        for (story, expected) in [
+            (&[][..], None),
+            (&["qmstart no disk"], failed("no disk")),
+            (
+                &["qmstart no disk", "qmstart no bridge", "vzdump OK"],
+                failed("no bridge"),
+            ),
+            (
+                &["qmstart no disk", "qmstart OK", "qmstart no disk"],
+                Some(Start::Settled),
+            ),
+            (&["qmstart no disk", "qmstop OK"], Some(Start::Settled)),
+            (&["", "qmstart no disk"], None),
+        ] {
+            assert_eq!(follow(story), expected, "{story:?}");
+        }
     }
 }

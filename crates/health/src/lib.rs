@@ -2,6 +2,7 @@
 //!
 //! This crate has no I/O, clock, async or randomness. `docs/development/invariants.md` lists the invariants.
 
+pub mod autostart;
 pub mod cluster;
 pub mod delay;
 mod detect;

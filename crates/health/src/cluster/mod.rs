@@ -4,6 +4,7 @@
 //! read the cluster and [`Now`]; nothing here reads a clock. They see only fresh facts: a reading
 //! that is too old, or comes from a silent node, counts as unknown.
 
+mod awaited;
 mod cache;
 mod connection;
 mod flood;

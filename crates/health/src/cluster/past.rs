@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::awaited::AwaitedGuests;
 use super::talk::Talks;
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
@@ -363,6 +364,10 @@ pub enum RememberedValue {
     CutOff {
         card: IfaceName,
     },
+    /// A guest has not come back from the node's boot.
+    Awaited {
+        guest: u32,
+    },
     /// The node was shutting down. A collector that restarts while the node is off cannot learn
     /// that from the node.
     GoingDown(GoingDown),
@@ -454,6 +459,8 @@ pub struct NodePast {
     pub last_ceph: Option<Box<Ceph>>,
     #[serde(default, skip_serializing_if = "Talks::is_empty")]
     pub talks: Talks,
+    #[serde(default, skip_serializing_if = "AwaitedGuests::is_empty")]
+    pub awaited: AwaitedGuests,
 }
 
 /// The return of a silent node.
@@ -537,6 +544,7 @@ impl NodePast {
                     .get_or_insert(0);
             }
             RememberedValue::CutOff { card } => self.talks.recall_cut_off(card),
+            RememberedValue::Awaited { guest } => self.awaited.recall(*guest),
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());
             }
@@ -593,6 +601,11 @@ impl NodePast {
             self.learn_traffic(was, is, neighbours, now);
         }
 
+        if has_new_fact(Family::Guests, before, seen)
+            && let Some(guests) = seen.guests()
+        {
+            self.awaited.learn_guests(guests, self.going_down.is_some());
+        }
         if has_new_fact(Family::GuestPorts, before, seen) {
             self.talks.learn(before, seen, now.mono_ms);
         }
@@ -642,6 +655,7 @@ impl NodePast {
     /// Records a reboot, and resets the history that does not survive one.
     fn learn_boot(&mut self, now: Now) {
         self.boots.record(now);
+        self.awaited.learn_boot();
         self.corosync_pid = None;
         self.lost_quorum_ms = None;
         self.had_quorum = false;

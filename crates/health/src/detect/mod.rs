@@ -31,6 +31,7 @@ mod services;
 mod setting;
 mod silence;
 mod speed;
+mod start;
 mod storage;
 mod switch;
 mod vlan;
@@ -71,6 +72,7 @@ pub(crate) const ALL: &[Detector] = &[
     ("corosync's next start", rejoin::detect),
     ("replication", replication::detect),
     ("the next boot", boot::detect),
+    ("the last boot", start::detect),
     ("Quorate itself", own::detect),
     ("corosync", watchdog::detect_corosync),
     ("corosync links", knet::detect),

@@ -1,4 +1,4 @@
-//! The faults that would spoil a node's next boot.
+//! The faults that would spoil a node's next boot, and what its last one has left down.
 
 use core::net::SocketAddr;
 use std::collections::BTreeSet;
@@ -44,6 +44,15 @@ pub struct Blockage {
     pub server: SocketAddr,
     /// The node that has the server's address.
     pub host: Option<NodeName>,
+}
+
+/// The guests that the node's last boot should have started, and that are still down.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StartFault {
+    /// Each with the error of its task, if there was one.
+    pub guests: Vec<(Guest, Option<String>)>,
+    /// Whether the boot was within the last day.
+    pub is_recent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -76,6 +76,7 @@ pub enum Kind {
     Watchdog(WatchdogFault),
     Host(HostFault),
     Boot(BootFault),
+    Start(StartFault),
     Rejoin(RejoinFault),
     Replication(ReplicationFault),
     Own(OwnFault),
@@ -161,6 +162,8 @@ impl Fault {
             Kind::Watchdog(fault) => fault.delay(),
             Kind::Host(fault) => fault.delay(),
             Kind::Boot(fault) => fault.delay(),
+            // The other guests of the boot are still being started.
+            Kind::Start(_) => Delay::LASTING,
             // A changed file has to reach all nodes, and corosync has to reload it.
             Kind::Rejoin(_) => Delay::SPREAD,
             Kind::Replication(fault) => fault.delay(),

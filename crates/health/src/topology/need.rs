@@ -22,7 +22,7 @@ pub struct Need {
     pub guests: Vec<u32>,
     /// One of the HA guests that would depend on it if they moved here.
     pub arriving_guest: Option<u32>,
-    /// Whether HA is meant to run a stopped guest of this node from this storage.
+    /// Whether HA or the last boot was meant to run a stopped guest of this node from this storage.
     pub has_waiting_guest: bool,
     /// Whether a running job writes to this storage.
     pub has_job: bool,

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::directory::{Directory, HaGuest, PeerNetwork, cards, storages, trunk_networks};
 use super::graph::Reporter;
 use super::{Basis, Defect, Host, Need, Path, Stack};
+use crate::autostart::starts_at_boot;
 use crate::purpose::Purpose;
 use facts::guests::{Guest, GuestNet};
 use facts::name::{IfaceName, NodeName, VlanId};
@@ -96,23 +97,10 @@ impl Tracer<'_, '_> {
         Some(vec![stack.into()])
     }
 
-    /// Returns the stopped guests that the next boot starts. HA guests ignore `onboot`.
+    /// Returns the stopped guests that the next boot starts.
     fn onboot_guests(&self) -> impl Iterator<Item = &Guest> {
         let guests = self.node.known_guests();
-        guests.filter(move |guest| {
-            let config = guest.config.as_ref();
-            let starts = config.is_some_and(|config| config.onboot && !config.template);
-            starts && guest.running == Some(false) && !self.is_ha_managed(guest)
-        })
-    }
-
-    fn is_ha_managed(&self, guest: &Guest) -> bool {
-        let resources = self.node.ha().and_then(|ha| ha.config.resources.as_ref());
-        let id = guest.service_id();
-        resources
-            .into_iter()
-            .flatten()
-            .any(|resource| resource.id == id)
+        guests.filter(move |guest| guest.running == Some(false) && starts_at_boot(self.node, guest))
     }
 
     /// Returns the HA guests of other nodes that use `purpose` and are allowed here.
@@ -592,13 +580,23 @@ pub(super) fn storage_users(node: &Reporter<'_>, directory: &Directory) -> Vec<N
         }
     }
 
+    let mut awaited = BTreeSet::new();
+    for guest in node.known_guests() {
+        let has_failed = node
+            .tasks()
+            .is_some_and(|tasks| tasks.start_error(guest.id).is_some());
+        if has_failed && starts_at_boot(node, guest) {
+            awaited.extend(storages(guest));
+        }
+    }
+
     let mut needs = Vec::new();
     for storage in own_storages(node) {
         let purpose = Purpose::Storage(storage.id.clone());
         let guests = users.remove(storage.id.as_str()).unwrap_or_default();
         let mut managed = directory.guests.managed.get(&purpose).into_iter().flatten();
-        let has_waiting_guest =
-            managed.any(|guest| guest.node == *node.name() && !guests.contains(&guest.id));
+        let has_waiting_guest = awaited.contains(storage.id.as_str())
+            || managed.any(|guest| guest.node == *node.name() && !guests.contains(&guest.id));
         let mut written = node.tasks().into_iter().flat_map(Tasks::written_storages);
         needs.push(Need {
             has_job: written.any(|id| id == storage.id),

@@ -1,14 +1,16 @@
-//! The words for a node's next boot.
+//! The words for a node's next boot, and for its last one.
 
 use std::collections::BTreeSet;
 
+use facts::guests::GuestKind;
 use facts::name::enumerated;
 use facts::name_list::listed;
 use facts::report::Family;
+use facts::shell;
 
 use super::Words;
 use crate::element::Element;
-use crate::fault::{Blockage, BootFault, BootProblem, Outlook};
+use crate::fault::{Blockage, BootFault, BootProblem, Outlook, StartFault};
 use crate::guest::Guest;
 use crate::purpose;
 
@@ -46,31 +48,54 @@ pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
     }
 }
 
-fn describe_mounts(node: &Element, mount_points: &BTreeSet<String>, stranded: &BTreeSet<Guest>) -> Words {
+fn describe_mounts(
+    node: &Element,
+    mount_points: &BTreeSet<String>,
+    stranded: &BTreeSet<Guest>,
+) -> Words {
     let places = enumerated(mount_points);
     let headline = match stranded.len() {
         0 => format!("guests would lack their files after a reboot of {node}"),
-        count => format!("{} would not start after a reboot of {node}", Guest::name_some(stranded, count)),
+        1 => format!(
+            "{} would not start after a reboot of {node}",
+            enumerated(stranded)
+        ),
+        count => format!("{count} guests would not start after a reboot of {node}"),
     };
 
     Words::new(headline, format!("nothing mounts {places} at boot"))
-        .seen(format!("{places} is mounted, but not by /etc/fstab or an enabled unit"))
-        .fix(format!("Add {places} to /etc/fstab on {node}. `findmnt --verify` checks that file."))
+        .seen(format!(
+            "{places} is mounted, but not by /etc/fstab or an enabled unit"
+        ))
+        .fix(format!(
+            "Add {places} to /etc/fstab on {node}. `findmnt --verify` checks that file."
+        ))
 }
 
 fn describe_connections(all: &[Blockage]) -> Words {
     let Some(first) = all.first() else {
         return Words::default();
     };
-    let clients = listed(BTreeSet::from_iter(all.iter().map(|blockage| &blockage.client)));
-    let purposes = purpose::listed(BTreeSet::from_iter(all.iter().map(|blockage| &blockage.purpose)));
+    let clients = listed(BTreeSet::from_iter(
+        all.iter().map(|blockage| &blockage.client),
+    ));
+    let purposes = purpose::listed(BTreeSet::from_iter(
+        all.iter().map(|blockage| &blockage.purpose),
+    ));
 
     let mut words = Words::new(
         format!("{clients} would lose {purposes} after a reboot"),
-        format!("old connections work, but {} cannot open a new one to {}", first.client, first.server),
+        format!(
+            "old connections work, but {} cannot open a new one to {}",
+            first.client, first.server
+        ),
     );
     for Blockage { client, server, .. } in all.iter().take(MAX_NAMED) {
-        words = words.seen_on(client, Family::Rehearsal, format!("no new connection to {server}"));
+        words = words.seen_on(
+            client,
+            Family::Rehearsal,
+            format!("no new connection to {server}"),
+        );
     }
     words.fix("Allow new connections in the firewall of both ends. `pve-firewall compile` shows the rules of a node.")
 }
@@ -95,4 +120,35 @@ fn describe_setup(node: &Element, outlook: Outlook, problems: &[BootProblem]) ->
         0 => words,
         more => words.and(&format!("and {more} more")),
     }
+}
+
+pub(super) fn describe_start(node: &Element, fault: &StartFault) -> Words {
+    let with_error = fault.guests.iter().find(|(_, error)| error.is_some());
+    let Some((first, error)) = with_error.or(fault.guests.first()) else {
+        return Words::default();
+    };
+
+    let who = match fault.guests.len() {
+        1 => first.to_string(),
+        count => format!("{count} guests"),
+    };
+    let cause = match error {
+        Some(error) => format!("the task for {} says \"{error}\"", first.id),
+        None => "no task has tried it; see `systemctl status pve-guests`".to_owned(),
+    };
+    let start = match first.kind {
+        GuestKind::Container => shell!("pct start {}", first.id),
+        _ => shell!("qm start {}", first.id),
+    };
+
+    let mut words = Words::new(format!("{who} did not start when {node} booted"), cause);
+    for (guest, error) in fault.guests.iter().take(MAX_NAMED) {
+        words = words.seen(format!(
+            "{guest}: {}",
+            error.as_deref().unwrap_or("no start task")
+        ));
+    }
+    words.fix(format!(
+        "Remove the cause, and run `{start}` on {node}. If a guest should stay off, turn off its \"Start at boot\"."
+    ))
 }

@@ -77,6 +77,7 @@ pub fn describe(fault: &Fault) -> Words {
         Kind::Watchdog(kind) => watchdog::describe(&fault.at, kind),
         Kind::Host(kind) => host::describe(&fault.at, kind),
         Kind::Boot(kind) => boot::describe(&fault.at, kind),
+        Kind::Start(kind) => boot::describe_start(&fault.at, kind),
         Kind::Rejoin(kind) => rejoin::describe(kind),
         Kind::Replication(kind) => storage::describe_replication(&fault.at, kind),
         Kind::Own(kind) => own::describe(&fault.at, kind),

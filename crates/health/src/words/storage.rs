@@ -21,7 +21,7 @@ pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
     let mut words =
         Words::new(format!("{at} is down on {nodes}"), "").in_short(format!("{at} is down"));
     if !outages.iter().any(|outage| outage.was_active) {
-        words = words.and("an HA guest or a running job needs it");
+        words = words.and("a guest that should run, or a job, needs it");
     }
     if let Some((hop, interface)) = outages.iter().find_map(|outage| outage.silent_hop.as_ref()) {
         words = words.and(&format!("{hop} does not answer on {interface}"));

@@ -3,7 +3,6 @@
 mod bond;
 pub mod ceph;
 pub mod configured;
-pub mod guest;
 pub mod ha;
 pub mod input;
 pub mod knet;

@@ -6,9 +6,9 @@ use crate::scene::Scene;
 use facts::ha::HaService;
 use facts::name::NodeName;
 use facts::report::Facts as _;
+use health::autostart::{is_kept_running, starts_by_itself};
 use health::cluster::FreshNode;
 use health::topology::storages;
-use health::world::guest::{is_kept_running, starts_by_itself};
 
 fn ha_service<'a>(node: &'a FreshNode<'_>, id: &str) -> Option<&'a HaService> {
     node.ha()?.service(id)

@@ -16,7 +16,7 @@ use elements::Recovery;
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::Facts as _;
-use facts::tasks::TaskKind;
+use facts::tasks::Tasks;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
@@ -221,11 +221,7 @@ fn worse_than_before(
 ) -> Vec<String> {
     let name = node.name();
     let mut sentences = Vec::new();
-    let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
-    if tasks
-        .filter(|task| task.alive != Some(false))
-        .any(|task| task.task.kind == TaskKind::StartAll)
-    {
+    if node.tasks().is_some_and(Tasks::is_starting_guests) {
         sentences.push(format!("{name} is still starting its guests"));
     }
 

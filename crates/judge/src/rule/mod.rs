@@ -158,6 +158,9 @@ mod tests {
             include_str!("faults/tests/loops.rs"),
             include_str!("faults/tests/heartbeats.rs"),
             include_str!("faults/tests/echoes.rs"),
+            include_str!("faults/tests/guest_cards.rs"),
+            include_str!("faults/tests/starts.rs"),
+            include_str!("../gate/tests/rehearsal.rs"),
             include_str!("../../../alerts/src/incident/late.rs"),
             include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
         );

@@ -6,13 +6,13 @@ use facts::guests::Guest as GuestFacts;
 use facts::rehearsal::{BlockedConnection, Service, Tester};
 use facts::report::{Facts as _, Family};
 
+use crate::autostart::starts_by_itself;
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::{Blockage, BootFault, BootProblem, Fault, Kind, Outlook};
 use crate::guest::Guest;
 use crate::purpose::Purpose;
 use crate::world::World;
-use crate::world::guest::starts_by_itself;
 
 pub(super) fn rejected_configurations(node: &FreshNode<'_>) -> Vec<BootProblem> {
     let mut problems = Vec::new();
@@ -45,7 +45,8 @@ pub(super) fn lost_mounts(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fau
         for guest in node.known_guests() {
             if guest.running == Some(true) && needs_for_start(guest, id, &lost.path) {
                 is_used = true;
-                stranded.extend(starts_by_itself(node, guest).then(|| Guest::new(node.name(), guest)));
+                stranded
+                    .extend(starts_by_itself(node, guest).then(|| Guest::new(node.name(), guest)));
             }
         }
         if is_used {
@@ -60,14 +61,20 @@ pub(super) fn lost_mounts(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fau
         mount_points,
         stranded,
     });
-    Some(Fault::on_node(node.name(), kind, Family::Rehearsal).seen_by([node.name()], Family::Guests))
+    Some(
+        Fault::on_node(node.name(), kind, Family::Rehearsal).seen_by([node.name()], Family::Guests),
+    )
 }
 
 /// Whether the guest's next start opens a volume of this storage, or this path.
 fn needs_for_start(guest: &GuestFacts, storage: Option<&str>, path: &str) -> bool {
-    let mut files = guest.config.iter().flat_map(|config| &config.next_start().files);
+    let mut files = guest
+        .config
+        .iter()
+        .flat_map(|config| &config.next_start().files);
     files.any(|file| {
-        let is_there = file.name == path || file.volume().is_some_and(|(id, _)| Some(id) == storage);
+        let is_there =
+            file.name == path || file.volume().is_some_and(|(id, _)| Some(id) == storage);
         is_there && file.is_attached() && !file.is_optional
     })
 }
@@ -87,7 +94,11 @@ pub(super) fn blocked_connections(world: &World<'_>) -> Option<Fault> {
 }
 
 /// Returns `None` if nothing needs the server.
-fn blockage(world: &World<'_>, node: &FreshNode<'_>, blocked: &BlockedConnection) -> Option<Blockage> {
+fn blockage(
+    world: &World<'_>,
+    node: &FreshNode<'_>,
+    blocked: &BlockedConnection,
+) -> Option<Blockage> {
     let address = blocked.server.ip();
     let purpose = match &blocked.service {
         Service::Ceph => Purpose::CephPublic,
@@ -96,7 +107,8 @@ fn blockage(world: &World<'_>, node: &FreshNode<'_>, blocked: &BlockedConnection
         Service::Storage(id) => {
             let mut needs = world.graph.needs_of(node.name()).iter();
             let need = needs.find(|need| {
-                let is_same = need.leads_to(address) || need.purpose == Purpose::Storage(id.clone());
+                let is_same =
+                    need.leads_to(address) || need.purpose == Purpose::Storage(id.clone());
                 is_same && need.purpose.is_storage() && need.is_in_use()
             });
             need?.purpose.clone()
@@ -104,7 +116,10 @@ fn blockage(world: &World<'_>, node: &FreshNode<'_>, blocked: &BlockedConnection
     };
 
     let host = world.nodes.iter().find(|other| {
-        let mut own = other.known_links().iter().flat_map(|link| link.addresses.iter().flatten());
+        let mut own = other
+            .known_links()
+            .iter()
+            .flat_map(|link| link.addresses.iter().flatten());
         own.any(|own| own.address == address)
     });
     Some(Blockage {

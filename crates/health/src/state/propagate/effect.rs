@@ -73,6 +73,8 @@ impl Effect {
 
             Kind::Host(fault) => Self::of_host(fault),
             Kind::Boot(_) | Kind::Rejoin(_) | Kind::Replication(_) => Self::Latent,
+            // The node works, and a stopped guest has its state already.
+            Kind::Start(_) => Self::Latent,
             Kind::Own(fault) => match fault {
                 OwnFault::Agent(_)
                 | OwnFault::Departed

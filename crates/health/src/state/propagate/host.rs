@@ -1,12 +1,16 @@
 //! The consequences of the faults of a node as a machine, and of those that wait for its next boot.
 
 use facts::journal::Certainty;
+use facts::report::Facts as _;
 
 use super::Problem;
 use super::effect::Effect;
 use crate::element::Element;
-use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault};
+use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault, StartFault};
+use crate::guest::{Harm, HurtGuest};
 use crate::state::State;
+use crate::topology::storages;
+use crate::world::World;
 
 impl Effect {
     pub(super) fn of_host(fault: &HostFault) -> Self {
@@ -68,8 +72,13 @@ pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Problem<'h>) {
     if let BootFault::Connections(all) = fault {
         problem.shows_at.clear();
         for blockage in all {
-            problem.nodes.extend([&blockage.client].into_iter().chain(&blockage.host));
-            problem.shows_at.insert(Element::Need(blockage.client.clone(), blockage.purpose.clone()));
+            problem
+                .nodes
+                .extend([&blockage.client].into_iter().chain(&blockage.host));
+            problem.shows_at.insert(Element::Need(
+                blockage.client.clone(),
+                blockage.purpose.clone(),
+            ));
         }
     }
 
@@ -82,6 +91,39 @@ pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Problem<'h>) {
             .iter()
             .map(|owner| Element::Iface(node.clone(), owner.clone()));
         problem.shows_at = owners.collect();
+    }
+}
+
+/// A guest stays down after the repair of its cause, so no other fault stands for this one.
+pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut Problem<'_>) {
+    problem.shows_at.clear();
+    for (guest, _) in &fault.guests {
+        if fault.is_recent {
+            problem.hurt.push(HurtGuest {
+                harm: Harm::Stopped,
+                guest: guest.clone(),
+            });
+        }
+
+        // The task's error tells of its storage that is down, unless running guests suffer from that too.
+        let facts = world.cluster.last_facts(&guest.node);
+        let inactive = facts
+            .storage()
+            .and_then(|all| all.inactive.as_deref())
+            .unwrap_or_default();
+        let own = facts.known_guests().filter(|own| own.id == guest.id);
+        for id in own
+            .flat_map(storages)
+            .filter(|id| inactive.iter().any(|other| other == id))
+        {
+            let need = world
+                .graph
+                .storage(&guest.node, id)
+                .filter(|need| need.guests.is_empty());
+            problem
+                .explains
+                .extend(need.map(|need| need.on(&guest.node)));
+        }
     }
 }
 

@@ -51,6 +51,7 @@ impl Health<'_> {
             Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
             Kind::Host(fault) => host::spread(fault, problem),
             Kind::Boot(fault) => host::spread_boot(fault, problem),
+            Kind::Start(fault) => host::spread_start(&self.world, fault, problem),
             Kind::Rejoin(fault) => host::spread_rejoin(fault, problem),
             Kind::Replication(fault) => host::spread_replication(fault, problem),
             Kind::Unexplained => {}

@@ -44,11 +44,7 @@ pub type Stakes = BTreeMap<Stake, State>;
 
 impl Health<'_> {
     pub(super) fn stakes(&self, problem: &Problem<'_>) -> Stakes {
-        let of_nodes = |stake: fn(NodeName) -> Stake, state| {
-            let nodes = problem.fault.at.node().into_iter();
-            let nodes = nodes.chain(problem.nodes.iter().copied());
-            Stakes::from_iter(nodes.map(|name| (stake(name.clone()), state)))
-        };
+        let of_nodes = |stake: fn(NodeName) -> Stake, state| stakes_of_nodes(problem, stake, state);
         let of_all = |stake: fn(NodeName) -> Stake| {
             let nodes = self.world.enrolled();
             Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
@@ -96,22 +92,7 @@ impl Health<'_> {
             // A corosync that starts reads its file, while its peers keep their running configuration.
             Kind::Host(HostFault::Drifted(_)) => of_all(Stake::Rejoin),
             Kind::Rejoin(fault) => of_nodes(Stake::Rejoin, broken_if(fault.is_certain)),
-            Kind::Boot(BootFault::Files { .. }) => of_nodes(Stake::Files, State::Broken),
-            Kind::Boot(BootFault::Setup { outlook, .. }) => match outlook {
-                Outlook::WeakPoint => Stakes::new(),
-                _ => of_nodes(Stake::Boot, broken_if(*outlook == Outlook::Fails)),
-            },
-            Kind::Boot(BootFault::Mounts { stranded, .. }) => {
-                of_nodes(Stake::Boot, broken_if(!stranded.is_empty()))
-            }
-            Kind::Boot(BootFault::Connections(all)) => {
-                let mut stakes = of_nodes(Stake::Boot, State::Broken);
-                // Each guest that arrives has connections of its own to Ceph.
-                for blockage in all.iter().filter(|blockage| blockage.purpose == Purpose::CephPublic) {
-                    stakes.insert(Stake::Need(blockage.client.clone(), Purpose::CephPublic), State::Broken);
-                }
-                stakes
-            }
+            Kind::Boot(fault) => boot_stakes(fault, problem),
 
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)
@@ -130,6 +111,7 @@ impl Health<'_> {
             | Kind::Ceph(_)
             | Kind::Presence(_)
             | Kind::Host(_)
+            | Kind::Start(_)
             | Kind::Replication(_)
             | Kind::Own(_) => Stakes::new(),
         }
@@ -188,6 +170,39 @@ impl Health<'_> {
             }
         }
         stakes
+    }
+}
+
+/// Returns one stake for the node that has the problem, and for each that suffers from it.
+fn stakes_of_nodes(problem: &Problem<'_>, stake: fn(NodeName) -> Stake, state: State) -> Stakes {
+    let nodes = problem.fault.at.node().into_iter();
+    let nodes = nodes.chain(problem.nodes.iter().copied());
+    nodes.map(|name| (stake(name.clone()), state)).collect()
+}
+
+fn boot_stakes(fault: &BootFault, problem: &Problem<'_>) -> Stakes {
+    let of_boot = |is_certain| stakes_of_nodes(problem, Stake::Boot, broken_if(is_certain));
+    match fault {
+        BootFault::Files { .. } => stakes_of_nodes(problem, Stake::Files, State::Broken),
+        BootFault::Setup {
+            outlook: Outlook::WeakPoint,
+            ..
+        } => Stakes::new(),
+        BootFault::Setup { outlook, .. } => of_boot(*outlook == Outlook::Fails),
+        BootFault::Mounts { stranded, .. } => of_boot(!stranded.is_empty()),
+        BootFault::Connections(all) => {
+            let mut stakes = of_boot(true);
+            // Each guest that arrives has connections of its own to Ceph.
+            for Blockage {
+                client, purpose, ..
+            } in all
+            {
+                if *purpose == Purpose::CephPublic {
+                    stakes.insert(Stake::Need(client.clone(), purpose.clone()), State::Broken);
+                }
+            }
+            stakes
+        }
     }
 }
 

@@ -90,7 +90,7 @@ rules! {
     PORT_CHANGED: "port-changed", IfItLasts, Expected, BINDING, "the configuration matches its cards again";
     PORT_DOWN: "port-down", IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
     PORT_UNREACHABLE: "port-unreachable", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
-    GUEST_DETACHED: "guest-detached", AtOnce, Expected, BINDING, "no guest is detached any more";
+    GUEST_DETACHED: "guest-detached", AtOnce, NeverExpected, BINDING, "no guest is detached any more";
     GUEST_UNANSWERED: "guest-unanswered", AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
     BOND_LEFT_LACP: "bond-left-lacp", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
 
@@ -134,6 +134,7 @@ rules! {
     NODE_WOULD_NOT_RETURN: "node-would-not-return", IfItLasts, Expected, BINDING, "the boot problem is fixed";
     BOOT_WOULD_FAIL: "boot-would-fail", IfItLasts, Expected, BINDING, "the next boot is repaired";
     BOOT_AT_RISK: "boot-at-risk", IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    GUEST_NOT_STARTED: "guest-not-started", AtOnce, NeverExpected, BINDING, "no guest waits for its start any more";
     MOUNT_NOT_AT_BOOT: "mount-not-at-boot", IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
     CONNECTION_BLOCKED: "connection-blocked", IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
     UPDATE_FAILED: "update-failed", WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
@@ -202,6 +203,7 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
 
         Kind::Host(fault) => rule_of_host(fault),
         Kind::Boot(fault) => rule_of_boot(fault),
+        Kind::Start(_) => GUEST_NOT_STARTED,
         Kind::Rejoin(fault) if fault.is_certain => WOULD_NOT_REJOIN,
         Kind::Rejoin(_) => REJOIN_RISK,
         Kind::Replication(_) => REPLICATION_FAILING,

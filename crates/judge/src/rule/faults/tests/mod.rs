@@ -22,6 +22,7 @@ mod ports;
 mod presence;
 mod quorum;
 mod settings;
+mod starts;
 mod storages;
 mod switches;
 mod vlans;

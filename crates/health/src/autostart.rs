@@ -2,6 +2,7 @@
 
 use facts::guests::Guest;
 use facts::ha::{HaService, ServiceState};
+use facts::ha_config::RequestedState;
 use facts::report::Facts;
 
 /// Whether HA keeps the service running. One that it has given up on is an element of its own.
@@ -19,6 +20,16 @@ pub fn starts_by_itself(node: &impl Facts, guest: &Guest) -> bool {
 /// Whether the boot itself starts the guest. HA guests ignore `onboot`.
 pub fn starts_at_boot(node: &impl Facts, guest: &Guest) -> bool {
     let config = guest.config.as_ref();
-    config.is_some_and(|config| config.onboot && !config.template)
-        && node.ha().is_none_or(|ha| ha.service(&guest.service_id()).is_none())
+    if !config.is_some_and(|config| config.onboot && !config.template) {
+        return false;
+    }
+
+    let id = guest.service_id();
+    node.ha().is_none_or(|ha| {
+        let mut resources = ha.config.resources.iter().flatten();
+        ha.service(&id).is_none()
+            && !resources.any(|resource| {
+                resource.id == id && resource.state != Some(RequestedState::Ignored)
+            })
+    })
 }
