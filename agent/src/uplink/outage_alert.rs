@@ -1,11 +1,15 @@
 //! Monitors the collector: if none is reachable for two minutes, one node of the cluster sends an
-//! alert through Proxmox VE's notification system.
+//! alert through Proxmox VE's notification system. The collector often runs on a node, so the alert
+//! also names the nodes that have gone.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use facts::corosync::Corosync;
+use facts::ha::LrmMode;
+use facts::name::{NodeName, enumerated};
 use facts::notification::{Notification, NotificationOutcome, NotificationSeverity};
-use facts::report::{Fact, Family};
+use facts::report::{Facts as _, Family};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
@@ -14,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use super::context::UplinkContext;
 use super::outage_votes::{AlertState, vote, withdraw};
 use crate::lock::locked;
+use crate::network_test::Snapshot;
 use crate::notify;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
@@ -25,13 +30,22 @@ const GONE_AFTER: Duration = Duration::from_secs(120);
 const VOTES_AFTER: Duration = Duration::from_secs(60);
 /// The pause after a failed alert, in which the next node tries.
 const RETRY_AFTER: Duration = Duration::from_secs(120);
+/// A node that was lost this long before the collector has had its alert.
+const TOLD_WITHIN: Duration = Duration::from_secs(120);
 
 /// Checks the connection for as long as the agent runs.
 pub(super) async fn watch(shared: UplinkContext) {
     let mut outage = Outage::starting_now();
     let mut collector = None;
+    let mut lost_since = BTreeMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
+        let mut sight = Sight::of(&shared);
+        lost_since.retain(|node, _| sight.lost.contains(node));
+        for node in &sight.lost {
+            lost_since.entry(node.clone()).or_insert_with(Instant::now);
+        }
+
         let status = locked(&shared.status).clone();
         let connected = status.connected_to;
         if connected.is_some() || !status.is_enrolled {
@@ -39,8 +53,56 @@ pub(super) async fn watch(shared: UplinkContext) {
             outage = Outage::starting_now();
             collector = connected.or(collector);
         } else if outage.since.elapsed() >= VOTES_AFTER {
-            outage.vote_and_alert(&shared, collector.as_deref()).await;
+            let is_told = |since: &Instant| *since + TOLD_WITHIN < outage.since;
+            sight
+                .lost
+                .retain(|node| !lost_since.get(node).is_some_and(is_told));
+            outage
+                .vote_and_alert(&shared, collector.as_deref(), sight)
+                .await;
         }
+    }
+}
+
+/// What this node sees of its cluster.
+#[derive(Debug, Default)]
+struct Sight {
+    /// It is empty if corosync does not answer.
+    corosync: Corosync,
+    /// The nodes that have left without a shutdown.
+    lost: BTreeSet<NodeName>,
+    /// Those whose HA manager has announced a shutdown or a maintenance.
+    shut_down: BTreeSet<NodeName>,
+}
+
+impl Sight {
+    fn of(shared: &UplinkContext) -> Self {
+        let facts = Snapshot::of(
+            &shared.latest_facts,
+            &[Family::Corosync, Family::Members, Family::Ha],
+        );
+        let mut sight = Self {
+            corosync: facts.corosync().cloned().unwrap_or_default(),
+            ..Self::default()
+        };
+
+        for node in facts.members().iter().flat_map(|members| &members.nodes) {
+            // Without corosync, pmxcfs shows every node as offline.
+            if node.online != Some(false) || sight.corosync.members.is_none() {
+                continue;
+            }
+            let mode = facts
+                .ha()
+                .and_then(|ha| ha.lrm.get(&node.name)?.mode.as_ref());
+            match mode {
+                Some(LrmMode::Restart | LrmMode::Shutdown | LrmMode::Maintenance) => {
+                    &mut sight.shut_down
+                }
+                _ => &mut sight.lost,
+            }
+            .insert(node.name.clone());
+        }
+        sight
     }
 }
 
@@ -51,6 +113,8 @@ struct Outage {
     alert: AlertState,
     /// The earliest time for the next attempt to send the alert.
     alert_due: Instant,
+    /// The lost nodes that this node has sent an alert about.
+    told: BTreeSet<NodeName>,
 }
 
 impl Outage {
@@ -61,13 +125,14 @@ impl Outage {
             since_wall_clock: Timestamp::now(),
             alert: AlertState::Pending,
             alert_due: since + GONE_AFTER,
+            told: BTreeSet::new(),
         }
     }
 
     /// Withdraws this node's vote, and sends the all-clear if this node has sent the alert.
     async fn end(&self, shared: &UplinkContext) {
         if self.since.elapsed() >= VOTES_AFTER {
-            let (host, corosync) = (shared.host(), latest_corosync_state(shared));
+            let (host, corosync) = (shared.host(), Sight::of(shared).corosync);
             spawn_blocking(move || withdraw(&host, &corosync));
         }
         if self.alert == AlertState::Sent {
@@ -76,49 +141,88 @@ impl Outage {
         }
     }
 
-    /// Votes for an alert, and sends it if it is due and it is this node's turn.
-    async fn vote_and_alert(&mut self, shared: &UplinkContext, collector: Option<&str>) {
-        let (host, corosync) = (shared.host(), latest_corosync_state(shared));
-        let (state, gone_for) = (self.alert, self.since.elapsed());
+    /// Votes for an alert, and sends it if it is due and it is this node's turn. The node that has
+    /// sent it sends another when a further node is lost.
+    async fn vote_and_alert(
+        &mut self,
+        shared: &UplinkContext,
+        collector: Option<&str>,
+        sight: Sight,
+    ) {
+        let (host, state, gone_for) = (shared.host(), self.alert, self.since.elapsed());
         let voted = spawn_blocking(move || {
-            let is_own_turn = vote(&host, &corosync, state, gone_for, Timestamp::now());
-            (is_own_turn, corosync)
+            let is_own_turn = vote(&host, &sight.corosync, state, gone_for, Timestamp::now());
+            (is_own_turn, sight)
         });
-        let Ok((true, corosync)) = voted.await else {
+        let Ok((is_own_turn, sight)) = voted.await else {
             return;
         };
-        if self.alert == AlertState::Sent || Instant::now() < self.alert_due {
+        let has_news = match self.alert {
+            AlertState::Sent => !sight.lost.is_subset(&self.told),
+            AlertState::Pending | AlertState::Failed => is_own_turn,
+        };
+        if !has_news || Instant::now() < self.alert_due {
             return;
         }
 
         let since = self.since_wall_clock.strftime("%H:%M UTC").to_string();
-        let title = format!("cluster not monitored: no collector since {since}");
-        let text = alert_text(collector, &since, &corosync);
-        self.alert = send_alert(&title, &text).await;
+        let outcome = send_alert(
+            &alert_title(&since, &sight),
+            &alert_text(collector, &since, &sight),
+        )
+        .await;
+        if outcome == AlertState::Sent {
+            self.told.extend(sight.lost);
+        }
+        if self.alert != AlertState::Sent {
+            self.alert = outcome;
+        }
         self.alert_due = Instant::now() + RETRY_AFTER;
     }
 }
 
-/// Returns corosync's latest state, or an empty one if corosync does not answer.
-fn latest_corosync_state(shared: &UplinkContext) -> Corosync {
-    match shared
-        .latest_facts
-        .newest(Family::Corosync)
-        .as_ref()
-        .map(|read| &*read.fact)
-    {
-        Some(Fact::Corosync(corosync)) => corosync.known().cloned().unwrap_or_default(),
-        _ => Corosync::default(),
+fn alert_title(since: &str, sight: &Sight) -> String {
+    match sight.lost.is_empty() {
+        true => format!("cluster not monitored: no collector since {since}"),
+        false => format!(
+            "CRITICAL {} down or cut off, and no collector since {since}",
+            listed_with_verb(&sight.lost)
+        ),
     }
 }
 
-fn alert_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> String {
+fn listed_with_verb(nodes: &BTreeSet<NodeName>) -> String {
+    let verb = if nodes.len() == 1 { "is" } else { "are" };
+    format!("{} {verb}", enumerated(nodes))
+}
+
+fn alert_text(collector: Option<&str>, since: &str, sight: &Sight) -> String {
+    let mut paragraphs = Vec::new();
+    if !sight.lost.is_empty() {
+        paragraphs.push(format!(
+            "{} down or cut off. Guests there are probably down, until HA restarts them or the node is back. \
+             Check power, console and cables.",
+            listed_with_verb(&sight.lost)
+        ));
+    }
+    if !sight.shut_down.is_empty() {
+        paragraphs.push(format!(
+            "{} not back from a shutdown.",
+            listed_with_verb(&sight.shut_down)
+        ));
+    }
+
     let place = collector
         .map(|address| format!(" on {address}"))
         .unwrap_or_default();
+    paragraphs.push(format!(
+        "The cluster is not monitored: the collector{place} has not answered since {since}."
+    ));
+
+    let corosync = &sight.corosync;
     let votes = match corosync.total_votes.zip(corosync.quorum) {
         Some((total, needed)) if total >= needed => {
-            format!("The cluster runs: {total} votes, {needed} needed.")
+            format!("The cluster has quorum: {total} votes, {needed} needed.")
         }
         Some((total, needed)) => {
             format!("The cluster has no quorum: {total} of the {needed} votes that it needs.")
@@ -130,11 +234,11 @@ fn alert_text(collector: Option<&str>, since: &str, corosync: &Corosync) -> Stri
         Some(_) => " The QDevice votes.",
         None => "",
     };
-    format!(
-        "The cluster is not monitored: the collector{place} has not answered since \
-         {since}.\n\n{votes}{qdevice}\n\nDo not reboot any node until it is back. On its machine: systemctl \
-         status quorate-collector"
-    )
+    paragraphs.push(votes + qdevice);
+
+    let fix = "Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector";
+    paragraphs.push(fix.to_owned());
+    paragraphs.join("\n\n")
 }
 
 /// Sends an alert, and logs the result. The all-clear has the same severity, so that it reaches the
@@ -175,25 +279,27 @@ mod tests {
             votes_if_cast: Some(1),
             flags: None,
         };
-        let mut corosync = Corosync {
-            total_votes: Some(2),
-            quorum: Some(2),
-            qdevice: Some(qdevice),
-            ..Corosync::default()
-        };
+        let mut sight = Sight::default();
+        (sight.corosync.total_votes, sight.corosync.quorum) = (Some(2), Some(2));
+        sight.corosync.qdevice = Some(qdevice);
         expect![[r#"
             The cluster is not monitored: the collector on qdevice-pi:7460 has not answered since 03:02 UTC.
 
-            The cluster runs: 2 votes, 2 needed. The QDevice is gone, too.
+            The cluster has quorum: 2 votes, 2 needed. The QDevice is gone, too.
 
-            Do not reboot any node until it is back. On its machine: systemctl status quorate-collector"#]]
-        .assert_eq(&alert_text(Some("qdevice-pi:7460"), "03:02 UTC", &corosync));
-        (corosync.total_votes, corosync.qdevice) = (Some(1), None);
-        expect!["The cluster has no quorum: 1 of the 2 votes that it needs."].assert_eq(
-            alert_text(None, "03:02 UTC", &corosync)
-                .lines()
-                .nth(2)
-                .unwrap(),
-        );
+            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(Some("qdevice-pi:7460"), "03:02 UTC", &sight));
+
+        (sight.corosync.total_votes, sight.corosync.qdevice) = (Some(1), None);
+        sight.lost.insert(NodeName::new("pve-05").unwrap());
+        expect!["CRITICAL pve-05 is down or cut off, and no collector since 03:02 UTC"]
+            .assert_eq(&alert_title("03:02 UTC", &sight));
+        expect![[r#"
+            pve-05 is down or cut off. Guests there are probably down, until HA restarts them or the node is back. Check power, console and cables.
+
+            The cluster is not monitored: the collector has not answered since 03:02 UTC.
+
+            The cluster has no quorum: 1 of the 2 votes that it needs.
+
+            Do not reboot any node until the collector is back. On its machine: systemctl status quorate-collector"#]].assert_eq(&alert_text(None, "03:02 UTC", &sight));
     }
 }

@@ -4,8 +4,9 @@
 //! heartbeats. Until the skew is known, no event counts as late.
 
 use alerts::incident::late::{LATE_MS, LateLine, reportable_event};
-use facts::journal::{JournalEvent, Meaning};
+use facts::journal::{Journal, JournalEvent, Meaning};
 use facts::name::NodeName;
+use jiff::Timestamp;
 use proto::v1;
 use v1::event::Event;
 
@@ -48,4 +49,29 @@ impl LateEventKind {
             words: self.words.clone(),
         })
     }
+}
+
+/// Returns the crash of a node that booted just before this collector started, as the collector's own node
+/// does. Nobody saw that outage, and its few events can be too young to count as late.
+pub(super) fn unseen_crash(
+    node: &NodeName,
+    journal: &Journal,
+    booted_at: Timestamp,
+    now: Now,
+) -> Option<LateLine> {
+    let uptime_ms = now.unix_ms.saturating_sub(booted_at.as_millisecond());
+    if !(now.mono_ms.cast_signed()..3 * LATE_MS).contains(&uptime_ms) {
+        return None;
+    }
+
+    let end = journal.record.abrupt_end_before(booted_at)?;
+    Some(LateLine {
+        node: node.clone(),
+        at_unix_ms: end.at.as_millisecond(),
+        what: Meaning::EndedAbruptly,
+        words: format!(
+            "the journal ends here, and the node booted at {}",
+            booted_at.strftime("%T UTC")
+        ),
+    })
 }

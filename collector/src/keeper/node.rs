@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use alerts::incident::late::LateLine;
+use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, HeldFact, RivalCollector};
@@ -15,6 +17,7 @@ use super::clock::BootClock;
 use super::fact_limits::over_limit_message;
 use super::hello::{Greeting, is_newer};
 use super::intake::{DecodedFact, FactsMessage, HeartbeatMessage};
+use super::late_events;
 use super::view::NodeView;
 use super::{
     CLONE_REPORTED_FOR_MS, CLONE_TIMES, CLONE_WITHIN_MS, HEARTBEAT_MS, MISSED_HEARTBEATS,
@@ -232,6 +235,22 @@ impl NodeState {
             };
             self.facts.insert(*family, stored);
         }
+    }
+
+    /// Returns a crash that happened since an earlier run of the collector last heard the node.
+    pub(super) fn unseen_crash(&self, name: &NodeName, now: Now) -> Option<LateLine> {
+        let fact = |family| Some(&*self.facts.get(&family)?.fact);
+        let (Fact::Power(power), Fact::Journal(journal)) =
+            (fact(Family::Power)?, fact(Family::Journal)?)
+        else {
+            return None;
+        };
+
+        let booted_at = power.known()?.booted_at?;
+        if self.before > Some(booted_at) {
+            return None;
+        }
+        late_events::unseen_crash(name, journal.known()?, booted_at, now)
     }
 
     /// Returns how far the node's clock is ahead of the collector's, if known.

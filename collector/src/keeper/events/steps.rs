@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use alerts::alert::{self, Alerts};
+use alerts::incident::late::{self, LateLine};
 use alerts::incident::{IncidentTransition, Incidents};
 use judge::lease::{self, Leases};
 
@@ -20,6 +21,13 @@ pub(in crate::keeper) enum StepOutcome<S> {
 }
 
 impl Events {
+    /// Records a past event, unless an incident has it already.
+    pub(in crate::keeper) fn record_once(&mut self, line: LateLine, now: Now) {
+        if !late::is_recorded(self.steps.ahead(), &line) {
+            self.steps.add_late_lines(&[line], now);
+        }
+    }
+
     /// Returns the incidents including pending steps, or `None` if another member decides.
     pub(in crate::keeper) fn incidents(&self) -> Option<&Incidents> {
         self.superseded.is_none().then(|| &**self.steps.ahead())

@@ -19,7 +19,12 @@ impl KeeperState {
         let max_bytes = self.fact_budget_bytes(name);
         let node = self.node_mut(name);
         let too_large = node.store_facts(facts, max_bytes, at, boottime_ms);
+        let crash = node.unseen_crash(name, at);
         self.too_large.facts = self.too_large.facts.saturating_add(too_large);
+
+        if let Some(crash) = crash {
+            self.events.record_once(crash, at);
+        }
     }
 
     pub(super) fn count_oversized_events(&mut self, events: &[NewEvent]) {

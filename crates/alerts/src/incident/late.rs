@@ -26,6 +26,7 @@ fn phrase_for(meaning: &Meaning) -> Option<&'static str> {
     Some(match meaning {
         Meaning::WatchdogRanOut => "let the HA watchdog expire",
         Meaning::FencesItself => "gave up the HA lock to be fenced",
+        Meaning::EndedAbruptly => "went down without a shutdown",
         Meaning::Fencing => "saw a node fenced",
         Meaning::QuorumLost => "lost quorum",
         Meaning::Started => "restarted",
@@ -127,6 +128,15 @@ fn format_utc_time(unix_ms: Option<i64>) -> String {
         Some(Ok(at)) => at.strftime("%F %T").to_string(),
         _ => "an unknown time".to_owned(),
     }
+}
+
+/// Whether some incident has this line already.
+pub fn is_recorded(incidents: &Incidents, line: &LateLine) -> bool {
+    incidents.open().chain(incidents.closed()).any(|fault| {
+        let history = &fault.history;
+        let period = history.first_unix_ms..=history.last_unix_ms;
+        history.contains(line) && period.contains(&Some(line.at_unix_ms))
+    })
 }
 
 /// Returns the incident transitions that record the `late` journal lines, in the order to store

@@ -9,6 +9,8 @@ words! {
         WatchdogRanOut = "watchdog_ran_out",
         /// The node gives up its lock, so that the others may fence it.
         FencesItself = "fences_itself",
+        /// The boot ended without a shutdown. No line says so; the node's record does.
+        EndedAbruptly = "ended_abruptly",
         /// Another node is being fenced.
         Fencing = "fencing",
         QuorumLost = "quorum_lost",

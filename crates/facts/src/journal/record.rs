@@ -58,6 +58,16 @@ pub struct Record {
 }
 
 impl Record {
+    /// Returns the end of the boot before this one, unless that was a shutdown.
+    pub fn abrupt_end_before(&self, booted_at: Timestamp) -> Option<&RecordEntry> {
+        self.entries.iter().rfind(|entry| {
+            matches!(
+                entry.mishap,
+                Mishap::Fenced | Mishap::KernelCrash | Mishap::NoTrace
+            ) && entry.until.is_none_or(|back| back >= booted_at)
+        })
+    }
+
     pub fn is_empty(&self) -> bool {
         self.since.is_none() && self.entries.is_empty()
     }
