@@ -25,7 +25,7 @@ const NODES: &str = "etc/pve/nodes";
 /// live node, but can be a real directory in a capture.
 const LOCAL: &str = "etc/pve/local/lrm_status";
 const MANAGER: &str = "etc/pve/ha/manager_status";
-const COMMANDS_WAITING: &str = "etc/pve/ha/crm_commands";
+pub(super) const COMMANDS_WAITING: &str = "etc/pve/ha/crm_commands";
 const RESOURCES: &str = "etc/pve/ha/resources.cfg";
 const GROUPS: &str = "etc/pve/ha/groups.cfg";
 const RULES: &str = "etc/pve/ha/rules.cfg";

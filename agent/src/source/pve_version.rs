@@ -89,12 +89,13 @@ pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
     Ok(text.and_then(|text| Some(pve_version::parse(&text.text).ok()?.value)))
 }
 
-/// The values read in one poll: the pmxcfs version counters, the start time of the HA manager, and
+/// The values read in one poll: the pmxcfs version counters, HA's queue and its manager's start time, and
 /// the node's Ceph daemons and firewall.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
     crm_runs_since: Option<Timestamp>,
+    ha_commands: String,
     ceph: Option<LocalCeph>,
     stopped_firewall: Option<&'static str>,
 }
@@ -114,6 +115,10 @@ pub(crate) fn poll_changes(
     };
     let crm_runs_since = ha::crm_runs_since(host);
     let ceph = ceph::local_daemons(host);
+    let queue = now
+        .as_ref()
+        .and_then(|_| host.read(ha::COMMANDS_WAITING).ok()?);
+    let ha_commands = queue.map(|file| file.text).unwrap_or_default();
 
     let mut wakes = match (&before.counters, &now) {
         (Some(before), Some(now)) => now
@@ -126,8 +131,9 @@ pub(crate) fn poll_changes(
         // up here, which is harmless.
         (Some(_), None) | (None, Some(_)) => BTreeSet::from([Wake::Pve, Wake::Guests]),
     };
-    if before.counters.is_some() && (before.crm_runs_since != crm_runs_since || before.ceph != ceph)
-    {
+    let has_ha_changed =
+        before.crm_runs_since != crm_runs_since || before.ha_commands != ha_commands;
+    if before.counters.is_some() && (has_ha_changed || before.ceph != ceph) {
         wakes.insert(Wake::Pve);
     }
 
@@ -140,13 +146,14 @@ pub(crate) fn poll_changes(
         stopped_firewall,
         counters: now,
         crm_runs_since,
+        ha_commands,
         ceph,
     };
     Ok(wakes)
 }
 
-/// Returns the kind of change that a version counter indicates. `ha/manager_status` is ignored,
-/// because it changes every 10 s while HA is in use; it is polled instead.
+/// Returns the kind of change that a version counter indicates. HA's master writes
+/// `ha/manager_status` and `ha/crm_commands` every 10 s, so their counters mean nothing.
 fn wake_for_counter(counter: &str) -> Option<Wake> {
     match counter {
         "vmlist" => Some(Wake::Guests),
@@ -156,7 +163,6 @@ fn wake_for_counter(counter: &str) -> Option<Wake> {
         | "storage.cfg"
         | "replication.cfg"
         | "ceph.conf"
-        | "ha/crm_commands"
         | "ha/resources.cfg"
         | "ha/groups.cfg"
         | "ha/rules.cfg"
@@ -211,6 +217,29 @@ mod tests {
         ] {
             check(Some(START), Some(&START.replace(from, to)), &wakes);
         }
+    }
+
+    #[test]
+    fn only_a_new_ha_command_triggers_a_read() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(root.path().join("etc/pve/ha")).unwrap();
+        let host = Host::captured(root.path()).unwrap();
+
+        let (mut before, mut woken) = (CounterValues::default(), Vec::new());
+        for (round, queue) in ["", "", "migrate vm:100 b\n", "", ""]
+            .into_iter()
+            .enumerate()
+        {
+            let version = format!(r#"{{"starttime":1,"ha/crm_commands":{round}}}"#);
+            std::fs::write(root.path().join(VERSION), version).unwrap();
+            std::fs::write(root.path().join(ha::COMMANDS_WAITING), queue).unwrap();
+            woken.push(
+                poll_changes(&host, &mut before)
+                    .unwrap()
+                    .contains(&Wake::Pve),
+            );
+        }
+        assert_eq!(woken, [true, false, true, true, false]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use quorate_tests::{Program, Rack, agent_binary};
 use xtask::shell;
 
 use super::cost::Meter;
-use super::footprint::flap;
+use super::footprint::{HA, flap};
 use super::uplink::BenchUplink;
 use crate::machine;
 
@@ -64,6 +64,7 @@ fn on_a_rack(binary: &Path, add: &mut impl FnMut(&str, String)) -> Result<()> {
     rack.cable(NODE, 1)?.plug()?;
 
     guests("create_guests 100 419; run_guests 100 399")?;
+    let _ha = rack.start(NODE, "bash", &["-ec", HA])?;
     let agent = start_agent()?;
     add("300 guests with 1,200 interfaces", measure(&agent, idle)?);
     let cost = measure(&agent, || guests("start_guests 400 419"))?;

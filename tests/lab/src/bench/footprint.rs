@@ -16,6 +16,7 @@ const LINKS: usize = 2;
 const NODE: &str = "pve-01";
 /// The nodes whose agents exchange echo tests with the measured one.
 const PARTNERS: [&str; 3] = ["pve-06", "pve-07", "pve-08"];
+pub(super) const HA: &str = include_str!("ha.sh");
 const ASK_EVERY_S: u64 = 15;
 /// Time for startup work to finish before measuring.
 const SETTLE: Duration = Duration::from_secs(70);
@@ -80,6 +81,7 @@ pub(super) fn run(args: &Bench) -> Result<Vec<String>> {
         partners.push(rack.start(node, &copy.to_string_lossy(), &["run"])?);
     }
 
+    let _ha = rack.start(NODE, "bash", &["-ec", HA])?;
     let mut programs = vec![rack.start(NODE, &binary.to_string_lossy(), &["run"])?];
     for other in &OTHERS {
         programs.push(rack.start(other.node, "bash", &["-ec", other.start])?);

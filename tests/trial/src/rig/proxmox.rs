@@ -255,6 +255,13 @@ impl Rig {
                 path => path,
             };
             *copy.versions.entry(key.to_owned()).or_default() += 1;
+            // The real master also rewrites its queue in each round.
+            if key == "ha/manager_status" {
+                *copy
+                    .versions
+                    .entry("ha/crm_commands".to_owned())
+                    .or_default() += 1;
+            }
         }
         if copy.started_s == 0 {
             copy.started_s = now_s();
