@@ -23,7 +23,7 @@ pub struct Boot {
     /// The mounts that the boot waits for, and whose device does not exist now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub deviceless_mounts: Vec<RequiredMount>,
-    /// The unit of Proxmox VE's firewall, if `cluster.fw` enables the firewall and it does not run.
+    /// The unit of a firewall that is enabled, and does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_firewall: Option<String>,
 }

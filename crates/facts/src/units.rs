@@ -196,7 +196,7 @@ fn own_start_failure(name: &str, unit: &Unit) -> Option<UnitStart> {
     match (unit, unit_type(name)) {
         (Unit::Masked, _) => Some(UnitStart::Masked),
         // Units of these kinds exist without a file.
-        (Unit::NotFound, "device" | "mount" | "scope" | "slice" | "swap") => None,
+        (Unit::NotFound, "device" | "scope" | "slice" | "swap") => None,
         (Unit::NotFound, _) => Some(UnitStart::NotInstalled),
         (Unit::Loaded(file), "service") => match file.start_commands {
             0 if !file.has_other_work => Some(UnitStart::Invalid),

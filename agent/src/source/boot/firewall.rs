@@ -1,4 +1,4 @@
-//! Finds a firewall of Proxmox VE that is enabled, but stopped.
+//! Finds a firewall that is enabled, but stopped.
 
 use facts::parse::firewall;
 
@@ -11,9 +11,29 @@ const IPTABLES_RUNS: &str = "run/pve-firewall.pid";
 const NFTABLES_PROGRAM: &str = "usr/libexec/proxmox/proxmox-firewall";
 const NFTABLES_RUNS: &str = "run/systemd/units/invocation:proxmox-firewall.service";
 
-/// Returns the unit that should apply the rules, if it does not run. This is polled, so it reads
-/// nothing from `/etc/pve` while the daemons run.
+/// Debian's units that load rules at boot, each with the target that enables it.
+const OTHERS: [(&str, &str); 4] = [
+    ("nftables.service", "sysinit"),
+    ("netfilter-persistent.service", "multi-user"),
+    ("firewalld.service", "multi-user"),
+    ("shorewall.service", "basic"),
+];
+
+/// Returns a unit that would apply rules at boot, and does not run.
 pub(crate) fn stopped_unit(host: &Host) -> Option<&'static str> {
+    for (unit, target) in OTHERS {
+        if host.exists(&format!("etc/systemd/system/{target}.target.wants/{unit}"))
+            && host.exists("run/systemd/units")
+            && !host.exists(&format!("run/systemd/units/invocation:{unit}"))
+        {
+            return Some(unit);
+        }
+    }
+    stopped_proxmox_unit(host)
+}
+
+/// This is polled, so it reads nothing from `/etc/pve` while the daemons run.
+fn stopped_proxmox_unit(host: &Host) -> Option<&'static str> {
     let has_nftables = host.exists(NFTABLES_PROGRAM);
     let is_nftables_stopped = has_nftables && !host.exists(NFTABLES_RUNS);
     let is_iptables_stopped = !host.exists(IPTABLES_RUNS) && host.exists(IPTABLES_PROGRAM);
@@ -60,6 +80,12 @@ mod tests {
                 Some("proxmox-firewall.service"),
             ),
             (NFTABLES_RUNS, "", None),
+            (
+                "etc/systemd/system/sysinit.target.wants/nftables.service",
+                "",
+                Some("nftables.service"),
+            ),
+            ("run/systemd/units/invocation:nftables.service", "", None),
         ] {
             let file = root.path().join(path);
             fs::create_dir_all(file.parent().unwrap()).unwrap();

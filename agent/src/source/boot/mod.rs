@@ -65,7 +65,7 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         if !host.exists(CONTAINER) {
             boot.deviceless_mounts = deviceless_mounts(files).unwrap_or_default();
         }
-        boot.units = units::read(files).ok().flatten();
+        boot.units = units::read(files, &table).ok().flatten();
     }
 
     if boot.kernels.is_some() || boot.units.is_some() {

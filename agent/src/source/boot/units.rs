@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::parse::unit_file;
+use facts::parse::{mounts, unit_file};
 use facts::units::{Unit, UnitFile, Units, WATCHED};
 
 use super::files::{Files, file_name};
@@ -27,7 +27,7 @@ const MAX_ALIAS_STEPS: usize = 8;
 
 /// Predicts which of the watched units the next boot starts. Returns `None` if systemd is not
 /// installed.
-pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
+pub(super) fn read(files: &mut Files<'_>, mount_table: &str) -> Result<Option<Units>, NotRead> {
     let index = Index::read(files)?;
     if !index.entries.contains_key(DEFAULT_TARGET) {
         return Ok(None);
@@ -57,6 +57,14 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
             let unit = index.load(&mut Files { host, builder }, &name);
             unit.unwrap_or(Unit::Unread)
         };
+        // ZFS, the initrd and scripts mount without a unit file. Nothing else could start such a unit.
+        let unit = match unit {
+            Unit::NotFound if is_mounted(&name, mount_table) => Unit::Loaded(Box::new(UnitFile {
+                no_default_dependencies: true,
+                ..UnitFile::default()
+            })),
+            unit => unit,
+        };
         if let Unit::Loaded(file) = &unit {
             queue.extend(file.wants.iter().chain(&file.requires).cloned());
         }
@@ -65,6 +73,20 @@ pub(super) fn read(files: &mut Files<'_>) -> Result<Option<Units>, NotRead> {
 
     let watched = Vec::from_iter(names.into_iter().zip(watched));
     Ok(Some(Units::predict(&units, &target, &watched)))
+}
+
+fn is_mounted(unit: &str, mount_table: &str) -> bool {
+    let Some(name) = unit.strip_suffix(".mount") else {
+        return false;
+    };
+
+    let place = format!(
+        "/{}",
+        name.replace('-', "/")
+            .replace(r"\x2d", "-")
+            .replace(r"\x20", " ")
+    );
+    name == "-" || mounts::entries(mount_table).any(|mount| mount.place == place)
 }
 
 /// Returns [`WATCHED`], and this node's units of Ceph.

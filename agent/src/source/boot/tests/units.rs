@@ -95,6 +95,23 @@ fn unreadable_unit_is_not_reported_as_missing() {
 }
 
 #[test]
+fn required_mount_needs_a_unit_or_must_be_there() {
+    let edit = r"mkdir corosync.service.d; printf '%s\n' '[Unit]' 'Requires=mnt-old\x2dnas.mount' > corosync.service.d/a.conf";
+    for (place, expected) in [
+        ("/mnt/old-nas", UnitStart::Starts),
+        (
+            "/mnt/other",
+            UnitStart::Blocked(r"mnt-old\x2dnas.mount".into()),
+        ),
+    ] {
+        let root = edited(edit);
+        let table = format!("/dev/vda / ext4 rw 0 0\ntank {place} zfs rw 0 0\n");
+        fs::write(root.path().join("proc/mounts"), table).unwrap();
+        assert_eq!(units(root.path()).at_boot["corosync.service"], expected);
+    }
+}
+
+#[test]
 fn masks_of_osds_are_reported() {
     for name in ["ceph-osd@2.service", "ceph-osd.target", "ceph.target"] {
         let root = edited(&format!("ln -s /dev/null {name}"));
