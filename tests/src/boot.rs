@@ -18,10 +18,14 @@ use crate::corosync::address;
 use crate::plan::Plan;
 
 const SYSTEMCTL: &str = r#"#!/bin/sh
-case "$1" in
-  show) printf 'Version=257 (rack)\nSystemState=running\nNFailedUnits=0\nNJobs=0\n' ;;
-  list-jobs) echo "No jobs running." ;;
-  reboot) : >/run/reboot-requested ;;
+case "$*" in
+  # What mounts a directory: the node had all of its mounts when it started.
+  show*SourcePath*)
+    times='InactiveExitTimestampMonotonic=1\nActiveEnterTimestampMonotonic=1'
+    printf 'FragmentPath=\n%b\n\n%b\n' "$times" "$times" ;;
+  show*) printf 'Version=257 (rack)\nSystemState=running\nNFailedUnits=0\nNJobs=0\n' ;;
+  list-jobs*) echo "No jobs running." ;;
+  reboot*) : >/run/reboot-requested ;;
   *) exit 1 ;;
 esac
 "#;
