@@ -26,6 +26,8 @@ pub(super) struct History {
     answered_in: VecDeque<u64>,
     /// Whether each round with any talk had an answer, the newest first.
     outcomes: VecDeque<bool>,
+    /// By how many the questions outnumbered the answers in the last round that had any.
+    left_open: u32,
     has_had_contact: bool,
     wait: Option<Wait>,
 }
@@ -53,6 +55,7 @@ impl History {
         self.has_had_contact |= counts.answers > 0 || counts.replies > 0;
         if counts.answers > 0 {
             self.wait = None;
+            self.left_open = counts.questions.saturating_sub(counts.answers);
             self.answered_in.push_front(round);
             self.answered_in.truncate(STEADY_ROUNDS);
             return self.add_outcome(true);
@@ -76,8 +79,15 @@ impl History {
             self.add_outcome(false);
         }
 
+        // A cut that comes as the guest checks its neighbour leaves it only seconds for questions,
+        // and those can fall into the round of its last answer.
+        let mut questions = wait.questions;
+        if self.answered_in.front().map(|last| last + 1) == Some(wait.first_round) {
+            questions = questions.saturating_add(self.left_open);
+        }
+
         // Many guests look for some machine that is off, so lookups alone rarely count.
-        let is_in_vain = wait.questions >= MIN_FRAMES || !self.has_had_contact;
+        let is_in_vain = questions >= MIN_FRAMES || !self.has_had_contact;
         if !wait.is_confirmed && wait.rounds >= UNANSWERED_ROUNDS && is_in_vain {
             // The guest's own firewall may drop anything but lookups.
             wait.is_confirmed = wait.lookups >= MIN_FRAMES || !has_firewall();
@@ -140,15 +150,15 @@ mod tests {
     use super::*;
     use Answers::{GivenUp, Idle, Missing, Occasional, Steady};
 
-    /// Plays a round for each letter: `a` is answered, `q` asks in vain, `Q` does so with a working
-    /// lookup, `l` looks up in vain, and `r` with a reply.
+    /// Plays a round for each letter: `a` is answered, `A` only at first, `q` asks in vain, `Q` does
+    /// so with a working lookup, `l` looks up in vain, and `r` with a reply.
     fn play(rounds: &str, has_firewall: bool) -> Answers {
         let mut history = History::default();
         for (round, letter) in (1..).zip(rounds.chars()) {
             let count = |letters: &str| 2 * u32::from(letters.contains(letter));
             let counts = Counts {
-                questions: count("aqQ"),
-                answers: count("a"),
+                questions: count("aqQ") + 3 * count("A"),
+                answers: count("aA"),
                 lookups: count("Qlr"),
                 replies: count("Qr"),
             };
@@ -173,6 +183,8 @@ mod tests {
             ("left by its client", "aaaqqq..q....q", Steady),
             ("trying a retired server", "qqqqqqqqaaaa", Occasional),
             ("cut off", "aaaqqlll", Missing),
+            ("cut off as it checks its router", "aaAlllll", Missing),
+            ("uploading, and looking later", "AAA.llllllll", Steady),
             ("asking every ten seconds", "aaaq.q.q.q.q", Missing),
             ("filtered, except for ARP", "aaaqQqqQ", Missing),
             ("started without a network", "lllll", Missing),
