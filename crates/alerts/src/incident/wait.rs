@@ -174,14 +174,22 @@ impl Ages {
             return false;
         }
 
+        let Some(cause) = causes.cause_of(finding) else {
+            return true;
+        };
+        let found_for_ms = self.found_for_ms(finding, scene);
+
+        // If the cause is just becoming worse than both were, one message can tell of both.
+        if let Some(fault) = incidents.open_fault_for(cause) {
+            return cause.severity <= fault.said.severity.max(finding.severity)
+                || found_for_ms >= finding.delay.ms().saturating_add(URGENT_CAUSE_SETTLES_MS);
+        }
+
         let longest_ms = match finding.rule.urgency {
             Urgency::AtOnce => URGENT_CAUSE_SETTLES_MS,
             Urgency::IfItLasts | Urgency::WeakPoint => CAUSE_SETTLES_MS,
         };
-        self.found_for_ms(finding, scene) >= longest_ms
-            || causes.cause_of(finding).is_none_or(|cause| {
-                incidents.open_fault_for(cause).is_some() || self.is_old_and_confirmed(cause, scene)
-            })
+        found_for_ms >= longest_ms || self.is_old_and_confirmed(cause, scene)
     }
 
     fn is_old_and_confirmed(&self, finding: &Finding, scene: &Scene<'_>) -> bool {
