@@ -64,7 +64,8 @@ fn lost_mount_counts_if_a_guest_needs_it() {
             "{file}"
         );
         if answer == Answer::NoGo {
-            expect![[""]].assert_eq(&fixture.sentences(MOUNT_NOT_AT_BOOT));
+            expect![[r#"warning pve-01: VM 101 "web-1" would not start after a reboot of pve-01: nothing mounts /mnt/ssd at boot"#]]
+                .assert_eq(&fixture.sentences(MOUNT_NOT_AT_BOOT));
         }
     }
 }
