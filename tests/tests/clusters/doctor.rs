@@ -162,7 +162,9 @@ fn cut_off_node_names_its_renamed_card() {
     let saved = cluster.rack.path("pve-02", saved).unwrap();
     wait_until("the card to be saved", TIMEOUT, || {
         let text = std::fs::read_to_string(&saved).unwrap_or_default();
-        Ok(text.contains("nic7").then_some(()))
+        // The port's proof can be saved before its card.
+        let saved: serde_json::Value = serde_json::from_str(&text).unwrap_or_default();
+        Ok(saved["cards"].to_string().contains("nic7").then_some(()))
     })
     .unwrap();
 

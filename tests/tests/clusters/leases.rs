@@ -373,17 +373,12 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     give_up(&cluster, &held(&cluster).unwrap());
 
     cluster.rack.start_node("pve-03").unwrap();
-    wait_until("it to be over", TIMEOUT, || {
-        let listing = json(&ask(&cluster, &["--json"]));
-        let mut open = listing["clusters"][0]["incidents"]
-            .as_array()
-            .unwrap()
-            .iter();
-        Ok(open
-            .all(|incident| incident["number"] != number)
-            .then_some(()))
-    })
-    .unwrap();
+    cluster
+        .wait_for_status("it to be over", |status| {
+            let mut open = status["incidents"].as_array().unwrap().iter();
+            open.all(|incident| incident["number"] != number)
+        })
+        .unwrap();
 
     cluster.rack.stop_node("pve-03").unwrap();
     let again = wait_until("the next outage", TIMEOUT, || {

@@ -370,6 +370,13 @@ impl Health<'_> {
         problem.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
         problem.suspects = fault.place.suspects();
 
+        // The peers see the links to a node come back, even if its agent does not.
+        if let Extent::Node(name) = &fault.place.extent {
+            let mut links = problem.shows_at.iter();
+            let towards = links.find(|link| matches!(link, Element::Knet { to, .. } if to == name));
+            problem.ends_with = towards.cloned();
+        }
+
         let is_critical = match fault.trouble {
             KnetTrouble::Down { networks_left } if fault.is_whole_network => {
                 problem.explains.insert(problem.fault.at.clone());
