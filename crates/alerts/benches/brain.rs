@@ -53,6 +53,7 @@ fn main() -> ExitCode {
                 },
             );
         }),
+        verdict_alone(Duration::from_millis(100)),
         with_guests("risks", Duration::from_secs(1), |fixture| {
             let scene = fixture.scene();
             let nodes = Vec::from_iter(scene.nodes());
@@ -175,6 +176,24 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
 fn check(fixture: &ClusterFixture, request: &Request) {
     let scene = fixture.scene();
     drop(gate::check(&scene, &rule::findings(&scene), request));
+}
+
+/// Measures a check as the collector answers it: from the diagnosis that it already has.
+fn verdict_alone(limit: Duration) -> Figure {
+    let fixture = cluster_with_guests();
+    let found = rule::findings(&fixture.scene());
+    let request = Request::of_nodes([name("pve-03")], Action::Reboot);
+
+    let took = median(15, |_| {
+        let begun = Instant::now();
+        drop(gate::check(&fixture.scene(), &found, &request));
+        begun.elapsed()
+    });
+    Figure {
+        what: "verdict on a node after the diagnosis, 32 nodes and 3,008 guests".to_owned(),
+        took,
+        limit,
+    }
 }
 
 /// Creates 32 nodes with 3,008 HA guests in 50 VLANs and on NFS.

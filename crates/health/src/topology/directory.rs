@@ -156,14 +156,17 @@ impl GuestIndex {
     }
 }
 
-/// Returns the HA services that are meant to run, by the ids of their guests.
+/// Returns the node's own HA services that are meant to run, by the ids of their guests.
 fn started_services<'r>(node: &'r Reporter<'_>) -> BTreeMap<u32, &'r str> {
+    let own = BTreeSet::from_iter(node.known_guests().map(|guest| guest.id));
+
     let mut started = BTreeMap::new();
     let resources = node.ha().and_then(|ha| ha.config.resources.as_ref());
     for resource in resources.into_iter().flatten() {
         if matches!(resource.state, None | Some(RequestedState::Started))
             && let Some((_, id)) = resource.id.split_once(':')
             && let Ok(id) = id.parse::<u32>()
+            && own.contains(&id)
         {
             started.insert(id, resource.id.as_str());
         }

@@ -17,7 +17,7 @@ use facts::report::{Facts as _, Family};
 use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::purpose::Purpose;
-use health::topology::{Need, PathState};
+use health::topology::Need;
 
 /// The result of one check: an obstacle that does not name its node yet, or nothing.
 type Found = Option<(Cause, Impact)>;
@@ -511,18 +511,18 @@ impl Fit<'_> {
         let inactive = self
             .destination
             .and_then(|node| node.storage()?.inactive.as_ref());
-        if inactive.is_some_and(|all| all.contains(id)) || self.is_path_down(self.to, &purpose) {
+        let need = self.placement.graph.need(self.to, &purpose);
+        let condition = need.map(|need| self.placement.condition(self.to, need));
+        if inactive.is_some_and(|all| all.contains(id)) || condition.is_some_and(|now| now.is_down)
+        {
             return Some((
                 Cause::Broken(purpose),
                 if is_local { Refused } else { NoStart },
             ));
         }
 
-        let need = self.placement.graph.need(self.to, &purpose);
-        if !disk.cdrom
-            && (self.is_lost_on_destination(&purpose)
-                || need.is_some_and(|need| self.placement.is_broken(self.to, need)))
-        {
+        let is_broken = condition.is_some_and(|now| now.is_broken);
+        if !disk.cdrom && (is_broken || self.is_lost_on_destination(&purpose)) {
             return Some((Cause::Broken(purpose), CutOff));
         }
 
@@ -572,16 +572,9 @@ impl Fit<'_> {
         seen.any(|entry| entry.node == *self.to && entry.storage == id)
     }
 
-    fn is_path_down(&self, node: &NodeName, purpose: &Purpose) -> bool {
-        let graph = &self.placement.graph;
-        let need = graph.need(node, purpose);
-        need.is_some_and(|need| graph.state(node, need) == PathState::Down)
-    }
-
     /// Whether the destination loses this network or storage when the simulated nodes go down.
     fn is_lost_on_destination(&self, purpose: &Purpose) -> bool {
-        self.placement
-            .lost
-            .contains(&(self.to.clone(), purpose.clone()))
+        let lost = &self.placement.lost;
+        !lost.is_empty() && lost.contains(&(self.to.clone(), purpose.clone()))
     }
 }

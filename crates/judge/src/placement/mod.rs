@@ -16,7 +16,7 @@ mod unproven;
 mod way;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::scene::Scene;
@@ -28,7 +28,7 @@ use health::cluster::FreshNode;
 use health::ha_rules::HaRules;
 use health::purpose::Purpose;
 use health::state::{Health, State};
-use health::topology::{Graph, Need};
+use health::topology::{Graph, Need, PathState};
 
 pub use destinations::Destinations;
 pub(crate) use evacuation::migrates_first;
@@ -61,7 +61,16 @@ pub struct Placement<'a> {
     /// The needs that break when the evacuated nodes go down.
     lost: BTreeSet<(NodeName, Purpose)>,
     /// The needs that were judged so far. Many guests share one.
-    states: RefCell<BTreeMap<(NodeName, Purpose), State>>,
+    judged: RefCell<HashMap<NodeName, HashMap<Purpose, Condition>>>,
+}
+
+/// How a node's need is doing now.
+#[derive(Debug, Clone, Copy)]
+struct Condition {
+    /// Whether it has no path with a link.
+    is_down: bool,
+    /// Whether it does not work, also if all its ports have a link.
+    is_broken: bool,
 }
 
 impl<'a> Placement<'a> {
@@ -77,7 +86,7 @@ impl<'a> Placement<'a> {
             rules: witness.ha().map(HaRules::new).unwrap_or_default(),
             storages: storage.and_then(|storage| storage.configured.as_deref()),
             lost: BTreeSet::new(),
-            states: RefCell::default(),
+            judged: RefCell::default(),
         }
     }
 
@@ -92,11 +101,23 @@ impl<'a> Placement<'a> {
         free
     }
 
-    /// Whether a need of a node does not work, also if all its ports have a link.
     fn is_broken(&self, node: &NodeName, need: &Need) -> bool {
-        let mut states = self.states.borrow_mut();
-        let state = states.entry((node.clone(), need.purpose.clone()));
-        *state.or_insert_with(|| self.health.traced_need_status(node, need).state) == State::Broken
+        self.condition(node, need).is_broken
+    }
+
+    fn condition(&self, node: &NodeName, need: &Need) -> Condition {
+        let mut judged = self.judged.borrow_mut();
+        if let Some(known) = judged.get(node).and_then(|needs| needs.get(&need.purpose)) {
+            return *known;
+        }
+
+        let condition = Condition {
+            is_down: self.graph.state(node, need) == PathState::Down,
+            is_broken: self.health.traced_need_status(node, need).state == State::Broken,
+        };
+        let needs = judged.entry(node.clone()).or_default();
+        needs.insert(need.purpose.clone(), condition);
+        condition
     }
 
     fn node(&self, name: &NodeName) -> Option<&'a FreshNode<'a>> {
