@@ -44,10 +44,12 @@ use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
 use setting::{Record, Setting, StateFile as _};
 
-/// The interval of echo tests. A firewall forgets an idle connection after 30 s.
-const INTERVAL: Duration = Duration::from_secs(20);
-/// The interval during a failure, and while the agents of a new cluster may still be finding each other.
-const SHORT_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval of echo tests. A firewall forgets an idle connection after 30 s. Neither interval
+/// divides a minute, or the tests could keep missing a fault that returns every minute.
+const INTERVAL: Duration = Duration::from_secs(22);
+/// The interval during and after a failure, and while the agents of a new cluster may still be finding
+/// each other.
+const SHORT_INTERVAL: Duration = Duration::from_secs(9);
 const START_UP: Duration = Duration::from_secs(60);
 /// The time in which the other sources deliver their first readings.
 const FIRST_ROUND: Duration = Duration::from_secs(2);
@@ -293,7 +295,10 @@ impl Tester {
     fn round_interval(&self) -> Duration {
         if self.echoes.is_undecided() {
             MIN_INTERVAL
-        } else if self.echoes.has_failure() || self.started.elapsed() < START_UP {
+        } else if self.echoes.has_failure()
+            || self.echoes.had_outage()
+            || self.started.elapsed() < START_UP
+        {
             SHORT_INTERVAL
         } else {
             INTERVAL

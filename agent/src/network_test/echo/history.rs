@@ -161,6 +161,12 @@ impl History {
             .count()
     }
 
+    /// Whether the latest round got an answer, and a silent one lies between it and earlier answers.
+    pub(super) fn had_outage(&self) -> bool {
+        let mut since_outage = self.rounds.iter().skip_while(|round| has_answer(round));
+        self.silent_rounds() == 0 && since_outage.any(has_answer)
+    }
+
     /// Returns the shortest round trip of the latest round.
     pub(super) fn latency(&self) -> Option<Duration> {
         let latest = self.rounds.front()?;

@@ -47,6 +47,11 @@ impl Echoes {
             .any(|delivery| delivery != Delivery::Passed)
     }
 
+    /// Whether a node has lately fallen silent and answered again. That may happen once more.
+    pub(super) fn had_outage(&self) -> bool {
+        self.paths.iter().any(Path::had_outage)
+    }
+
     /// Returns whether some target has just stopped answering.
     pub(super) fn has_new_silence(&self) -> bool {
         self.paths.iter().any(Path::has_just_fallen_silent)

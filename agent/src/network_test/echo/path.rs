@@ -96,6 +96,11 @@ impl Path {
         self.history.latency().is_some()
     }
 
+    /// A server can limit its answers, so only a node's silence is an outage.
+    pub(super) fn had_outage(&self) -> bool {
+        matches!(self.target, Target::Node(_)) && self.history.had_outage()
+    }
+
     pub(super) fn has_just_fallen_silent(&self) -> bool {
         self.history.silent_rounds() == SILENT_ROUNDS
     }

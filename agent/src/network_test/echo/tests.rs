@@ -142,6 +142,21 @@ fn outage_is_no_partial_loss() {
 }
 
 #[test]
+fn outage_is_remembered_after_its_end() {
+    let mut wire = Wire::to_node();
+    for (rounds, passes, had_outage) in [
+        (2, false, false),
+        (2, true, false),
+        (1, false, false),
+        (10, true, true),
+        (20, true, false),
+    ] {
+        wire.play(rounds, |_, _, _| passes);
+        assert_eq!(wire.history.had_outage(), had_outage);
+    }
+}
+
+#[test]
 fn path_that_comes_and_goes_is_lossy() {
     let mut wire = Wire::to_node();
     wire.play(3, |_, _, _| true);
