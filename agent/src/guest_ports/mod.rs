@@ -41,8 +41,10 @@ use crate::source::Wake;
 use crate::wakes::{Subscriber, Wakes};
 
 const ROUND: Duration = Duration::from_secs(5);
-/// Once a minute all is read and reported without a reason, and a failed counter is tried again.
+/// Once a minute the ports are reported without a reason, and a failed counter is tried again.
 const ROUNDS_PER_MINUTE: u64 = 12;
+/// The kernel announces each change of the wiring. It is read this seldom without one.
+const ROUNDS_PER_READING: u64 = 5 * ROUNDS_PER_MINUTE;
 /// The wait after a change. A guest's interfaces come and go in several steps.
 const SETTLE: Duration = Duration::from_secs(1);
 /// The number of the node's and its guests' addresses that fit into a filter.
@@ -171,7 +173,9 @@ impl State {
         let is_reconfigured = self.follow_facts(&facts);
         let mut ports = self.ports.values();
         let is_suspect = ports.any(|watched| watched.port.attachment != Attachment::Attached);
-        if is_due || has_changed || is_reconfigured || is_suspect {
+        let is_old =
+            self.reported.is_none() || (is_round && self.round.is_multiple_of(ROUNDS_PER_READING));
+        if is_old || has_changed || is_reconfigured || is_suspect {
             self.follow_wiring(&facts)?;
         }
         if is_round {

@@ -66,6 +66,8 @@ fn on_a_rack(binary: &Path, add: &mut impl FnMut(&str, String)) -> Result<()> {
     guests("create_guests 100 419; run_guests 100 399")?;
     let _ha = rack.start(NODE, "bash", &["-ec", HA])?;
     let agent = start_agent()?;
+    let what = "300 guests with 1,200 interfaces, while it begins to count their frames";
+    add(what, measure(&agent, idle)?);
     add("300 guests with 1,200 interfaces", measure(&agent, idle)?);
     let cost = measure(&agent, || guests("start_guests 400 419"))?;
     add("the same, and a guest starts every 3 s", cost);
