@@ -12,6 +12,7 @@ mod cost;
 mod exit;
 mod frame_tests;
 mod guest_ports;
+mod helper;
 mod host;
 mod identity;
 mod join;
@@ -74,11 +75,11 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    if host::reader::is_this_process() {
+    if helper::is_called(host::reader::PROCESS_NAME) {
         return host::reader::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
 
-    if guest_ports::counter::is_this_process() {
+    if helper::is_called(guest_ports::counter::PROCESS_NAME) {
         return guest_ports::counter::serve().map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
 

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader};
-use std::os::fd::{AsFd as _, AsRawFd as _, OwnedFd};
+use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::process::{Command, Stdio};
@@ -22,12 +22,12 @@ use serde::{Deserialize, Serialize};
 use socket2::{Domain, Protocol, Socket, Type};
 
 use super::filter::{self, Mac, Op};
-use crate::host::reader::send;
+use crate::helper::{self, send};
 use crate::network_test::socket::Statistics;
 
 const SOCKET: &str = "/run/quorate/counter.sock";
 /// Started under this name, the agent's program becomes the counter.
-const PROCESS_NAME: &str = "quorate-counter";
+pub(crate) const PROCESS_NAME: &str = "quorate-counter";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Each card takes four sockets.
@@ -103,31 +103,17 @@ fn start_child() -> io::Result<UnixStream> {
     Ok(ours)
 }
 
-pub(crate) fn is_this_process() -> bool {
-    std::env::args_os()
-        .next()
-        .is_some_and(|name| name == PROCESS_NAME)
-}
-
 /// The counter's main function. Answers requests until the agent closes the socket.
 pub(crate) fn serve() -> io::Result<()> {
-    // The name is only for `top`.
-    let _ = std::fs::write("/proc/self/comm", PROCESS_NAME);
-    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     let permission = Socket::new(Domain::PACKET, Type::from(libc::SOCK_RAW), None).map(drop);
 
     let mut counter = Counter::default();
-    for line in BufReader::new(&socket).lines() {
-        let request = serde_json::from_str(&line?)?;
-        let round = match &permission {
-            Ok(()) => counter.count(request).map_err(|error| error.to_string()),
-            Err(error) => Err(format!(
-                "{PROCESS_NAME} cannot open a packet socket: {error}"
-            )),
-        };
-        send(&socket, &round)?;
-    }
-    Ok(())
+    helper::serve(PROCESS_NAME, |request| match &permission {
+        Ok(()) => counter.count(request).map_err(|error| error.to_string()),
+        Err(error) => Err(format!(
+            "{PROCESS_NAME} cannot open a packet socket: {error}"
+        )),
+    })
 }
 
 #[derive(Default)]

@@ -4,8 +4,8 @@
 //! and with it the spool's lock, the socket and the connections to corosync. A child holds none of
 //! these. Requests and answers are lines of JSON on a socket, which is the child's standard input.
 
-use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::os::fd::{AsFd as _, OwnedFd};
+use std::io::{self, BufRead as _, BufReader};
+use std::os::fd::OwnedFd;
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::hang_guard::open_with_shared_lock;
 use super::{HostError, file, pmxcfs};
+use crate::helper::{self, send};
 
 /// A test binary has no main function of ours, so it runs the test that calls [`serve`].
 const ARGS: &[&str] = if cfg!(test) {
@@ -26,7 +27,7 @@ const ARGS: &[&str] = if cfg!(test) {
     &[]
 };
 /// Started under this name, the agent's program becomes the child.
-const PROCESS_NAME: &str = "quorate-reader";
+pub(crate) const PROCESS_NAME: &str = "quorate-reader";
 
 /// One access to a path. Each has a function in [`mod@file`].
 #[derive(Debug, Serialize, Deserialize)]
@@ -94,31 +95,9 @@ impl Request {
     }
 }
 
-/// Returns whether this process was started as the agent's child for file access.
-pub(crate) fn is_this_process() -> bool {
-    std::env::args_os()
-        .next()
-        .is_some_and(|name| name == PROCESS_NAME)
-}
-
 /// The child's main function. Answers requests until the agent closes the socket.
 pub(crate) fn serve() -> io::Result<()> {
-    // The kernel would call this process "exe". The name is only for `top`.
-    let _ = std::fs::write("/proc/self/comm", PROCESS_NAME);
-
-    let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
-    for line in BufReader::new(&socket).lines() {
-        let request: Request = serde_json::from_str(&line?)?;
-        send(&socket, &request.run())?;
-    }
-    Ok(())
-}
-
-/// Sends a message as one line of JSON.
-pub(crate) fn send(mut socket: &UnixStream, message: &impl Serialize) -> io::Result<()> {
-    let mut line = serde_json::to_vec(message)?;
-    line.push(b'\n');
-    socket.write_all(&line)
+    helper::serve(PROCESS_NAME, |request: Request| request.run())
 }
 
 /// The agent's end of the connection to one child.
@@ -178,7 +157,7 @@ mod tests {
     /// This test is also the child's main function in all tests of this crate.
     #[test]
     fn answers_and_relays_errors() {
-        if is_this_process() {
+        if helper::is_called(PROCESS_NAME) {
             return serve().unwrap();
         }
 

@@ -64,7 +64,7 @@ pub(super) async fn watch(shared: UplinkContext) {
     }
 }
 
-/// What this node sees of its cluster.
+/// The cluster as this node sees it.
 #[derive(Debug, Default)]
 struct Sight {
     /// It is empty if corosync does not answer.

@@ -80,13 +80,21 @@ fn is_mounted(unit: &str, mount_table: &str) -> bool {
         return false;
     };
 
-    let place = format!(
-        "/{}",
-        name.replace('-', "/")
-            .replace(r"\x2d", "-")
-            .replace(r"\x20", " ")
-    );
-    name == "-" || mounts::entries(mount_table).any(|mount| mount.place == place)
+    name == "-" || mounts::entries(mount_table).any(|mount| unit_name_of(&mount.place) == name)
+}
+
+/// Returns a path as `systemd-escape --path` does.
+fn unit_name_of(path: &str) -> String {
+    let mut name = String::new();
+    for byte in path.trim_matches('/').bytes() {
+        match byte {
+            b'/' => name.push('-'),
+            b'.' if !name.is_empty() => name.push('.'),
+            b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' | b':' | b'_' => name.push(byte.into()),
+            _ => name.push_str(&format!(r"\x{byte:02x}")),
+        }
+    }
+    name
 }
 
 /// Returns [`WATCHED`], and this node's units of Ceph.

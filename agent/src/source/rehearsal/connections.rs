@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use facts::parse::proc::{TcpConnection, tcp_connections};
 use facts::rehearsal::{BlockedConnection, Service};
-use facts::storage::StorageKind;
+use facts::storage::{StorageConfig, StorageKind};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 
@@ -41,7 +41,7 @@ struct Services {
 }
 
 impl Services {
-    fn read(host: &Host, builder: &mut ReadingBuilder) -> Self {
+    fn read(host: &Host, storages: &[StorageConfig], builder: &mut ReadingBuilder) -> Self {
         let conf = corosync_conf::parse_any_copy(host);
         let mut services = Self {
             has_ceph: ceph::is_set_up(host),
@@ -49,7 +49,7 @@ impl Services {
             servers: BTreeMap::new(),
         };
 
-        let mut storages = storage::read_configs(host).unwrap_or_default();
+        let mut storages = storages.to_vec();
         storage::add_mounted_servers(host, &mut storages);
         for storage in storages.iter().filter(|storage| !storage.disabled) {
             if matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs) {
@@ -87,8 +87,12 @@ impl Services {
     }
 }
 
-pub(super) fn blocked(host: &Host, builder: &mut ReadingBuilder) -> Vec<BlockedConnection> {
-    let services = Services::read(host, builder);
+pub(super) fn blocked(
+    host: &Host,
+    storages: &[StorageConfig],
+    builder: &mut ReadingBuilder,
+) -> Vec<BlockedConnection> {
+    let services = Services::read(host, storages, builder);
     let chosen = choose(&working_connections(host, builder), &services);
     let mut failed = fail_again(&chosen, builder);
 

@@ -18,8 +18,8 @@ use jiff::Timestamp;
 
 use crate::host::{Host, is_denial};
 use crate::lock::locked;
-use crate::source::guests;
 use crate::source::reading_builder::ReadingBuilder;
+use crate::source::{guests, storage};
 
 /// The shortest pause between two tries of a step, whatever a collector asks.
 const MIN_PAUSE: Duration = Duration::from_secs(10);
@@ -58,7 +58,7 @@ struct Steps {
 struct Step<T> {
     ended: Option<Instant>,
     failures: Vec<T>,
-    /// What kept a part of it from being tried.
+    /// The errors that kept a part of it from being tried.
     problems: Vec<Problem>,
 }
 
@@ -101,18 +101,19 @@ pub(crate) fn collect(host: &Host) -> Reading<Rehearsal> {
     }
 
     let asked = locked(&ASKED).take();
+    let storages = storage::read_configs(host).unwrap_or_default();
     let mut last = locked(&LAST);
     last.tests
         .run(asked.is_some(), |builder| run_tests(host, builder));
     last.connections.run(asked.is_some(), |builder| {
-        connections::blocked(host, builder)
+        connections::blocked(host, &storages, builder)
     });
 
     let mut builder = ReadingBuilder::default();
     let leaving = asked.unwrap_or_default();
     look_for_volumes(host, leaving, &mut last.volumes, &mut builder);
     let mut value = Rehearsal {
-        lost_mounts: mounts::lost_at_boot(host, &mut builder),
+        lost_mounts: mounts::lost_at_boot(host, &storages, &mut builder),
         rejections: last.tests.failures.clone(),
         blocked: last.connections.failures.clone(),
         missing_volumes: BTreeSet::new(),

@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use facts::parse::mounts::{self, Mount};
 use facts::parse::systemctl::{MOUNT_PROPERTIES, is_mounted_at_boot};
 use facts::rehearsal::LostMount;
-use facts::storage::StorageKind;
+use facts::storage::{StorageConfig, StorageKind};
 
 use crate::host::Host;
 use crate::source::guests::devices::Devices;
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{boot, guests, storage};
+use crate::source::{boot, guests};
 
 const FSTAB: &str = "etc/fstab";
 const SYSTEMCTL: &str = "/usr/bin/systemctl";
@@ -18,7 +18,11 @@ const SYSTEMCTL: &str = "/usr/bin/systemctl";
 const SYSTEM_DIRS: [&str; 4] = ["/dev/", "/proc/", "/run/", "/sys/"];
 const MAX_PATHS: usize = 256;
 
-pub(super) fn lost_at_boot(host: &Host, builder: &mut ReadingBuilder) -> Vec<LostMount> {
+pub(super) fn lost_at_boot(
+    host: &Host,
+    storages: &[StorageConfig],
+    builder: &mut ReadingBuilder,
+) -> Vec<LostMount> {
     let mut lost = Vec::new();
     if !host.exists(boot::SYSTEMD) {
         return lost;
@@ -33,11 +37,11 @@ pub(super) fn lost_at_boot(host: &Host, builder: &mut ReadingBuilder) -> Vec<Los
     paths.retain(|path| !SYSTEM_DIRS.iter().any(|dir| path.starts_with(dir)));
     // Proxmox VE mounts its other kinds of storage itself.
     let mut returning = BTreeSet::from(["/".to_owned()]);
-    for storage in storage::read_configs(host).unwrap_or_default() {
+    for storage in storages {
         match storage.kind {
             _ if storage.disabled => {}
-            StorageKind::Directory | StorageKind::Btrfs => paths.extend(storage.path),
-            _ => returning.extend(storage.path),
+            StorageKind::Directory | StorageKind::Btrfs => paths.extend(storage.path.clone()),
+            _ => returning.extend(storage.path.clone()),
         }
     }
 

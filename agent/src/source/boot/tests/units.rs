@@ -95,6 +95,16 @@ fn unreadable_unit_is_not_reported_as_missing() {
 }
 
 #[test]
+fn mount_point_is_escaped_as_systemd_does() {
+    let edit = r"mkdir corosync.service.d; printf '%s\n' '[Unit]' 'Requires=\x2emnt-a.b\x2b\xc3\xbc:_.mount' > corosync.service.d/a.conf";
+    let root = edited(edit);
+    let table = "/dev/vda / ext4 rw 0 0\ntank /.mnt/a.b+ü:_ zfs rw 0 0\n";
+    fs::write(root.path().join("proc/mounts"), table).unwrap();
+    let start = &units(root.path()).at_boot["corosync.service"];
+    assert_eq!(*start, UnitStart::Starts);
+}
+
+#[test]
 fn required_mount_needs_a_unit_or_must_be_there() {
     let edit = r"mkdir corosync.service.d; printf '%s\n' '[Unit]' 'Requires=mnt-old\x2dnas.mount' > corosync.service.d/a.conf";
     for (place, expected) in [
