@@ -473,6 +473,11 @@ impl Planner<'_> {
         if is_listed || is_cause_or_bystander {
             return false;
         }
+        // Guests that are known to be cut off need no second call from another of their paths.
+        if matches!(fault.subject, Element::Need(..) | Element::Iface(..)) {
+            let hurt = &fault.text(self.input.findings).hurt;
+            return hurt.is_empty() || !hurt.iter().all(|guest| thread.sent.has_told_of(guest));
+        }
         if !is_of_node {
             return true;
         }

@@ -218,16 +218,15 @@ impl Placer<'_> {
         None
     }
 
-    /// Returns an incident in which another port of the node has just got the same critical finding, as
-    /// when their cables are swapped or their card fails.
+    /// Returns a critical incident in which another port of the node has just got the same finding, as
+    /// when their cables are swapped or their card fails. The harm at this port can take longer to show.
     fn incident_of_other_port(&self, finding: &Finding) -> Option<Number> {
-        let (Element::Iface(node, _), Severity::Critical) = (&finding.subject, finding.severity)
-        else {
+        let Element::Iface(node, _) = &finding.subject else {
             return None;
         };
 
         for fault in self.recent_root_faults() {
-            let is_alike = fault.rule == finding.rule && fault.said.severity == finding.severity;
+            let is_alike = fault.rule == finding.rule && fault.said.severity == Severity::Critical;
             let is_on_node = matches!(&fault.subject, Element::Iface(other, _) if other == node);
             let age_ms = fault.since_unix_ms().abs_diff(self.now_unix_ms);
             if is_alike && is_on_node && age_ms <= SAME_MOMENT_MS {

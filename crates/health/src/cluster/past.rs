@@ -3,6 +3,7 @@
 //! The history is bounded and is lost when the collector restarts. Without history, rules that
 //! compare with the past find nothing.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::num::NonZeroU64;
 use std::sync::Arc;
@@ -44,6 +45,12 @@ const ONE_OUTAGE_MS: u64 = 120_000;
 const BUSY_FRAME_EVERY_S: u64 = 5;
 /// A port overflows if it drops this many frames a minute, and one in this many of all frames.
 const OVERFLOW_FRAMES: u64 = 1_000;
+/// A port is congested from this share of its speed.
+const FULL_PERCENT: u64 = 70;
+/// The narrowest point can lie behind the port. It then shows as a transfer of at least this speed,
+/// while even the quickest answers take this long.
+const TRANSFER_MBPS: u64 = 10;
+const QUEUED_US: u32 = 1_000;
 
 /// A counter's value at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -175,6 +182,9 @@ pub struct PortPast {
     /// The traffic between the last two reports in Mbit/s, in the busier direction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_mbps: Option<Sample>,
+    /// When traffic last filled the port, or a queue behind it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub congested_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "Surplus::is_unknown")]
     pub surplus: Surplus,
     /// The time in which the port was busy sending, since it last received a frame.
@@ -360,6 +370,10 @@ pub enum RememberedValue {
     Routed {
         port: IfaceName,
     },
+    /// A gateway has answered the node's echo tests.
+    Answered {
+        gateway: IpAddr,
+    },
     /// A guest's card was answered steadily before its answers stopped.
     CutOff {
         card: IfaceName,
@@ -461,6 +475,9 @@ pub struct NodePast {
     pub talks: Talks,
     #[serde(default, skip_serializing_if = "AwaitedGuests::is_empty")]
     pub awaited: AwaitedGuests,
+    /// The gateways and servers that have answered an echo test at some time.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub answering: BTreeSet<IpAddr>,
 }
 
 /// The return of a silent node.
@@ -543,6 +560,7 @@ impl NodePast {
                     .routed_ms
                     .get_or_insert(0);
             }
+            RememberedValue::Answered { gateway } => drop(self.answering.insert(*gateway)),
             RememberedValue::CutOff { card } => self.talks.recall_cut_off(card),
             RememberedValue::Awaited { guest } => self.awaited.recall(*guest),
             RememberedValue::GoingDown(going) => {
@@ -599,6 +617,12 @@ impl NodePast {
         {
             let neighbours = seen.lldp().map_or(&[][..], Vec::as_slice);
             self.learn_traffic(was, is, neighbours, now);
+        }
+        if has_new_fact(Family::Host, before, seen) || has_new_fact(Family::Tests, before, seen) {
+            self.learn_congestion(seen, now);
+        }
+        if has_new_fact(Family::Tests, before, seen) {
+            self.learn_answers(seen);
         }
 
         if has_new_fact(Family::Guests, before, seen)
@@ -846,6 +870,40 @@ impl NodePast {
                 } else {
                     past.learn_arrival(&port.name, neighbours);
                 }
+            }
+        }
+    }
+
+    /// Records the ports that traffic fills. A bad cable loses packets too, but delays none.
+    fn learn_congestion(&mut self, seen: &NodeFacts, now: Now) {
+        let mut quickest_us = BTreeMap::new();
+        for echo in seen.known_echoes() {
+            if let Some(us) = echo.latency_us {
+                let quickest = quickest_us.entry(echo.source).or_insert(us);
+                *quickest = us.min(*quickest);
+            }
+        }
+        let has_queue = quickest_us.values().any(|us| *us >= QUEUED_US);
+
+        for link in seen.known_links() {
+            let Some(port) = self.ports.get_mut(&link.name) else {
+                continue;
+            };
+            let load_mbps = port.load_mbps.map_or(0, |load| load.count);
+            let is_full = link.speed_mbps.is_some_and(|speed| {
+                load_mbps > 0 && load_mbps.saturating_mul(100) >= u64::from(speed) * FULL_PERCENT
+            });
+            if is_full || (has_queue && load_mbps >= TRANSFER_MBPS) {
+                port.congested_ms = Some(now.mono_ms);
+            }
+        }
+    }
+
+    /// Remembers the gateways and servers that answer echo tests.
+    fn learn_answers(&mut self, seen: &NodeFacts) {
+        for echo in seen.known_echoes() {
+            if echo.peer.is_none() && echo.is_answered() && self.answering.len() < MAX_REMEMBERED {
+                self.answering.insert(echo.destination);
             }
         }
     }

@@ -11,8 +11,8 @@ use crate::purpose::Purpose;
 use crate::topology::locate::Loss;
 use crate::topology::tested::{End, Scope, ServerFault};
 use crate::topology::{Graph, Need, PortId, Stack};
-use crate::world::World;
 use crate::world::place::{Blame, Extent, Place};
+use crate::world::{World, port};
 use facts::network::stack::Failover;
 
 /// A server gets so few test packets that its loss still shows this long after a repair.
@@ -227,6 +227,10 @@ fn fault_at(world: &World<'_>, place: Place, is_needed: bool) -> Fault {
         fault.figures.merge(graph.tested.figures_of(server));
     }
     fault.trouble = classify(graph, &fault.place, &stacks);
+    fault.is_congested = fault.trouble == Trouble::Lossy
+        && fault.figures.stalls == 0
+        && !fault.figures.is_heavy_loss()
+        && port::has_congestion(world, &fault.place);
 
     let place = &fault.place;
     let tunnel = stacks.iter().find_map(|stack| stack.tunnel.as_ref());

@@ -8,7 +8,7 @@ use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use super::cable::{relay_node, was_routed};
-use crate::cluster::RememberedValue;
+use crate::cluster::{FreshNode, RememberedValue};
 use crate::element::Element;
 use crate::fault::{Fault, Kind, PathFault, Trouble};
 use crate::purpose::Purpose;
@@ -31,8 +31,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 }
 
-/// Finds gateways in use that fail ARP or neighbour discovery. A stale entry says nothing, so no
-/// probe passes, and the gateway is what two failed ones have in common.
+/// Finds gateways in use that fail ARP or neighbour discovery, or ignore one node. A stale entry says
+/// nothing, so no probe passes, and the gateway is what two failed ones have in common.
 fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
     let mut dead: BTreeMap<IpAddr, BTreeMap<End, Loss>> = BTreeMap::new();
     for node in &world.nodes {
@@ -42,14 +42,17 @@ fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
         ) else {
             continue;
         };
-        let mut in_use = need.paths.iter().filter(|path| !path.is_backup);
-        if let Some(path) =
-            in_use.find(|path| path.neighbour(routes).is_some_and(|entry| entry.has_failed))
-            && let (Some(gateway), Some(interface)) = (path.gateway, path.stack.top())
-        {
-            dead.entry(gateway)
-                .or_default()
-                .insert(End::new(node.name(), interface, None), Loss::All);
+        for path in need.paths.iter().filter(|path| !path.is_backup) {
+            let (Some(gateway), Some(interface)) = (path.gateway, path.stack.top()) else {
+                continue;
+            };
+
+            let is_unresolved = path.neighbour(routes).is_some_and(|entry| entry.has_failed);
+            if is_unresolved || is_ignored_by(world, node, gateway) {
+                let end = End::new(node.name(), interface, None);
+                dead.entry(gateway).or_default().insert(end, Loss::All);
+                break;
+            }
         }
     }
 
@@ -74,7 +77,18 @@ fn dead_gateways(world: &World<'_>, faults: &mut Vec<Fault>) {
         fault
             .users
             .extend(nodes.iter().map(|node| (node.clone(), Purpose::Gateway)));
-        faults.push(Fault::new(at, Kind::Path(fault)).seen_by(&nodes, Family::Routes));
+        let mut fault = Fault::new(at, Kind::Path(fault)).seen_by(&nodes, Family::Routes);
+        for node in world
+            .nodes
+            .iter()
+            .filter(|node| is_ignored_by(world, node, gateway))
+        {
+            let answered = RememberedValue::Answered { gateway };
+            fault = fault
+                .seen_by([node.name()], Family::Tests)
+                .recalling(node.name(), Some(answered));
+        }
+        faults.push(fault);
     }
 }
 
@@ -106,6 +120,25 @@ fn unrouted_cable(world: &World<'_>) -> Option<Fault> {
         fault = fault.recalling(&node, Some(RememberedValue::Routed { port }));
     }
     Some(fault.seen_by(&nodes, Family::Routes))
+}
+
+/// Whether a gateway has stopped answering this node's echo tests, while it answers all those of the
+/// others. A filter would hit them too, and so would a limit on its answers.
+fn is_ignored_by(world: &World<'_>, node: &FreshNode<'_>, gateway: IpAddr) -> bool {
+    let is_filtered = node
+        .known_echoes()
+        .any(|echo| echo.destination == gateway && echo.is_filtered);
+    if !is_filtered || !node.node.past.answering.contains(&gateway) {
+        return false;
+    }
+
+    let others = world.nodes.iter().filter(|peer| peer.name() != node.name());
+    let mut echoes = Vec::from_iter(others.flat_map(|peer| peer.known_echoes()));
+    echoes.retain(|echo| echo.destination == gateway);
+    !echoes.is_empty()
+        && echoes
+            .iter()
+            .all(|echo| echo.is_answered() && !echo.has_lossy_round())
 }
 
 /// Blames the card of a silent agent if the peers have lost the node on that card, but still reach

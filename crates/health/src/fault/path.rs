@@ -29,6 +29,8 @@ pub struct PathFault {
     pub users: BTreeSet<(NodeName, Purpose)>,
     /// False if the tests fail only in VLANs that just other nodes use.
     pub is_needed: bool,
+    /// Whether traffic fills the place, and so explains a light loss.
+    pub is_congested: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -53,7 +55,7 @@ pub enum Trouble {
     Unreachable,
     /// A cable of a routed mesh has its link, but the routing daemons have stopped using it.
     Unrouted,
-    /// The gateway does not answer ARP or neighbour discovery.
+    /// The gateway does not answer ARP or neighbour discovery, or has stopped answering one node.
     NoGateway(IpAddr),
 }
 
@@ -131,6 +133,7 @@ impl PathFault {
             figures: Figures::default(),
             users: BTreeSet::new(),
             is_needed: true,
+            is_congested: false,
         }
     }
 
@@ -152,6 +155,8 @@ impl PathFault {
             // The kernel tries again several times. One node's warning is sent later anyway.
             Trouble::NoGateway(_) if ports > 1 => Delay::LASTING,
             Trouble::NoGateway(_) => Delay::CONFIRM,
+            // A transfer overflows queues until it ends.
+            _ if self.is_congested => Delay::TREND,
             // The next round of a third node often tells which of two ports it is.
             _ if !is_located && ports <= 2 && !self.figures.is_heavy_loss() => Delay::LASTING,
             _ => Delay::CONFIRM.after_timer(NEXT_ROUND_MS),

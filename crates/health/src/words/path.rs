@@ -53,7 +53,7 @@ pub(super) fn describe(fault: &PathFault) -> Words {
                 "Check the router, then the VLAN and the switch ports of {nodes}. `{}` shows whether it answers.",
                 shell!("ip neigh show {}", gateway)
             );
-            (words.fix(fix), "the gateway's address is not resolved")
+            (words.fix(fix), "the gateway does not answer")
         }
         _ => {
             let words = failed_tests(fault)
@@ -139,6 +139,10 @@ fn partial_loss(fault: &PathFault) -> Words {
         _ if figures.sample.lost == 0 && place.is_in_tunnels() => {
             (format!("VXLAN on {}", nodes(place)), VXLAN_FIX)
         }
+        _ if fault.is_congested => (
+            name(place),
+            "Traffic fills this port or a link behind it. Limit the bandwidth of backups and migrations, or give them another network.",
+        ),
         _ => (
             name(place),
             "Check the cables and the error counters at both ends, and look for traffic that fills a port. In a bond, one bad member is enough.",

@@ -3,18 +3,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::IfaceName;
-use facts::report::Facts as _;
 
 use super::World;
+use super::place::Place;
 use crate::cluster::{FreshNode, Node, Now};
 use crate::purpose::Purpose;
 use crate::topology::{Need, PortId};
 
 pub use facts::network::signal::{Signal, bond_of};
 
-/// The share of its speed from which a port counts as full, and how long that measurement is valid.
-const FULL_PERCENT: u64 = 70;
-const LOAD_VALID_MS: u64 = 180_000;
+/// Tests remember the packets that a full queue has dropped for about this long.
+const CONGESTION_LINGERS_MS: u64 = 120_000;
 
 /// Returns the node's ports that receive a flood, each with its frames per second.
 fn flooded_ports(node: &Node, now: Now) -> BTreeMap<&IfaceName, u64> {
@@ -91,14 +90,25 @@ fn port_with_high_surplus<'a>(node: &Node, need: &'a Need) -> Option<(&'a IfaceN
     ports.find_map(|port| Some((&port.name, node.past.ports.get(&port.name)?.surplus.high?)))
 }
 
-/// Whether the byte counters show that the port runs close to its speed.
-pub fn is_full(node: &FreshNode<'_>, port: &IfaceName) -> bool {
-    let load = node.port_past(port).and_then(|past| past.load_mbps);
-    let speed_mbps = node.link(port).and_then(|link| link.speed_mbps);
-    let (Some(load), Some(speed_mbps)) = (load, speed_mbps) else {
-        return false;
-    };
+/// Whether traffic fills the port or has just done so.
+pub fn is_congested(node: &FreshNode<'_>, port: &IfaceName) -> bool {
+    let congested_ms = node.port_past(port).and_then(|past| past.congested_ms);
+    node.now.is_within(congested_ms, CONGESTION_LINGERS_MS)
+}
 
-    node.now.mono_ms.saturating_sub(load.at_ms) <= LOAD_VALID_MS
-        && load.count.saturating_mul(100) >= u64::from(speed_mbps) * FULL_PERCENT
+/// Whether traffic fills one of the ports of a place, or a member of one of its bonds.
+pub(crate) fn has_congestion(world: &World<'_>, place: &Place) -> bool {
+    for (name, interface) in place.ports() {
+        let Some(node) = world.node(&name) else {
+            continue;
+        };
+
+        let stacks = world.graph.needs_of(&name).iter().flat_map(Need::stacks);
+        let of_bond = stacks.filter(|stack| stack.card() == Some(&interface));
+        let mut members = of_bond.flat_map(|stack| &stack.ports);
+        if is_congested(node, &interface) || members.any(|port| is_congested(node, &port.name)) {
+            return true;
+        }
+    }
+    false
 }

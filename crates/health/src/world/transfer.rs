@@ -38,7 +38,7 @@ pub fn on_link(world: &World<'_>, name: &NodeName, link: LinkNumber) -> Option<V
                         task: task.clone(),
                         source: source.name().clone(),
                         port: (node.name().clone(), port.clone()),
-                        fills_port: port::is_full(node, port),
+                        fills_port: port::is_congested(node, port),
                     });
                 }
             }

@@ -63,10 +63,13 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         };
 
         // The work can be the repair of its target, as long as that comes back.
-        let prevents_return = matches!(consequence, Consequence::NoBoot | Consequence::NoRejoin);
-        let answer = match *state == State::Broken && (prevents_return || !is_on_target) {
-            true => Answer::NoGo,
-            false => Answer::Warn,
+        let answer = match consequence {
+            _ if *state != State::Broken => Answer::Warn,
+            Consequence::NoBoot | Consequence::NoRejoin => Answer::NoGo,
+            // The same traffic has the same trouble on another port.
+            Consequence::TrafficMoves(..) => Answer::Warn,
+            _ if is_on_target => Answer::Warn,
+            _ => Answer::NoGo,
         };
         worst = worst.max(Some((answer, Reverse(consequence))));
     }

@@ -22,6 +22,7 @@ use crate::world::World;
 use crate::world::knet::{NodePair, configured_links};
 use crate::world::membership::reforming_ms;
 use crate::world::place::{Blame, Extent, Place};
+use crate::world::port;
 use crate::world::transfer::{self, Transfer};
 use measure::Measures;
 
@@ -30,6 +31,8 @@ const LOSS_WINDOW_MS: u64 = 180_000;
 /// Ordinary traffic fills a switch's queue for some milliseconds. Latency from this value has another
 /// cause.
 const QUEUE_US: u64 = 10_000;
+/// TCP slows down when a queue overflows, so a transfer causes less loss than this.
+const OVERFLOW_PERMILLE: u64 = 100;
 const RETRANSMIT_WINDOW_MS: u64 = 600_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -440,6 +443,11 @@ impl<'s> Survey<'s, '_> {
             }
             KnetTrouble::Slow { .. } if reports.len() < 2 * fault.pairs.len() => Delay::LASTING,
             KnetTrouble::Slow { .. } => Delay::SPREAD,
+            KnetTrouble::Lossy { permille }
+                if permille < OVERFLOW_PERMILLE && port::has_congestion(world, &fault.place) =>
+            {
+                Delay::TREND
+            }
             // Loss between other pairs would show the node at fault.
             KnetTrouble::Lossy { .. } if fault.pairs.len() < 2 && has_more_pairs => Delay::LASTING,
             KnetTrouble::Lossy { .. } if BTreeSet::from_iter(reports).len() < 2 => Delay::SPREAD,

@@ -172,7 +172,7 @@ impl Health<'_> {
             _ if place.is_at_ends => self.spread_from_ports(fault, problem),
             // A fault that takes all these ports explains a loss at an unknown place between them.
             _ if problem.fault.at == Element::Cluster => {
-                problem.shows_at.clone_from(&problem.suspects)
+                problem.shows_at = place.ends.keys().map(End::element).collect();
             }
             _ => {}
         }

@@ -97,7 +97,11 @@ impl Health<'_> {
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)
             }
-            Kind::Card(_) => guest_network_stakes(problem),
+            Kind::Card(_)
+            | Kind::Path(PathFault {
+                trouble: Trouble::NoGateway(_),
+                ..
+            }) => stakes_of_users(problem),
             Kind::Link(_)
             | Kind::Setting(_)
             | Kind::Network(_)
@@ -169,8 +173,29 @@ impl Health<'_> {
                 stakes.insert(Stake::Regrouping(name.clone()), State::Degraded);
             }
         }
+
+        if let Kind::Network(NetworkFault::Mtu(all)) = &fault.kind {
+            let narrow = all.iter().filter_map(narrowed_storage);
+            stakes.extend(narrow.map(|stake| (stake, State::Broken)));
+        }
         stakes
     }
+}
+
+/// Returns the storage of a node whose MTU is below the others'. Its server goes on sending large
+/// frames in the connections that are open, so a guest that arrives hangs at its first large read.
+fn narrowed_storage(mismatch: &MtuMismatch) -> Option<Stake> {
+    let MtuMismatch::Odd {
+        mtu,
+        usual_bytes,
+        segment,
+        ..
+    } = mismatch
+    else {
+        return None;
+    };
+    (mtu.bytes < *usual_bytes && segment.purpose.is_storage())
+        .then(|| Stake::Need(mtu.node.clone(), segment.purpose.clone()))
 }
 
 /// Returns one stake for the node that has the problem, and for each that suffers from it.
@@ -206,9 +231,9 @@ fn boot_stakes(fault: &BootFault, problem: &Problem<'_>) -> Stakes {
     }
 }
 
-/// Returns the networks in which guests get no answers. The node's own traffic on the same ports works,
-/// and a guest that arrives does not share the trouble of a single card.
-fn guest_network_stakes(problem: &Problem<'_>) -> Stakes {
+/// Returns only the needs that fail, for a problem that leaves the other traffic on their ports alone.
+/// A guest that arrives does not share the trouble of a single card.
+fn stakes_of_users(problem: &Problem<'_>) -> Stakes {
     let needs = problem.lost_needs.iter().chain(&problem.impaired_needs);
     needs
         .map(|&(name, need)| {

@@ -3,10 +3,11 @@
 use expect_test::expect;
 use facts::link::Address;
 use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
-use facts::network_tests::Echo;
+use facts::network_tests::{Echo, EchoRound};
 use health::cluster::tested_testing::{
     SERVER, bad_end, bad_port, set_echoes, test_echoes, test_frames,
 };
+use health::delay::Delay;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::State;
@@ -442,6 +443,57 @@ fn loss_to_the_gateway_counts_only_on_one_node_with_lacp() {
     assert_eq!(alarms(&with_gateway_loss(LACP, &[])), "");
     assert_eq!(alarms(&with_gateway_loss(LACP, &[1, 2, 3])), "");
     assert_eq!(alarms(&with_gateway_loss(ACTIVE_BACKUP, &[2])), "");
+}
+
+#[test]
+fn gateway_that_ignores_one_node_is_lost_for_it() {
+    let said = |filtered: &[u32], lossy: &[u32]| {
+        let mut fixture = with_gateway_loss(ACTIVE_BACKUP, &[]);
+        edit_echoes(&mut fixture, |own, echoes| {
+            let echo = echoes.last_mut().unwrap();
+            if filtered.contains(&own) {
+                (echo.delivery, echo.is_filtered) = (None, true);
+            }
+            let lost = u32::from(lossy.contains(&own));
+            echo.rounds = vec![EchoRound {
+                age_s: 1,
+                sent: 4,
+                lost,
+            }];
+        });
+        alarms(&fixture)
+    };
+
+    expect![""].assert_eq(&said(&[2], &[]));
+    // A new filter, and a router that limits its answers.
+    assert_eq!(said(&[1, 2, 3], &[]), "");
+    assert_eq!(said(&[2], &[3]), "");
+}
+
+#[test]
+fn light_loss_during_a_transfer_must_last() {
+    let delay = |loss_permille, latency_us, frames| {
+        let mut fixture = separate();
+        set_echoes(&mut fixture, STORAGE, bad_end(2, Lossy));
+        edit_echoes(&mut fixture, |own, echoes| {
+            for echo in echoes.iter_mut() {
+                echo.latency_us = Some(if own == 2 { latency_us } else { 100 });
+                if echo.delivery == Some(Lossy) {
+                    echo.loss_permille = Some(loss_permille);
+                }
+            }
+        });
+        add_traffic(&mut fixture, "pve-02", "nic2", frames, 0);
+        findings_of(crate::rule::faults::PATH_TEST_FAILED, &fixture.scene())[0].delay
+    };
+    let (idle, busy, full) = (100, 500_000, 200_000_000);
+
+    assert_eq!(delay(40, 5_000, busy), Delay::TREND);
+    assert_eq!(delay(40, 100, full), Delay::TREND);
+    // A bad cable under load, a bad cable with a long way, and more than a transfer can cause.
+    assert!(delay(40, 100, busy) < Delay::LASTING);
+    assert!(delay(40, 5_000, idle) < Delay::LASTING);
+    assert!(delay(300, 5_000, busy) < Delay::LASTING);
 }
 
 fn with_gateway_loss(mode: &str, lossy: &[u32]) -> ClusterFixture {
