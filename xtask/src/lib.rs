@@ -20,7 +20,6 @@ mod fuzz;
 mod gather;
 mod hand_over;
 mod lint;
-mod rule_index;
 mod test;
 mod tidy;
 
@@ -33,10 +32,7 @@ pub fn run(command: &Command) -> Result<()> {
     match command {
         Command::Test(args) => test::run(args),
         Command::Lint => lint::run(),
-        Command::Gen => {
-            rule_index::write()?;
-            programs::generate(&[])
-        }
+        Command::Gen => programs::generate(&[]),
         Command::Fuzz(args) => fuzz::run(args),
         Command::Deb(args) => deb::run(args),
         Command::Release(args) => deb::publish::run(args),

@@ -5,12 +5,11 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::{docs, programs, rule_index, shell, tidy};
+use crate::{docs, programs, shell, tidy};
 
 /// Runs the checks that need no build and take seconds.
 pub(crate) fn quick() -> Result<()> {
     tidy::check()?;
-    rule_index::check()?;
     docs::check()
 }
 

@@ -10,7 +10,7 @@ use crate::shell;
 
 /// The files that no measured program is built from: results, prose and the cluster tests. Neither
 /// writing nor committing them changes which commit is measured, so a run of several days survives
-/// such changes. `docs/rules` is not among them, because it is compiled in.
+/// such changes. `docs/problems` is not among them, because it is compiled in.
 const UNMEASURED: [&str; 12] = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -111,7 +111,7 @@ mod tests {
         commit_all(root);
         let first = clean_commit(root).unwrap();
 
-        for dir in ["docs/guide", "docs/measured", "docs/rules"] {
+        for dir in ["docs/guide", "docs/measured", "docs/problems"] {
             fs::create_dir_all(root.join(dir)).unwrap();
         }
         for page in [
@@ -125,7 +125,7 @@ mod tests {
         commit_all(root);
         assert_eq!(clean_commit(root).unwrap(), first);
 
-        for file in ["code", "untracked", "docs/rules/port-down.md"] {
+        for file in ["code", "untracked", "docs/problems/port.md"] {
             fs::write(root.join(file), "2").unwrap();
             assert!(clean_commit(root).is_err());
             commit_all(root);

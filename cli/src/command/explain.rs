@@ -1,79 +1,60 @@
-//! `quorate explain RULE`: prints a rule's page from `docs/rules`.
+//! `quorate explain NAME`: prints a page from `docs/problems`.
 
 use std::process::ExitCode;
 
-use judge::rule;
+use health::unknown_name::UnknownName;
+use judge::rule::{self, HelpPage};
 
 use crate::terminal::HEAD;
 use crate::{answer, terminal};
 
-/// Explain a rule: what it means, an example, and what to do
+/// Explain a problem: what it means, and what to do
 ///
-/// Without a rule, lists all rules.
+/// Without a name, lists all pages.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   quorate explain
+  quorate explain packet-loss
   quorate explain bond-degraded
 
 Exit codes:
-   0  the rule was shown
-   3  there is no rule of this name
+   0  the page was shown
+   3  there is no page of this name
   64  wrong usage")]
 pub(crate) struct Args {
-    /// As an incident names it: bond-degraded
-    #[arg(value_name = "RULE")]
-    rule: Option<String>,
-}
-
-#[derive(Debug, thiserror::Error)]
-enum NoPage {
-    #[error("there is no rule {name:?}{}", suggestion_suffix(near))]
-    Unknown {
-        name: String,
-        near: Vec<&'static str>,
-    },
-}
-
-fn suggestion_suffix(near: &[&str]) -> String {
-    match near {
-        [] => "; `quorate explain` lists all rules".to_owned(),
-        near => format!("; similar: {}", near.join(", ")),
-    }
+    /// A page (bond), or the name of a problem (bond-degraded)
+    name: Option<String>,
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let answer = match &args.rule {
-        None => Ok(render_rule_list()),
-        Some(name) => render_rule_page(name),
+    let answer = match &args.name {
+        None => Ok(render_list()),
+        Some(name) => render_page(name),
     };
     answer::print(answer, false)
 }
 
-fn render_rule_list() -> String {
-    let widest = rule::all().map(|rule| rule.name.len()).max();
+fn render_list() -> String {
+    let widest = HelpPage::all().map(|page| page.name().len()).max();
     let name_width = widest.unwrap_or_default();
 
     let mut text = String::new();
-    for rule in rule::all() {
-        let line = format!("{:name_width$}  {}", rule.name, rule.title());
+    for page in HelpPage::all() {
+        let line = format!("{:name_width$}  {}", page.name(), page.title());
         text += &terminal::wrap(&line, name_width + 2, Some(terminal::table_width()));
     }
     text
 }
 
-fn render_rule_page(name: &str) -> Result<String, NoPage> {
-    let Some(rule) = rule::named(name) else {
-        return Err(NoPage::Unknown {
-            name: name.to_owned(),
-            near: similar_names(name),
-        });
-    };
+fn render_page(name: &str) -> Result<String, UnknownName> {
+    let page = rule::help_page(name).ok_or_else(|| unknown_page(name))?;
+    let markdown = rule::documentation(page);
     // If the output is not a terminal, return the raw Markdown.
     let Some(width) = terminal::width() else {
-        return Ok(rule.documentation());
+        return Ok(markdown);
     };
-    Ok(render_markdown(&rule.documentation(), width))
+    Ok(render_markdown(&markdown, width))
 }
 
 fn render_markdown(page: &str, width: usize) -> String {
@@ -117,24 +98,13 @@ fn is_prose(line: &str) -> bool {
     !line.is_empty() && !line.starts_with('#')
 }
 
-/// Returns the rule names that resemble `name`, as suggestions for a typo.
-fn similar_names(name: &str) -> Vec<&'static str> {
-    let mut similar: Vec<(f64, &'static str)> = Vec::new();
-    for rule in rule::all() {
-        let similarity = strsim::jaro_winkler(rule.name, name);
-        if similarity >= MIN_SIMILARITY {
-            similar.push((similarity, rule.name));
-        }
-    }
-
-    similar.sort_by(|(first, _), (second, _)| second.total_cmp(first));
-    similar.truncate(MAX_SUGGESTIONS);
-    similar.into_iter().map(|(_, name)| name).collect()
+/// Offers all pages, but only the rules that begin like `name`: the full list is too long to read.
+fn unknown_page(name: &str) -> UnknownName {
+    let rules = rule::all().map(|rule| rule.name);
+    let alike = rules.filter(|known| known.get(..2) == name.get(..2));
+    let pages = HelpPage::all().map(HelpPage::name);
+    UnknownName::new("page", name, pages.chain(alike))
 }
-
-/// The minimum similarity (0 to 1) of a suggestion.
-const MIN_SIMILARITY: f64 = 0.75;
-const MAX_SUGGESTIONS: usize = 3;
 
 /// The length of a list marker such as `1. ` or `- `, or 0 if the line has none.
 fn list_marker_width(line: &str) -> usize {
@@ -155,30 +125,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unknown_rule_suggests_similar_names() {
-        let error = render_rule_page("bond-degradd").unwrap_err().to_string();
-        expect_test::expect![[
-            r#"there is no rule "bond-degradd"; similar: bond-degraded, bond-down"#
-        ]]
-        .assert_eq(&error);
-        let error = render_rule_page("xyz").unwrap_err().to_string();
-        expect_test::expect![[r#"there is no rule "xyz"; `quorate explain` lists all rules"#]]
-            .assert_eq(&error);
+    fn unknown_name_suggests_similar_names() {
+        let error = |name| render_page(name).unwrap_err().to_string();
+        assert!(error("bond-degradd").ends_with("did you mean bond-degraded?"));
+        assert!(error("qourum").ends_with("did you mean quorum?"));
+        assert!(error("xyz").contains("choose from address, agent, bond, bridge, "));
     }
 
     #[test]
-    fn every_rule_is_listed_and_has_a_help_page() {
-        for rule in rule::all() {
-            assert!(render_rule_list().contains(rule.name));
-            assert!(
-                render_rule_page(rule.name)
-                    .unwrap()
-                    .contains("## What to do")
-            );
+    fn every_page_is_listed_and_fits() {
+        for page in HelpPage::all() {
+            assert!(render_list().contains(page.name()));
+            assert!(render_page(page.name()).unwrap().contains(page.title()));
             for width in [20, 80] {
-                let text =
-                    anstream::adapter::strip_str(&render_markdown(&rule.documentation(), width))
-                        .to_string();
+                let styled = render_markdown(&rule::documentation(page), width);
+                let text = anstream::adapter::strip_str(&styled).to_string();
                 assert!(
                     text.lines().all(|line| line.chars().count() <= width),
                     "{text}"

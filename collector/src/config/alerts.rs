@@ -243,7 +243,7 @@ fn parse_rule_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
     for pattern in &patterns {
         if !rule::all().any(|rule| pattern.matches(rule.name)) {
             return Err(format!(
-                "has the unknown rule {:?}: `quorate explain` lists all rules",
+                "has the unknown rule {:?}: the pages of `quorate explain` list the names",
                 pattern.to_string()
             ));
         }

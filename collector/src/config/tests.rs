@@ -220,7 +220,7 @@ fn invalid_routes_and_unrouted_receivers_are_reported() {
         &expect![[r#"
             collector.toml:2: `receiver.ntfy.name` "oncall" is in no [[route]], so it would get no alerts: add it to a route, or remove it
             collector.toml:5: `route.to` has the unknown receiver "nobody": there are oncall
-            collector.toml:6: `route.rules` has the unknown rule "bond-degarded": `quorate explain` lists all rules
+            collector.toml:6: `route.rules` has the unknown rule "bond-degarded": the pages of `quorate explain` list the names
             collector.toml:7: `route.hours` must be hours such as "08:00-18:00", or "22:00-06:00" for a night, and is "8-18"
             collector.toml:8: `route.zone` must be the name of a time zone that this system knows, such as "Europe/Vienna" or "UTC", and is "Mars/Olympus"
             collector.toml:9: `route.to` is missing: name a receiver

@@ -159,15 +159,14 @@ impl PageMaker {
             PagePlace::Cluster => self.cluster_page(Mode::Live).await,
             PagePlace::Rules => Ok(to_rendered_page(&RulesPage {
                 context: self.context(),
-                rule: None,
+                help: None,
             })),
             PagePlace::Rule(name) => {
-                let rule = rule::named(name);
-                let rule =
-                    rule.ok_or_else(|| Status::not_found(format!("there is no rule {name:?}")))?;
+                let help = rule::help_page(name)
+                    .ok_or_else(|| Status::not_found(format!("there is no page {name:?}")))?;
                 Ok(to_rendered_page(&RulesPage {
                     context: self.context(),
-                    rule: Some(rule),
+                    help: Some(help),
                 }))
             }
             PagePlace::Network => Ok(to_rendered_page(&NetworkPage {

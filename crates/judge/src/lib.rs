@@ -12,6 +12,7 @@ pub mod cause;
 #[cfg(any(test, feature = "testing"))]
 pub mod ceph_testing;
 pub mod finding;
+mod help_page;
 pub mod merge;
 pub mod prediction;
 pub mod rule;

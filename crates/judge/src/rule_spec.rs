@@ -6,14 +6,16 @@ use std::ops::Deref;
 
 use serde::{Serialize, Serializer};
 
+use crate::help_page::HelpPage;
+
 /// Everything about a rule except the function that evaluates it.
 #[derive(Debug)]
 pub struct Rule {
     /// The rule's name, in lower case with hyphens. Configuration files and stored incidents refer
     /// to it.
     pub name: &'static str,
-    /// The Markdown that `quorate explain` prints. Its first line is the title.
-    pub page: &'static str,
+    /// The page that `quorate explain` shows for it.
+    pub page: HelpPage,
     pub urgency: Urgency,
     pub maintenance: InMaintenance,
     /// Whether `quorate mute --accept` can turn its warning into a note.
@@ -23,36 +25,24 @@ pub struct Rule {
 }
 
 impl Rule {
-    /// Returns the first line of the rule's documentation page, without the `# `.
-    pub fn title(&self) -> &'static str {
-        let first = self.page.lines().next().unwrap_or_default();
-        first.trim_start_matches("# ")
-    }
-
-    /// Returns the rule's documentation page, plus a generated section on when it alerts and
-    /// whether it can be accepted.
-    pub fn documentation(&self) -> String {
+    /// Returns a Markdown list item that says how the rule is sent, and whether it can be accepted.
+    pub(crate) fn list_item(&self) -> String {
         let alert = match self.urgency {
             Urgency::AtOnce => "sent at once",
             Urgency::IfItLasts => "sent if it lasts",
-            Urgency::WeakPoint => "at most listed in the weekly message",
+            Urgency::WeakPoint => "at most in the weekly message",
         };
-        let maintenance = match self.maintenance {
-            InMaintenance::Plan => "its predicted effects are not sent",
-            InMaintenance::Expected => "not sent if the work explains it",
-            InMaintenance::ExpectedOnTarget => {
-                "not sent if it is about the node or switch that is worked on"
-            }
-            InMaintenance::NeverExpected => "makes no difference",
-        };
-        let accept = match self.acceptable {
-            true => "- To accept it: `quorate mute INCIDENT --for 30d --accept`.\n",
-            false => "",
-        };
-        format!(
-            "{}\n## Alerts and verdicts\n\n- Alert: {alert}.\n- Maintenance: {maintenance}.\n{accept}",
-            self.page
-        )
+        let is_always_sent =
+            self.urgency != Urgency::WeakPoint && self.maintenance == InMaintenance::NeverExpected;
+
+        let mut item = format!("- `{}`: {alert}", self.name);
+        if is_always_sent {
+            item += ", also during maintenance";
+        }
+        if self.acceptable {
+            item += "; can be accepted";
+        }
+        item + "\n"
     }
 }
 
@@ -91,7 +81,7 @@ impl RuleId {
     /// The placeholder for a stored rule name that this version does not have.
     pub const UNKNOWN: Self = Self(&Rule {
         name: "unknown-rule",
-        page: "# A rule of another version of Quorate\n",
+        page: HelpPage::Collector,
         urgency: Urgency::IfItLasts,
         maintenance: InMaintenance::Expected,
         acceptable: false,

@@ -92,9 +92,9 @@ impl IncidentPage<'_> {
         self.incident.findings.first()
     }
 
-    fn rule_title(&self) -> &str {
+    fn help_title(&self) -> &str {
         match judge::rule::named(&self.incident.rule) {
-            Some(rule) => rule.title(),
+            Some(rule) => rule.page.title(),
             None => &self.incident.rule,
         }
     }

@@ -1,8 +1,8 @@
-//! The documentation of the rules, from `docs/rules`.
+//! The pages of `quorate explain`, from `docs/problems`.
 
 use askama::Template;
 use askama::filters::Safe;
-use judge::rule::{self, Rule, RuleId};
+use judge::rule::{self, HelpPage};
 use pulldown_cmark::{Event, Parser, html};
 
 use crate::parts::Html;
@@ -12,13 +12,13 @@ use crate::region::{Layout, Page, PageContext, Region};
 #[template(path = "rules.html", blocks = ["rules"])]
 pub struct RulesPage<'a> {
     pub context: PageContext<'a>,
-    /// The rule to show, from [`rule::named`]. `None` lists all rules.
-    pub rule: Option<RuleId>,
+    /// The page to show, from [`rule::help_page`]. `None` lists all pages.
+    pub help: Option<HelpPage>,
 }
 
 impl Page for RulesPage<'_> {
     fn title(&self) -> String {
-        self.rule.map_or("Rules", |rule| rule.name).to_owned()
+        self.help.map_or("Help", HelpPage::title).to_owned()
     }
 
     fn layout(&self) -> Layout {
@@ -31,13 +31,13 @@ impl Page for RulesPage<'_> {
 }
 
 impl RulesPage<'_> {
-    fn all(&self) -> Vec<RuleId> {
-        rule::all().collect()
+    fn all(&self) -> Vec<HelpPage> {
+        HelpPage::all().collect()
     }
 
-    /// Renders a rule's Markdown page as HTML, without any raw HTML that it contains.
-    fn documentation_html(rule: &Rule) -> Html {
-        let markdown = rule.documentation();
+    /// Renders the page's Markdown as HTML, without any raw HTML that it contains.
+    fn documentation_html(&self) -> Html {
+        let markdown = self.help.map(rule::documentation).unwrap_or_default();
         let events = Parser::new(&markdown)
             .filter(|event| !matches!(event, Event::Html(_) | Event::InlineHtml(_)));
 

@@ -27,7 +27,7 @@ pub enum Command {
     Deb(deb::Deb),
     Release(deb::publish::Publish),
     Fuzz(fuzz::Fuzz),
-    /// Generate the Rust code for the .proto files, and the index of rules
+    /// Generate the Rust code for the .proto files
     Gen,
     Oracle(oracle::Oracle),
     Trial(trial::Trial),

@@ -4,6 +4,7 @@ use facts::report::Family;
 
 use super::checks::{self, Outcome, Setup};
 use super::crashes;
+use crate::help_page::HelpPage;
 use crate::rule_spec::*;
 
 pub(super) struct Row {
@@ -22,19 +23,19 @@ pub(super) struct Row {
 /// Advice sends no alert and changes no verdict.
 const ADVICE: Rule = Rule {
     name: "",
-    page: "",
+    page: HelpPage::CorosyncSetup,
     recovery: "",
     urgency: Urgency::WeakPoint,
     maintenance: InMaintenance::Expected,
     acceptable: false,
 };
 
-/// Declares a name, and the statement that is true of a cluster which follows the advice.
+/// Declares a name, its page, and the statement that is true of a cluster which follows the advice.
 macro_rules! rule {
-    ($name:literal, $followed:literal $(, $field:ident: $value:expr)?) => {
+    ($name:literal, $page:ident, $followed:literal $(, $field:ident: $value:expr)?) => {
         RuleId::new(&Rule {
             name: $name,
-            page: include_str!(concat!("../../../../docs/rules/", $name, ".md")),
+            page: HelpPage::$page,
             recovery: $followed,
             $($field: $value,)?
             ..ADVICE
@@ -62,15 +63,16 @@ const BONDS: &str = "chapter-pvecm.html#pvecm_corosync_over_bonds";
 const QDEVICE: &str = "chapter-pvecm.html#_corosync_external_vote_support";
 
 pub(super) const HA_CANNOT_RECOVER: RuleId =
-    rule!("ha-cannot-recover", "HA can recover every guest");
-pub const COLLECTOR_INSIDE: RuleId =
-    rule!("collector-inside", "the collector runs outside the cluster", acceptable: true);
-pub const SINGLE_LINK: RuleId = rule!("corosync-single-link", "corosync has a second link");
-pub const MARGIN: RuleId = rule!("corosync-margin", "the cluster has at least three votes");
+    rule! { "ha-cannot-recover", Ha, "HA can recover every guest" };
+pub const COLLECTOR_INSIDE: RuleId = rule! { "collector-inside", Collector, "the collector runs outside the cluster", acceptable: true };
+pub const SINGLE_LINK: RuleId =
+    rule! { "corosync-single-link", CorosyncSetup, "corosync has a second link" };
+pub const MARGIN: RuleId =
+    rule! { "corosync-margin", Votes, "the cluster has at least three votes" };
 
 pub(super) const ROWS: &[Row] = &[
     Row {
-        rule: rule!("corosync-draft", "no faulty corosync.conf.new is waiting"),
+        rule: rule! { "corosync-draft", CorosyncConf, "no faulty corosync.conf.new is waiting" },
         headline: "corosync.conf.new is not ready to be applied",
         why: "",
         fix: "Correct or remove /etc/pve/corosync.conf.new. `quorate doctor` checks it again.",
@@ -110,10 +112,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::has_spare_vote,
     },
     Row {
-        rule: rule!(
-            "corosync-links-together",
-            "corosync's links use different ports"
-        ),
+        rule: rule! { "corosync-links-together", CorosyncSetup, "corosync's links use different ports" },
         headline: "all corosync links share their ports or their switch",
         why: "one failure there cuts them all",
         fix: "Give one corosync link a network of its own: a port that is not part of the others' bond, in another \
@@ -124,10 +123,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::links_are_independent,
     },
     Row {
-        rule: rule!(
-            "corosync-shared-path",
-            "corosync has a link without guest or storage traffic"
-        ),
+        rule: rule! { "corosync-shared-path", CorosyncSetup, "corosync has a link without guest or storage traffic" },
         headline: "every corosync link shares its ports with guests or storage",
         why: "a full port delays corosync, and the node can drop out",
         fix: "Give corosync a link on a card of its own, and the highest `knet_link_priority`; 1 Gbit/s is enough. \
@@ -137,10 +133,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::has_dedicated_link,
     },
     Row {
-        rule: rule!(
-            "link-offload-risky",
-            "corosync does not depend on one e1000e card with offloading"
-        ),
+        rule: rule! { "link-offload-risky", Port, "corosync does not depend on one e1000e card with offloading" },
         headline: "corosync depends on a card that can hang",
         why: "it is an e1000e with offloading on",
         fix: "Run `ethtool -K CARD tso off gso off`, and add it as `post-up` to the card in \
@@ -150,10 +143,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::avoids_hanging_cards,
     },
     Row {
-        rule: rule!(
-            "corosync-over-bond",
-            "corosync uses no bond in a balance mode or with slow LACP"
-        ),
+        rule: rule! { "corosync-over-bond", CorosyncSetup, "corosync uses no bond in a balance mode or with slow LACP" },
         headline: "corosync runs over a bond in a balance mode or with slow LACP",
         why: "it notices a hung switch after 90 s or never, and HA resets nodes after 60 s",
         fix: "Give corosync a link of its own on a port without a bond, or use LACP with `bond-lacp-rate fast` on \
@@ -163,10 +153,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::bonds_fail_over_fast,
     },
     Row {
-        rule: rule!(
-            "corosync-slow-reforming",
-            "corosync regroups fast enough after a crash"
-        ),
+        rule: rule! { "corosync-slow-reforming", CorosyncSetup, "corosync regroups fast enough after a crash" },
         headline: "the cluster regroups slowly after a crash",
         why: "two crashes in a row can outlast the 60 s watchdog, and HA nodes then reset despite quorum",
         fix: "Set `token_coefficient: 125` in the totem section of /etc/pve/corosync.conf, as new clusters have \
@@ -176,7 +163,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::regroups_fast,
     },
     Row {
-        rule: rule!("qdevice-inside", "the QDevice runs outside the cluster"),
+        rule: rule! { "qdevice-inside", Votes, "the QDevice runs outside the cluster" },
         headline: "the qdevice runs inside the cluster",
         why: "if that node fails, the qdevice's votes are lost too",
         fix: "Move qnetd to a machine outside the cluster: `pvecm qdevice remove`, then `pvecm qdevice setup \
@@ -186,7 +173,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::qdevice_is_outside,
     },
     Row {
-        rule: rule!("corosync-even-votes", "a QDevice decides an even split"),
+        rule: rule! { "corosync-even-votes", Votes, "a QDevice decides an even split" },
         headline: "the cluster has an even number of votes and no qdevice",
         why: "if the network splits in half, both halves lose quorum",
         fix: "A qdevice outside the cluster decides between two halves: `pvecm qdevice setup ADDRESS`.",
@@ -195,10 +182,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::breaks_ties,
     },
     Row {
-        rule: rule!(
-            "qdevice-odd-nodes",
-            "there is a QDevice only if the number of nodes is even"
-        ),
+        rule: rule! { "qdevice-odd-nodes", Votes, "there is a QDevice only if the number of nodes is even" },
         headline: "the cluster has a QDevice and an odd number of nodes",
         why: "as Proxmox VE sets it up, no node can fail while the QDevice is down",
         fix: "Remove it with `pvecm qdevice remove` while all nodes are up.",
@@ -207,7 +191,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::qdevice_only_with_even_nodes,
     },
     Row {
-        rule: rule!("corosync-old-transport", "corosync uses the knet transport"),
+        rule: rule! { "corosync-old-transport", CorosyncSetup, "corosync uses the knet transport" },
         headline: "corosync does not use the knet transport",
         why: "the older transports have no encryption and no second link",
         fix: "Plan an outage of quorum, with HA off: all nodes must restart corosync together. Then remove \
@@ -217,10 +201,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::uses_knet_transport,
     },
     Row {
-        rule: rule!(
-            "corosync-host-names",
-            "corosync.conf names the nodes by address"
-        ),
+        rule: rule! { "corosync-host-names", CorosyncSetup, "corosync.conf names the nodes by address" },
         headline: "corosync.conf has host names instead of addresses",
         why: "if an address changes in DNS or /etc/hosts, its link breaks",
         fix: "In /etc/pve/corosync.conf, replace each name in a `ringX_addr` with the address that it has now, and \
@@ -230,10 +211,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::ring_addresses_are_ips,
     },
     Row {
-        rule: rule!(
-            "corosync-prefers-shared-link",
-            "corosync prefers a link without guest or storage traffic"
-        ),
+        rule: rule! { "corosync-prefers-shared-link", CorosyncSetup, "corosync prefers a link without guest or storage traffic" },
         headline: "corosync prefers a link that guests or storage also use",
         why: "a link without that traffic is only a fallback",
         fix: "In /etc/pve/corosync.conf, give the `interface` section of the quiet link the highest \
@@ -243,10 +221,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::prefers_dedicated_link,
     },
     Row {
-        rule: rule!(
-            "migration-shares-corosync",
-            "migrations avoid the link that corosync prefers"
-        ),
+        rule: rule! { "migration-shares-corosync", CorosyncSetup, "migrations avoid the link that corosync prefers" },
         headline: "migrations use the ports of the link that corosync prefers",
         why: "a migration can fill them and delay corosync",
         fix: "Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, or give \
@@ -256,10 +231,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::migration_avoids_preferred_link,
     },
     Row {
-        rule: rule!(
-            "corosync-active-backup",
-            "corosync does not depend on active-backup bonds alone"
-        ),
+        rule: rule! { "corosync-active-backup", CorosyncSetup, "corosync does not depend on active-backup bonds alone" },
         headline: "corosync runs only over active-backup bonds",
         why: "such a bond can stay on a port that has a link but passes nothing",
         fix: "Give corosync another link, on a port outside the bond.",
@@ -268,7 +240,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::has_link_without_active_backup,
     },
     Row {
-        rule: rule!("node-dynamic-address", "each node has a static address"),
+        rule: rule! { "node-dynamic-address", Address, "each node has a static address" },
         headline: "a node gets its own address dynamically",
         why: "the other nodes lose it if the address changes",
         fix: "Enter the address in /etc/network/interfaces, with `static` instead of `dhcp` or `auto`.",
@@ -277,10 +249,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::node_addresses_are_static,
     },
     Row {
-        rule: rule!(
-            "node-login-fails",
-            "each node can log in to the others with ssh"
-        ),
+        rule: rule! { "node-login-fails", Migration, "each node can log in to the others with ssh" },
         headline: "root's ssh login to another node fails",
         why: "migration and replication need it",
         fix: "Log in from there with `ssh root@NODE` to see the error. `pvecm updatecerts` restores the keys.",
@@ -289,10 +258,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::ssh_logins_work,
     },
     Row {
-        rule: rule!(
-            "node-versions-differ",
-            "all nodes have the same version of Proxmox VE"
-        ),
+        rule: rule! { "node-versions-differ", Migration, "all nodes have the same version of Proxmox VE" },
         headline: "the nodes have different versions of Proxmox VE",
         why: "guests move from the older to the newer version only",
         fix: "Update the older nodes, one after the other.",
@@ -301,7 +267,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::pve_versions_match,
     },
     Row {
-        rule: rule!("ceph-few-monitors", "Ceph has at least three monitors"),
+        rule: rule! { "ceph-few-monitors", Ceph, "Ceph has at least three monitors" },
         headline: "Ceph has fewer than three monitors",
         why: "all its storage stops if one fails",
         fix: "Run `pveceph mon create` on further nodes, until there are three.",
@@ -310,10 +276,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::has_three_ceph_monitors,
     },
     Row {
-        rule: rule!(
-            "ceph-slow-network",
-            "Ceph's networks have ports of at least 10 Gbit/s"
-        ),
+        rule: rule! { "ceph-slow-network", Ceph, "Ceph's networks have ports of at least 10 Gbit/s" },
         headline: "Ceph's network is slower than 10 Gbit/s",
         why: "a recovery can fill it, and the disks of guests then stall",
         fix: "Move Ceph to ports of at least 10 Gbit/s. Up to five nodes can be cabled to each other, without a \
@@ -323,7 +286,7 @@ pub(super) const ROWS: &[Row] = &[
         check: checks::ceph_network_is_fast,
     },
     Row {
-        rule: rule!("ceph-single-copy", "Ceph's pools have a min_size above 1"),
+        rule: rule! { "ceph-single-copy", Ceph, "Ceph's pools have a min_size above 1" },
         headline: "a pool of Ceph has a min_size of 1",
         why: "it accepts writes with a single copy, which one failed disk destroys",
         fix: "Give the pool three copies and a min_size of 2: `pveceph pool set POOL --size 3 --min_size 2`.",

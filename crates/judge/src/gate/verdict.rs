@@ -34,7 +34,7 @@ pub struct Reason {
     /// The best answer that this reason allows. That of a note is GO.
     pub answer: Answer,
     pub subject: Element,
-    /// The rule that found the problem, if any. Its page is `docs/rules/RULE.md`.
+    /// The rule that found the problem, if any.
     pub rule: Option<RuleId>,
     /// The number of the open problem that causes it.
     pub incident: Option<u64>,

@@ -13,6 +13,7 @@ use crate::scene::Scene;
 use health::element::Element;
 use health::panic_guard::PanicGuard;
 
+pub use crate::help_page::HelpPage;
 pub use crate::rule_spec::{InMaintenance, Rule, RuleId, Urgency};
 pub use faults::probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
@@ -27,6 +28,23 @@ pub fn all() -> impl Iterator<Item = RuleId> + Clone {
 /// Looks a rule up by its name.
 pub fn named(name: &str) -> Option<RuleId> {
     all().find(|rule| rule.name == name)
+}
+
+/// Looks a page up by its own name, or by the name of a rule that it covers.
+pub fn help_page(name: &str) -> Option<HelpPage> {
+    let page = HelpPage::all().find(|page| page.name() == name);
+    page.or_else(|| named(name).map(|rule| rule.page))
+}
+
+/// Returns the Markdown of a page, with a generated last section that lists its rules.
+pub fn documentation(page: HelpPage) -> String {
+    let rules = all().filter(|rule| rule.page == page);
+    let list: String = rules.map(|rule| rule.list_item()).collect();
+    format!(
+        "{}\n## Names in routes and JSON\n\n{list}\n\
+         To accept one that allows it: `quorate mute NUMBER --for 30d --accept`.\n",
+        page.markdown()
+    )
 }
 
 /// Returns the faults of the diagnosis, the records of maintenance, and the advice.
@@ -110,69 +128,32 @@ mod tests {
     use crate::network_testing::{ACTIVE_BACKUP, trunk};
 
     #[test]
-    fn every_rule_has_a_complete_doc_page() {
+    fn every_name_leads_to_its_page() {
         let mut names = BTreeSet::new();
         for rule in all() {
-            assert!(names.insert(rule.name), "{} stands twice", rule.name);
-            assert!(rule.page.starts_with("# "), "{}: no title", rule.name);
-            for section in ["## Meaning", "## Example", "## What to do"] {
-                let found = rule.page.contains(&format!("\n{section}\n"));
-                assert!(found, "{}: no section {section}", rule.name);
-            }
+            assert!(names.insert(rule.name), "{rule} stands twice");
+            assert_eq!(help_page(rule.name), Some(rule.page), "{rule}");
+            assert!(documentation(rule.page).contains(&format!("\n- `{rule}`: ")));
         }
     }
 
     #[test]
-    fn examples_in_rule_pages_match_test_snapshots() {
-        // Some rules are tested outside their own files.
-        let snapshots = concat!(
-            include_str!("faults/tests/bonds.rs"),
-            include_str!("faults/tests/ports.rs"),
-            include_str!("faults/tests/addresses.rs"),
-            include_str!("faults/tests/cables.rs"),
-            include_str!("faults/tests/mtus.rs"),
-            include_str!("faults/tests/switches.rs"),
-            include_str!("faults/tests/vlans.rs"),
-            include_str!("faults/tests/ceph.rs"),
-            include_str!("faults/tests/ha.rs"),
-            include_str!("faults/tests/hosts.rs"),
-            include_str!("faults/tests/boot.rs"),
-            include_str!("faults/tests/moves.rs"),
-            include_str!("faults/tests/nodes.rs"),
-            include_str!("../advice/crashes.rs"),
-            include_str!("faults/tests/leases.rs"),
-            include_str!("faults/tests/own.rs"),
-            include_str!("faults/tests/presence.rs"),
-            include_str!("faults/tests/quorum.rs"),
-            include_str!("faults/tests/watchdogs.rs"),
-            include_str!("faults/tests/settings.rs"),
-            include_str!("faults/tests/storages.rs"),
-            include_str!("../advice/table.rs"),
-            include_str!("mod.rs"),
-            include_str!("../rollout/tests.rs"),
-            include_str!("../gate/tests/accepting.rs"),
-            include_str!("../gate/tests/ceph.rs"),
-            include_str!("../../../health/src/state/tests.rs"),
-            include_str!("faults/tests/knet.rs"),
-            include_str!("faults/tests/paths.rs"),
-            include_str!("faults/tests/loops.rs"),
-            include_str!("faults/tests/heartbeats.rs"),
-            include_str!("faults/tests/echoes.rs"),
-            include_str!("faults/tests/guest_cards.rs"),
-            include_str!("faults/tests/starts.rs"),
-            include_str!("../gate/tests/rehearsal.rs"),
-            include_str!("../../../alerts/src/incident/late.rs"),
-            include_str!("../../../../collector/testdata/scenarios/node-loses-power/expect.txt"),
-        );
-        for rule in all() {
-            let lines = rule.page.lines();
-            let examples: Vec<&str> = lines.filter_map(|line| line.strip_prefix("> ")).collect();
-            assert!(!examples.is_empty(), "{rule}: no example");
-            for example in examples {
-                assert!(
-                    snapshots.contains(example),
-                    "{rule}: no snapshot contains the example {example:?}"
-                );
+    fn every_page_is_used_and_complete() {
+        for page in HelpPage::all() {
+            let text = page.markdown();
+            assert!(all().any(|rule| rule.page == page), "{page:?}: no rule");
+            assert!(text.starts_with("# "), "{page:?}: no title");
+            for section in ["\n## What it means\n", "\n## What to do\n"] {
+                assert!(text.contains(section), "{page:?} lacks {section:?}");
+            }
+
+            // The terminal or the web page cannot show tables, code blocks and links.
+            for markup in ["\n|", "```", "]("] {
+                assert!(!text.contains(markup), "{page:?} has {markup:?}");
+            }
+            for rest in text.split("`quorate explain ").skip(1) {
+                let (name, _) = rest.split_once('`').unwrap();
+                assert!(help_page(name).is_some(), "{page:?} refers to {name}");
             }
         }
     }

@@ -192,11 +192,11 @@ impl Gallery<'_> {
             "/rules",
             &RulesPage {
                 context,
-                rule: None,
+                help: None,
             },
         );
-        let rule = judge::rule::named("switch-down");
-        self.add("/rules/switch-down", &RulesPage { context, rule });
+        let help = judge::rule::help_page("switch-down");
+        self.add("/rules/switch-down", &RulesPage { context, help });
         let (token, operator) = ("abc", "anna");
         self.add(
             "/login",

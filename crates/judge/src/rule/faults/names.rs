@@ -1,5 +1,6 @@
 //! The name under which each kind of fault is reported, and how it counts in alerts.
 
+use crate::help_page::HelpPage;
 use crate::rule_spec::*;
 use facts::journal::Certainty;
 use health::element::Element;
@@ -11,10 +12,10 @@ const ACCEPTABLE: bool = true;
 const BINDING: bool = false;
 
 macro_rules! rules {
-    ($($id:ident: $name:literal, $urgency:ident, $maintenance:ident, $acceptable:ident, $recovery:literal;)+) => {
+    ($($id:ident: $name:literal, $page:ident, $urgency:ident, $maintenance:ident, $acceptable:ident, $recovery:literal;)+) => {
         $(pub const $id: RuleId = RuleId::new(&Rule {
             name: $name,
-            page: include_str!(concat!("../../../../../docs/rules/", $name, ".md")),
+            page: HelpPage::$page,
             recovery: $recovery,
             urgency: Urgency::$urgency,
             maintenance: InMaintenance::$maintenance,
@@ -26,121 +27,121 @@ macro_rules! rules {
 }
 
 rules! {
-    BOND_DOWN: "bond-down", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
-    BOND_FLAPPING: "bond-flapping", IfItLasts, Expected, BINDING, "the bond is stable again";
-    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", IfItLasts, Expected, ACCEPTABLE, "LACP is answered again";
-    BOND_LACP_MISMATCH: "bond-lacp-mismatch", IfItLasts, Expected, ACCEPTABLE, "LACP is in sync again";
-    BOND_DEGRADED: "bond-degraded", IfItLasts, Expected, ACCEPTABLE, "all ports are up again";
-    BOND_NO_MONITORING: "bond-no-monitoring", WeakPoint, Expected, ACCEPTABLE, "the bond monitors its ports";
-    LINK_HUNG: "link-hung", IfItLasts, Expected, ACCEPTABLE, "the card has stopped hanging";
-    LINK_FLAPPING: "link-flapping", IfItLasts, Expected, BINDING, "the link is stable again";
-    LINK_ERRORS: "link-errors", IfItLasts, Expected, BINDING, "the errors have stopped";
-    LINK_SLOW: "link-slow", IfItLasts, Expected, ACCEPTABLE, "the link runs at its usual speed";
+    BOND_DOWN: "bond-down", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
+    BOND_FLAPPING: "bond-flapping", Bond, IfItLasts, Expected, BINDING, "the bond is stable again";
+    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", Bond, IfItLasts, Expected, ACCEPTABLE, "LACP is answered again";
+    BOND_LACP_MISMATCH: "bond-lacp-mismatch", Bond, IfItLasts, Expected, ACCEPTABLE, "LACP is in sync again";
+    BOND_DEGRADED: "bond-degraded", Bond, IfItLasts, Expected, ACCEPTABLE, "all ports are up again";
+    BOND_NO_MONITORING: "bond-no-monitoring", Bond, WeakPoint, Expected, ACCEPTABLE, "the bond monitors its ports";
+    LINK_HUNG: "link-hung", Port, IfItLasts, Expected, ACCEPTABLE, "the card has stopped hanging";
+    LINK_FLAPPING: "link-flapping", Port, IfItLasts, Expected, BINDING, "the link is stable again";
+    LINK_ERRORS: "link-errors", PacketLoss, IfItLasts, Expected, BINDING, "the errors have stopped";
+    LINK_SLOW: "link-slow", Port, IfItLasts, Expected, ACCEPTABLE, "the link runs at its usual speed";
 
-    BRIDGE_MISSING: "bridge-missing", IfItLasts, Expected, ACCEPTABLE, "the bridge is back";
-    BRIDGE_WITHOUT_PORT: "bridge-without-port", IfItLasts, Expected, ACCEPTABLE, "the bridge has its ports again";
-    PATH_BROKEN: "path-broken", IfItLasts, Expected, ACCEPTABLE, "the path works again (or is no longer needed)";
-    ROUTE_DIVERTED: "corosync-route-diverted", IfItLasts, Expected, ACCEPTABLE, "corosync's route is right again";
-    SWITCH_CONTRADICTED: "switch-contradicted", IfItLasts, Expected, BINDING, "the cabling matches collector.toml again";
-    FRAME_TESTS_STOPPED: "frame-tests-stopped", AtOnce, NeverExpected, BINDING, "frame tests are no longer stopped";
-    STORAGE_INACTIVE: "storage-inactive", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "it is active again (or no longer needed)";
+    BRIDGE_MISSING: "bridge-missing", Bridge, IfItLasts, Expected, ACCEPTABLE, "the bridge is back";
+    BRIDGE_WITHOUT_PORT: "bridge-without-port", Bridge, IfItLasts, Expected, ACCEPTABLE, "the bridge has its ports again";
+    PATH_BROKEN: "path-broken", Bridge, IfItLasts, Expected, ACCEPTABLE, "the path works again (or is no longer needed)";
+    ROUTE_DIVERTED: "corosync-route-diverted", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "corosync's route is right again";
+    SWITCH_CONTRADICTED: "switch-contradicted", Switch, IfItLasts, Expected, BINDING, "the cabling matches collector.toml again";
+    FRAME_TESTS_STOPPED: "frame-tests-stopped", Switch, AtOnce, NeverExpected, BINDING, "frame tests are no longer stopped";
+    STORAGE_INACTIVE: "storage-inactive", Storage, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "it is active again (or no longer needed)";
 
-    CEPH_UNAVAILABLE: "ceph-unavailable", IfItLasts, NeverExpected, BINDING, "it is available again";
-    CEPH_DAEMONS_DOWN: "ceph-daemons-down", IfItLasts, Expected, BINDING, "no Ceph daemon is down any more";
-    CEPH_ERROR: "ceph-error", IfItLasts, NeverExpected, BINDING, "it reports no error any more";
-    HA_NO_MASTER: "ha-no-master", IfItLasts, NeverExpected, BINDING, "it has a master again";
-    HA_SERVICE_ERROR: "ha-service-error", IfItLasts, NeverExpected, BINDING, "the HA error is gone";
-    HA_DISARMED: "ha-disarmed", IfItLasts, Expected, BINDING, "it is armed again";
-    PMXCFS_FAILED: "pmxcfs-failed", AtOnce, NeverExpected, BINDING, "it was restarted";
-    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", IfItLasts, Expected, BINDING, "it votes again";
+    CEPH_UNAVAILABLE: "ceph-unavailable", Ceph, IfItLasts, NeverExpected, BINDING, "it is available again";
+    CEPH_DAEMONS_DOWN: "ceph-daemons-down", Ceph, IfItLasts, Expected, BINDING, "no Ceph daemon is down any more";
+    CEPH_ERROR: "ceph-error", Ceph, IfItLasts, NeverExpected, BINDING, "it reports no error any more";
+    HA_NO_MASTER: "ha-no-master", Ha, IfItLasts, NeverExpected, BINDING, "it has a master again";
+    HA_SERVICE_ERROR: "ha-service-error", Ha, IfItLasts, NeverExpected, BINDING, "the HA error is gone";
+    HA_DISARMED: "ha-disarmed", Ha, IfItLasts, Expected, BINDING, "it is armed again";
+    PMXCFS_FAILED: "pmxcfs-failed", Pmxcfs, AtOnce, NeverExpected, BINDING, "it was restarted";
+    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", Votes, IfItLasts, Expected, BINDING, "it votes again";
 
-    NODE_FAILING: "node-failing", IfItLasts, Expected, ACCEPTABLE, "the node's journal no longer shows the errors";
-    KERNEL_ERRORS: "node-kernel-errors", WeakPoint, Expected, ACCEPTABLE, "the kernel no longer logs the errors";
-    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", IfItLasts, Expected, BINDING, "it is synchronised again";
-    CERTIFICATE: "node-certificate", IfItLasts, Expected, BINDING, "the certificate was renewed";
-    CONFIG_DRIFT: "corosync-config-drift", IfItLasts, Expected, BINDING, "corosync.conf is the same as on the others again";
+    NODE_FAILING: "node-failing", NodeHealth, IfItLasts, Expected, ACCEPTABLE, "the node's journal no longer shows the errors";
+    KERNEL_ERRORS: "node-kernel-errors", NodeHealth, WeakPoint, Expected, ACCEPTABLE, "the kernel no longer logs the errors";
+    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", NodeHealth, IfItLasts, Expected, BINDING, "it is synchronised again";
+    CERTIFICATE: "node-certificate", NodeHealth, IfItLasts, Expected, BINDING, "the certificate was renewed";
+    CONFIG_DRIFT: "corosync-config-drift", CorosyncConf, IfItLasts, Expected, BINDING, "corosync.conf is the same as on the others again";
 
-    KEY_COPIED: "node-key-copied", IfItLasts, NeverExpected, BINDING, "its key was revoked, or the second machine has stopped using it";
-    AGENT_PROBLEM: "agent-problem", WeakPoint, NeverExpected, BINDING, "it is in order again";
-    COLLECTOR_STORE: "collector-store", IfItLasts, NeverExpected, BINDING, "it works again";
-    COLLECTOR_MEMBER: "collector-member", IfItLasts, NeverExpected, BINDING, "it is no longer missing";
-    COLLECTOR_CONFIG: "collector-config", IfItLasts, NeverExpected, BINDING, "it is in order again";
-    COLLECTOR_RECEIVER: "collector-receiver", IfItLasts, NeverExpected, BINDING, "deliveries stopped failing";
-    COLLECTOR_UPKEEP: "collector-upkeep", WeakPoint, NeverExpected, BINDING, "nothing is due any more";
-    COLLECTOR_BUG: "collector-bug", IfItLasts, NeverExpected, BINDING, "it works again";
+    KEY_COPIED: "node-key-copied", Agent, IfItLasts, NeverExpected, BINDING, "its key was revoked, or the second machine has stopped using it";
+    AGENT_PROBLEM: "agent-problem", Agent, WeakPoint, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_STORE: "collector-store", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
+    COLLECTOR_MEMBER: "collector-member", Collector, IfItLasts, NeverExpected, BINDING, "it is no longer missing";
+    COLLECTOR_CONFIG: "collector-config", Collector, IfItLasts, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_RECEIVER: "collector-receiver", Collector, IfItLasts, NeverExpected, BINDING, "deliveries stopped failing";
+    COLLECTOR_UPKEEP: "collector-upkeep", Collector, WeakPoint, NeverExpected, BINDING, "nothing is due any more";
+    COLLECTOR_BUG: "collector-bug", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
 
-    NODE_IN_MAINTENANCE: "node-in-maintenance", IfItLasts, Plan, BINDING, "the maintenance ended";
-    SWITCH_IN_MAINTENANCE: "switch-in-maintenance", IfItLasts, Plan, BINDING, "the maintenance ended";
-    LEASE_OVERDUE: "lease-overdue", IfItLasts, Plan, BINDING, "the overdue maintenance ended";
-    LEASE_WITHDRAWN: "lease-withdrawn", IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
-    LEASE_OVERRIDDEN: "lease-overridden", IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
-    LEASE_NODE_REVOKED: "lease-node-revoked", IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
-    LEASE_BROKEN: "lease-broken", IfItLasts, NeverExpected, BINDING, "the warning about `maintenance break` expired";
+    NODE_IN_MAINTENANCE: "node-in-maintenance", Maintenance, IfItLasts, Plan, BINDING, "the maintenance ended";
+    SWITCH_IN_MAINTENANCE: "switch-in-maintenance", Maintenance, IfItLasts, Plan, BINDING, "the maintenance ended";
+    LEASE_OVERDUE: "lease-overdue", Maintenance, IfItLasts, Plan, BINDING, "the overdue maintenance ended";
+    LEASE_WITHDRAWN: "lease-withdrawn", Maintenance, IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
+    LEASE_OVERRIDDEN: "lease-overridden", Maintenance, IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
+    LEASE_NODE_REVOKED: "lease-node-revoked", Maintenance, IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
+    LEASE_BROKEN: "lease-broken", Maintenance, IfItLasts, NeverExpected, BINDING, "the warning about `maintenance break` expired";
 
-    NEED_UNEXPLAINED: "cause-unknown", IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
+    NEED_UNEXPLAINED: "cause-unknown", GuestNetwork, IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
 
-    SWITCH_DOWN: "switch-down", AtOnce, ExpectedOnTarget, ACCEPTABLE, "the links are back";
-    BRIDGE_LOOP: "bridge-loop", IfItLasts, NeverExpected, ACCEPTABLE, "the loop is gone";
-    MTU_MISMATCH: "mtu-mismatch", IfItLasts, Expected, ACCEPTABLE, "large frames pass again";
-    VLAN_MISSING: "vlan-missing", IfItLasts, Expected, ACCEPTABLE, "no VLAN is missing any more";
-    PATH_TEST_FAILED: "path-test-failed", IfItLasts, Expected, ACCEPTABLE, "no test fails there any more";
-    ADDRESS_DUPLICATE: "address-duplicate", IfItLasts, NeverExpected, ACCEPTABLE, "only one machine uses the address";
-    GATEWAY_DOWN: "gateway-down", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the gateway answers again";
+    SWITCH_DOWN: "switch-down", Switch, AtOnce, ExpectedOnTarget, ACCEPTABLE, "the links are back";
+    BRIDGE_LOOP: "bridge-loop", Switch, IfItLasts, NeverExpected, ACCEPTABLE, "the loop is gone";
+    MTU_MISMATCH: "mtu-mismatch", Mtu, IfItLasts, Expected, ACCEPTABLE, "large frames pass again";
+    VLAN_MISSING: "vlan-missing", Vlan, IfItLasts, Expected, ACCEPTABLE, "no VLAN is missing any more";
+    PATH_TEST_FAILED: "path-test-failed", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "no test fails there any more";
+    ADDRESS_DUPLICATE: "address-duplicate", Address, IfItLasts, NeverExpected, ACCEPTABLE, "only one machine uses the address";
+    GATEWAY_DOWN: "gateway-down", Address, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the gateway answers again";
 
-    PORT_CHANGED: "port-changed", IfItLasts, Expected, BINDING, "the configuration matches its cards again";
-    PORT_DOWN: "port-down", IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
-    PORT_UNREACHABLE: "port-unreachable", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
-    GUEST_DETACHED: "guest-detached", AtOnce, NeverExpected, BINDING, "no guest is detached any more";
-    GUEST_UNANSWERED: "guest-unanswered", AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
-    BOND_LEFT_LACP: "bond-left-lacp", IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
+    PORT_CHANGED: "port-changed", Bridge, IfItLasts, Expected, BINDING, "the configuration matches its cards again";
+    PORT_DOWN: "port-down", Port, IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
+    PORT_UNREACHABLE: "port-unreachable", Port, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
+    GUEST_DETACHED: "guest-detached", GuestNetwork, AtOnce, NeverExpected, BINDING, "no guest is detached any more";
+    GUEST_UNANSWERED: "guest-unanswered", GuestNetwork, AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
+    BOND_LEFT_LACP: "bond-left-lacp", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
 
-    CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", IfItLasts, Expected, BINDING, "Ceph's heartbeats are fast again";
-    REPLICATION_FAILING: "replication-failing", IfItLasts, Expected, BINDING, "its enabled replication jobs work";
+    CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", Ceph, IfItLasts, Expected, BINDING, "Ceph's heartbeats are fast again";
+    REPLICATION_FAILING: "replication-failing", Storage, IfItLasts, Expected, BINDING, "its enabled replication jobs work";
 
-    CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", IfItLasts, NeverExpected, BINDING, "the cluster is watched again";
-    LATE_HISTORY: "late-history", AtOnce, NeverExpected, BINDING, "all late events have arrived";
-    NODE_SILENT: "node-silent", IfItLasts, ExpectedOnTarget, BINDING, "its agent reports again";
-    NODE_SHUTTING_DOWN: "node-shutting-down", IfItLasts, Plan, BINDING, "the shutdown is over";
-    NODE_SHUTDOWN_HANGS: "node-shutdown-hangs", IfItLasts, NeverExpected, BINDING, "the shutdown no longer hangs";
-    NODE_UNRELIABLE: "node-unreliable", WeakPoint, Expected, ACCEPTABLE, "the node's record shows no repeat any more";
-    NODE_OVERLOADED: "node-overloaded", IfItLasts, Expected, ACCEPTABLE, "the load is normal again";
-    SERVICES_UNSTABLE: "services-unstable", IfItLasts, Expected, ACCEPTABLE, "corosync, pmxcfs and HA run smoothly again";
-    NODES_DISAGREE: "nodes-disagree", IfItLasts, NeverExpected, BINDING, "the reports agree again";
-    NODE_CLOCK_SKEW: "node-clock-skew", IfItLasts, Expected, BINDING, "the clock is right again";
+    CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", Agent, IfItLasts, NeverExpected, BINDING, "the cluster is watched again";
+    LATE_HISTORY: "late-history", NodeDown, AtOnce, NeverExpected, BINDING, "all late events have arrived";
+    NODE_SILENT: "node-silent", Agent, IfItLasts, ExpectedOnTarget, BINDING, "its agent reports again";
+    NODE_SHUTTING_DOWN: "node-shutting-down", Maintenance, IfItLasts, Plan, BINDING, "the shutdown is over";
+    NODE_SHUTDOWN_HANGS: "node-shutdown-hangs", Migration, IfItLasts, NeverExpected, BINDING, "the shutdown no longer hangs";
+    NODE_UNRELIABLE: "node-unreliable", NodeDown, WeakPoint, Expected, ACCEPTABLE, "the node's record shows no repeat any more";
+    NODE_OVERLOADED: "node-overloaded", NodeHealth, IfItLasts, Expected, ACCEPTABLE, "the load is normal again";
+    SERVICES_UNSTABLE: "services-unstable", Pmxcfs, IfItLasts, Expected, ACCEPTABLE, "corosync, pmxcfs and HA run smoothly again";
+    NODES_DISAGREE: "nodes-disagree", Agent, IfItLasts, NeverExpected, BINDING, "the reports agree again";
+    NODE_CLOCK_SKEW: "node-clock-skew", NodeHealth, IfItLasts, Expected, BINDING, "the clock is right again";
 
-    NOT_RUNNING: "corosync-not-running", AtOnce, NeverExpected, BINDING, "corosync runs again";
-    QUORUM_LOST: "corosync-quorum-lost", AtOnce, NeverExpected, BINDING, "quorum is back";
-    NODE_LEFT: "corosync-node-left", IfItLasts, ExpectedOnTarget, ACCEPTABLE, "back in the cluster";
-    TWO_QUORATE_PARTS: "corosync-two-quorate-parts", AtOnce, NeverExpected, BINDING, "the split brain ended";
-    MEMBERSHIP_STUCK: "corosync-membership-stuck", AtOnce, NeverExpected, BINDING, "corosync has completed its membership";
-    PMXCFS_SILENT: "pmxcfs-silent", AtOnce, ExpectedOnTarget, BINDING, "pmxcfs answers again";
-    KNET_NETWORK_DOWN: "corosync-network-down", IfItLasts, Expected, ACCEPTABLE, "the network is up again";
-    KNET_LINK_DOWN: "corosync-link-down", IfItLasts, Expected, ACCEPTABLE, "the corosync link is up again";
-    KNET_ONE_WAY_LINK: "corosync-one-way-link", IfItLasts, Expected, ACCEPTABLE, "the link works both ways again";
-    EXPECTED_LOWERED: "corosync-expected-lowered", AtOnce, NeverExpected, BINDING, "expected votes match corosync.conf again";
-    RETRANSMITS: "corosync-retransmits", IfItLasts, Expected, BINDING, "corosync's retransmits have stopped";
-    WOULD_NOT_REJOIN: "corosync-would-not-rejoin", IfItLasts, NeverExpected, BINDING, "corosync's files no longer prevent a rejoin";
-    REJOIN_RISK: "corosync-rejoin-risk", IfItLasts, NeverExpected, ACCEPTABLE, "the files that corosync needs are in order again";
-    KNET_PACKET_LOSS: "corosync-packet-loss", IfItLasts, Expected, ACCEPTABLE, "corosync loses no packets any more";
-    KNET_LINK_FLAPPING: "corosync-link-flapping", IfItLasts, Expected, BINDING, "the corosync link is stable again";
-    KNET_LATENCY: "corosync-latency", IfItLasts, Expected, ACCEPTABLE, "corosync's latency is normal again";
+    NOT_RUNNING: "corosync-not-running", NodeReset, AtOnce, NeverExpected, BINDING, "corosync runs again";
+    QUORUM_LOST: "corosync-quorum-lost", Quorum, AtOnce, NeverExpected, BINDING, "quorum is back";
+    NODE_LEFT: "corosync-node-left", NodeDown, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "back in the cluster";
+    TWO_QUORATE_PARTS: "corosync-two-quorate-parts", Quorum, AtOnce, NeverExpected, BINDING, "the split brain ended";
+    MEMBERSHIP_STUCK: "corosync-membership-stuck", Quorum, AtOnce, NeverExpected, BINDING, "corosync has completed its membership";
+    PMXCFS_SILENT: "pmxcfs-silent", Pmxcfs, AtOnce, ExpectedOnTarget, BINDING, "pmxcfs answers again";
+    KNET_NETWORK_DOWN: "corosync-network-down", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the network is up again";
+    KNET_LINK_DOWN: "corosync-link-down", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the corosync link is up again";
+    KNET_ONE_WAY_LINK: "corosync-one-way-link", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the link works both ways again";
+    EXPECTED_LOWERED: "corosync-expected-lowered", Quorum, AtOnce, NeverExpected, BINDING, "expected votes match corosync.conf again";
+    RETRANSMITS: "corosync-retransmits", PacketLoss, IfItLasts, Expected, BINDING, "corosync's retransmits have stopped";
+    WOULD_NOT_REJOIN: "corosync-would-not-rejoin", CorosyncConf, IfItLasts, NeverExpected, BINDING, "corosync's files no longer prevent a rejoin";
+    REJOIN_RISK: "corosync-rejoin-risk", CorosyncConf, IfItLasts, NeverExpected, ACCEPTABLE, "the files that corosync needs are in order again";
+    KNET_PACKET_LOSS: "corosync-packet-loss", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "corosync loses no packets any more";
+    KNET_LINK_FLAPPING: "corosync-link-flapping", CorosyncLink, IfItLasts, Expected, BINDING, "the corosync link is stable again";
+    KNET_LATENCY: "corosync-latency", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "corosync's latency is normal again";
 
-    MIGRATION_FAILING: "migration-failing", AtOnce, NeverExpected, BINDING, "no migration fails any more";
-    HA_WATCHDOG_EXPIRING: "ha-watchdog-expiring", AtOnce, NeverExpected, BINDING, "the HA watchdog alarm ended";
-    HA_LRM_LOST_LOCK: "ha-lrm-lost-lock", AtOnce, NeverExpected, BINDING, "the HA manager stopped waiting for its lock";
-    HA_LRM_SILENT: "ha-lrm-silent", AtOnce, ExpectedOnTarget, BINDING, "the HA manager runs again";
-    HA_MAINTENANCE_LASTING: "ha-maintenance-lasting", IfItLasts, Expected, BINDING, "HA's maintenance mode has ended";
+    MIGRATION_FAILING: "migration-failing", Migration, AtOnce, NeverExpected, BINDING, "no migration fails any more";
+    HA_WATCHDOG_EXPIRING: "ha-watchdog-expiring", NodeReset, AtOnce, NeverExpected, BINDING, "the HA watchdog alarm ended";
+    HA_LRM_LOST_LOCK: "ha-lrm-lost-lock", NodeReset, AtOnce, NeverExpected, BINDING, "the HA manager stopped waiting for its lock";
+    HA_LRM_SILENT: "ha-lrm-silent", NodeReset, AtOnce, ExpectedOnTarget, BINDING, "the HA manager runs again";
+    HA_MAINTENANCE_LASTING: "ha-maintenance-lasting", Ha, IfItLasts, Expected, BINDING, "HA's maintenance mode has ended";
 
-    NODE_WOULD_NOT_RETURN: "node-would-not-return", IfItLasts, Expected, BINDING, "the boot problem is fixed";
-    BOOT_WOULD_FAIL: "boot-would-fail", IfItLasts, Expected, BINDING, "the next boot is repaired";
-    BOOT_AT_RISK: "boot-at-risk", IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
-    GUEST_NOT_STARTED: "guest-not-started", AtOnce, NeverExpected, BINDING, "no guest waits for its start any more";
-    MOUNT_NOT_AT_BOOT: "mount-not-at-boot", IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
-    CONNECTION_BLOCKED: "connection-blocked", IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
-    UPDATE_FAILED: "update-failed", WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
-    NO_BACKUP_SEEN: "no-backup-seen", WeakPoint, NeverExpected, ACCEPTABLE, "every guest has a recent backup";
-    CEPH_WARNING: "ceph-warning", WeakPoint, NeverExpected, ACCEPTABLE, "Ceph no longer warns of it";
-    BOOT_WEAK_POINT: "boot-weak-point", WeakPoint, Expected, BINDING, "the boot setup is in order";
+    NODE_WOULD_NOT_RETURN: "node-would-not-return", NextBoot, IfItLasts, Expected, BINDING, "the boot problem is fixed";
+    BOOT_WOULD_FAIL: "boot-would-fail", NextBoot, IfItLasts, Expected, BINDING, "the next boot is repaired";
+    BOOT_AT_RISK: "boot-at-risk", NextBoot, IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    GUEST_NOT_STARTED: "guest-not-started", NextBoot, AtOnce, NeverExpected, BINDING, "no guest waits for its start any more";
+    MOUNT_NOT_AT_BOOT: "mount-not-at-boot", NextBoot, IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
+    CONNECTION_BLOCKED: "connection-blocked", Storage, IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
+    UPDATE_FAILED: "update-failed", Maintenance, WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
+    NO_BACKUP_SEEN: "no-backup-seen", Storage, WeakPoint, NeverExpected, ACCEPTABLE, "every guest has a recent backup";
+    CEPH_WARNING: "ceph-warning", Ceph, WeakPoint, NeverExpected, ACCEPTABLE, "Ceph no longer warns of it";
+    BOOT_WEAK_POINT: "boot-weak-point", NextBoot, WeakPoint, Expected, BINDING, "the boot setup is in order";
 }
 
 /// Returns the name under which a problem is reported. `None` if it only shows as a state.
