@@ -481,7 +481,7 @@ fn identity_is_read_from_home_directory() {
 
           #7 critical: what is wrong in 7
             What to do: Look at the cable.
-          Details: `quorate status incident:7`. To mute: `quorate mute 7 --for 2h`.
+          Details: `quorate status problem:7`. To mute: `quorate mute 7 --for 2h`.
 
           NODE      COROSYNC  GUESTS  24 H    REBOOT
           + pve-01            0       ______  UNKNOWN
@@ -666,12 +666,12 @@ fn check_answer(words: &[&str], expected: &Expect) {
 #[test]
 fn incidents_command_lists_root_causes_and_counts_their_effects() {
     check_answer(
-        &["why", "--incidents"],
+        &["why", "--problems"],
         &expect![[r#"
-            pve: 1 open incident
+            pve: 1 open problem
               #7 critical: what is wrong in 7
                 since 1970-01-01 00:00:00; background: `quorate explain bond-degraded`
-                with 1 more finding: see quorate status incident:7
+                with 1 more detail: see quorate status problem:7
                 What to do: Look at the cable.
         "#]],
     );
@@ -691,7 +691,7 @@ fn incident_is_looked_up_by_number() {
     expect![[r#"
         #7 critical: what is wrong in 7
           since 1970-01-01 00:00:00
-          found by the rule bond-degraded: `quorate explain bond-degraded` says what it means
+          background: `quorate explain bond-degraded`
 
         What to do
           Look at the cable.

@@ -83,7 +83,7 @@ enum CollectorCommand {
     CheckConfig(check_config::Args),
     Replay(command::replay::Args),
     /// Receivers of alerts; `quorate alerts` runs this itself
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     Receiver(receiver::ReceiverCommand),
 }
 
@@ -94,6 +94,7 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
+    judge::text::set_time_zone(jiff::tz::TimeZone::system());
     let cli = match CollectorCli::try_parse() {
         Ok(cli) => cli,
         Err(error) => return print_usage(&error),

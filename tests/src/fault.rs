@@ -63,7 +63,7 @@ impl Fault {
         rule: judge::rule::faults::VLAN_MISSING,
         nodes: &["pve-04"],
         guests: &[(402, "db")],
-        look_at: "VM 402 \"db\" has no network, and the row of pve-04 lacks VLAN 102. Within a minute, its incident also shows the change behind it.",
+        look_at: "VM 402 \"db\" has no network, and the row of pve-04 lacks VLAN 102. Within a minute, its problem also shows the change behind it.",
     };
 
     pub const MTU_WRONG: Self = Self {

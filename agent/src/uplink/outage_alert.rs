@@ -165,7 +165,8 @@ impl Outage {
             return;
         }
 
-        let since = self.since_wall_clock.strftime("%H:%M UTC").to_string();
+        let since = self.since_wall_clock.to_zoned(jiff::tz::TimeZone::system());
+        let since = since.strftime("%R %Z").to_string();
         let outcome = send_alert(
             &alert_title(&since, &sight),
             &alert_text(collector, &since, &sight),

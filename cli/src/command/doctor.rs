@@ -112,7 +112,7 @@ pub(super) fn diagnose_own_node() -> Result<OwnFaults, DirectError> {
 
     let node = diagnosis.nodes.concat();
     let head = if diagnosis.entries.is_empty() {
-        format!("No collector answers. {node} finds no fault in itself.")
+        format!("No collector answers. {node} finds no problem in itself.")
     } else {
         format!("No collector answers. {node} finds this in itself:")
     };
@@ -314,7 +314,7 @@ mod tests {
                 and 2 more
                 What to do: Fix cause.
 
-            Weak points and single points of failure
+            Advice
               warning: on pve-01 (weak)
                 What to do: Fix weak.
               warning: on pve-02 (weak)

@@ -13,7 +13,7 @@ use super::maintenance::parse_duration_s;
 use crate::answer;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 
-/// Save an incident or a verdict as one file, for a bug report
+/// Save a problem or a verdict as one file, for a bug report
 ///
 /// The file holds what the nodes reported at that time, with other names and addresses.
 /// `quorate-collector replay FILE` judges it again on any machine.
@@ -23,14 +23,14 @@ Examples:
   quorate export 12              a wrong alert
   quorate export v1a2c5e40f3a    a wrong verdict; `quorate check` prints its id
   quorate export                 a missing alert: the last minutes
-  quorate export --last 3h       the incidents and verdicts of three hours
+  quorate export --last 3h       the problems and verdicts of three hours
 
 Exit codes:
    0  saved
    3  no collector answers, nothing is recorded, or the file cannot be written
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The number of an incident, or the id of a verdict
+    /// The number of a problem, or the id of a verdict
     #[arg(value_name = "INCIDENT|VERDICT", value_parser = parse_target)]
     target: Option<Around>,
     /// Save what is recorded of this much time instead
@@ -65,11 +65,11 @@ fn parse_target(text: &str) -> Result<Around, &'static str> {
         return Ok(Around::Verdict(text.to_owned()));
     }
 
-    let number = text.trim_start_matches("incident:").trim_start_matches('#');
+    let number = text.trim_start_matches("problem:").trim_start_matches('#');
     number
         .parse()
         .map(Around::Incident)
-        .map_err(|_| "name an incident, such as 12, or a verdict, such as v1a2c5e40f3a")
+        .map_err(|_| "name a problem, such as 12, or a verdict, such as v1a2c5e40f3a")
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {

@@ -63,7 +63,7 @@ Examples:
 (ssh itself exits with 255 when the node goes down under it.)
 
 It waits for the node even if the command fails. If the node is not back in time, --verify fails or it is
-interrupted, the maintenance stays open and blocks others. Close it with `quorate maintenance end` or `break`.
+interrupted, the maintenance stays open and blocks others. Close it with `quorate maintenance end`.
 
 Exit codes:
   that of the command, if it ran, the node is back and healthy and --verify succeeded

@@ -101,7 +101,7 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
 
     let collector = site.collector_machine().ok_or(SetupError::NoCollector)?;
     let status = wait_for_first_status()?;
-    print_line("\nQuorate is installed. Its first findings:\n");
+    print_line("\nQuorate is installed. It sees this:\n");
     print_ignoring_errors(&incidents::render(&status));
 
     print_line("");

@@ -42,7 +42,7 @@ Exit codes of begin (like Nagios plugins); after the verdict it says if the node
    1  WARN: reserved, but read the warnings
    2  NO-GO: not reserved, except with --override
    3  UNKNOWN: not reserved, except with --override; or no answer
-Exit codes of end, break and list:
+Exit codes of end and list:
    0  DONE, or listed
    2  REFUSED
    3  UNKNOWN: no collector answers, or there is no such node or switch
@@ -72,15 +72,12 @@ enum MaintenanceCommand {
         /// End it although the node was not rebooted
         #[arg(long)]
         not_rebooted: bool,
-    },
-    /// End somebody's maintenance by force; your name and reason are logged
-    Break {
-        /// The node or switch that is in maintenance
-        #[arg(value_name = "THING")]
-        target: String,
-        /// Why
-        #[arg(long)]
-        reason: String,
+        /// End it now, also somebody else's; your name and reason are logged
+        #[arg(long, requires = "reason", conflicts_with = "not_rebooted")]
+        force: bool,
+        /// Why you end it by force
+        #[arg(long, requires = "force")]
+        reason: Option<String>,
     },
     /// Show who works on which node, and what is not healthy yet
     List,
@@ -129,11 +126,14 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         }
         MaintenanceCommand::End {
             target,
+            reason: Some(reason),
+            ..
+        } => outcome::print(break_lease(args, target, reason), is_json),
+        MaintenanceCommand::End {
+            target,
             not_rebooted,
+            ..
         } => outcome::print(end_lease(args, target, *not_rebooted), is_json),
-        MaintenanceCommand::Break { target, reason } => {
-            outcome::print(break_lease(args, target, reason), is_json)
-        }
     }
 }
 
@@ -259,8 +259,8 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
     let settles_s = lease.settles_ms / 1_000;
     let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
     lines.extend([
-        format!("The reservation ends by itself after the reboot, once all is healthy for {settles_s} s."),
-        format!("If you need more than {planned}, the reservation stays, and Quorate sends a warning."),
+        format!("The maintenance ends by itself after the reboot, once all is healthy for {settles_s} s."),
+        format!("If you need more than {planned}, the maintenance stays, and Quorate sends a warning."),
         format!("To end it without a reboot: `{end}`"),
     ]);
     lines
@@ -408,8 +408,8 @@ mod tests {
               4. Reboot pve-03.
               5. When the OSDs are up again, or if you cancel: `ceph osd unset noout`
               6. With HA, afterwards: `ha-manager crm-command node-maintenance disable pve-03`
-            The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
+            The maintenance ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, the maintenance stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-03 --not-rebooted`"#]].assert_eq(&steps_after(
             &["pve-03"],
             ActionArg::Reboot,
@@ -427,16 +427,16 @@ mod tests {
               2. Check again right before you start: `quorate check pve-01 pve-02 --action upgrade`
               3. Upgrade pve-01, pve-02.
               4. With HA, afterwards: `ha-manager crm-command node-maintenance disable NODE`
-            The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
+            The maintenance ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, the maintenance stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]].assert_eq(&steps(&["pve-01", "pve-02"], ActionArg::Upgrade, true));
         expect![[r#"
             Until you finish, all other maintenance gets NO-GO.
             Now do these steps yourself:
               1. Check again right before you start: `quorate check sw-b`
               2. Work on the switch.
-            The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
+            The maintenance ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, the maintenance stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end sw-b --not-rebooted`"#]]
         .assert_eq(&steps(&[], ActionArg::Reboot, true));
     }
@@ -467,8 +467,8 @@ mod tests {
     fn overridden_verdict_prints_no_reboot_instructions() {
         expect![[r#"
             If you go on, you risk an outage.
-            The reservation ends by itself after the reboot, once all is healthy for 30 s.
-            If you need more than 60 min, the reservation stays, and Quorate sends a warning.
+            The maintenance ends by itself after the reboot, once all is healthy for 30 s.
+            If you need more than 60 min, the maintenance stays, and Quorate sends a warning.
             To end it without a reboot: `quorate maintenance end pve-01 --not-rebooted`"#]]
         .assert_eq(&steps(&["pve-01"], ActionArg::Reboot, false));
     }

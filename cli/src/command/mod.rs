@@ -100,7 +100,7 @@ commands! {
 }
 
 const TARGET_HELP: &str = "Most commands take a THING: a node, switch, port (pve-03/eno1), storage, VLAN, corosync link (link1), \
-    qdevice, guest or incident. If a name is ambiguous, write its kind: guest:102, vlan:102, incident:102.";
+    qdevice, guest or problem. If a name is ambiguous, write its kind: guest:102, vlan:102, problem:102.";
 
 /// Returns the clap definition. Its help lists the commands in groups, which clap cannot do itself.
 pub(crate) fn clap_definition() -> clap::Command {

@@ -11,9 +11,9 @@ use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::{answer, exit, outcome, terminal};
 
-/// Stop the alerts of a known incident for a while
+/// Stop the alerts of a known problem for a while
 ///
-/// The incident stays visible as muted, also if it ends and comes back. While it is worse than now, the mute does not
+/// The problem stays visible as muted, also if it ends and comes back. While it is worse than now, the mute does not
 /// hold. Verdicts change only with --accept. Without arguments, lists what is muted and accepted.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -31,8 +31,8 @@ Exit codes:
    3  UNKNOWN: no collector answers, it cannot save, or a name is unknown
   64  wrong usage")]
 pub(crate) struct Args {
-    /// The incident's number
-    #[arg(requires = "what")]
+    /// The problem's number
+    #[arg(value_name = "NUMBER", requires = "what")]
     incident: Option<String>,
     /// How long: 90m, 2h, 30d, 2w; at most 366d
     #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = parse_expiry)]
@@ -76,7 +76,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
         let command = facts::shell!("quorate status {}", terminal::escape(name));
         terminal::print_error(&format!(
-            "an incident has a number, as in 12: `{command}` shows them"
+            "a problem has a number, as in 12: `{command}` shows them"
         ));
         return ExitCode::from(exit::USAGE);
     };

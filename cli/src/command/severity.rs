@@ -17,6 +17,14 @@ pub(super) fn style(severity: Severity) -> Style {
     }
 }
 
+/// Returns the word before an incident's headline.
+pub(super) fn of(incident: &Incident) -> String {
+    if causes::is_weak_point(incident) {
+        return "advice".to_owned();
+    }
+    word(incident.severity())
+}
+
 /// Returns an incident's sort key: currently detected incidents first, then unconfirmed, then
 /// closed ones. Each group is sorted by severity, worst first, and then by number.
 pub(super) fn incident_sort_key(incident: &Incident) -> (bool, bool, Reverse<u8>, u64) {

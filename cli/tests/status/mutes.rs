@@ -99,7 +99,7 @@ fn mute_is_begun_listed_and_ended() {
         &[
             "mute",
             "--accept",
-            "incident:7",
+            "problem:7",
             "--for",
             "2w",
             "--reason",

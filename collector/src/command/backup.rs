@@ -70,7 +70,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
         note(format!("`quorate status` will not show this backup: {why}"));
     }
     if Identities::has_store(&config.state_dir) {
-        note("Events, incidents and maintenance are in PostgreSQL: back that up, too.");
+        note("Events, problems and maintenance are in PostgreSQL: back that up, too.");
     }
 
     let (secret, identity) = match args.recipient {

@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
+use alerts::alert::MessageKind;
 use anyhow::{Context as _, anyhow};
 use facts::text::{counted, error_chain, escape_unprintable};
 use jiff::Timestamp;
@@ -77,6 +78,14 @@ fn print_outcome(
         }
         Outcome::Start { version } => format!("recorded from here, by version {version}"),
         Outcome::Message { summary, message } => {
+            for line in message
+                .lines()
+                .iter()
+                .filter(|_| message.kind == MessageKind::Opened)
+            {
+                let text = format!("{}: {}", line.label, line.words);
+                details.extend(text.lines().map(str::to_owned));
+            }
             format!("#{} {}: {summary}", message.incident, message.kind.name())
         }
         Outcome::Verdict(verdict) => {
@@ -97,7 +106,7 @@ fn print_outcome(
             }
             format!(
                 "end: {}; {} without a recorded answer",
-                counted(incidents.len(), "incident"),
+                counted(incidents.len(), "problem"),
                 counted(unanswered, "question")
             )
         }

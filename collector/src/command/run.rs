@@ -93,7 +93,7 @@ async fn run_collector(
     let stop = stop_signal(Arc::clone(&systemd)).context("cannot install the signal handlers")?;
     // Install the handler before announcing readiness: an unhandled SIGHUP terminates the process.
     let hangup = signal(SignalKind::hangup()).context("cannot install the SIGHUP handler")?;
-    let (delivery_config, transport) = (config.delivery_config(), Transport::new()?);
+    let transport = Transport::new()?;
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
     let _running = running::hold_lock(&config.state_dir);
@@ -110,7 +110,13 @@ async fn run_collector(
         collector.refusals(),
     );
     let (configs_sender, configs) = mpsc::channel(1);
-    configs_sender.send(delivery_config).await?;
+    let page_url = page
+        .as_ref()
+        .map(Web::reachable_address)
+        .unwrap_or_default();
+    configs_sender
+        .send(config.delivery_config(&page_url))
+        .await?;
     let reload_failed = watch::Sender::new(false);
     let identities = collector.identities();
     let member_name = identities.membership().map_or("", |(name, _)| name);
@@ -146,7 +152,7 @@ async fn run_collector(
         () = departures.run() => bail!("the task that finds removed nodes stopped"),
         _ = &mut delivery => bail!("alert delivery stopped"),
         () = watchdog.run() => bail!("the task that reports to systemd stopped"),
-        failed = reload_on_sighup(hangup, config_file, configs_sender, &reload_failed, &systemd) => failed,
+        failed = reload_on_sighup(hangup, config_file, &page_url, configs_sender, &reload_failed, &systemd) => failed,
         () = member => bail!("this member's heartbeat stopped"),
         () = page => bail!("the web server stopped"),
         () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
@@ -342,6 +348,7 @@ fn declarations(config: &Config) -> Declarations {
 async fn reload_on_sighup(
     mut hangup: Signal,
     config_file: &ConfigArg,
+    page_url: &str,
     configs_sender: mpsc::Sender<DeliveryConfig>,
     has_failed: &watch::Sender<bool>,
     systemd: &Systemd,
@@ -350,7 +357,7 @@ async fn reload_on_sighup(
         systemd.reloading("Reloading the configuration");
         let read = config_file.read().map_err(anyhow::Error::from);
         has_failed.send_replace(read.is_err());
-        match read.map(|config| config.delivery_config()) {
+        match read.map(|config| config.delivery_config(page_url)) {
             Ok(delivery_config) => {
                 tracing::info!("{RELOADED}");
                 configs_sender.send(delivery_config).await?;

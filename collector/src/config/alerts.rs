@@ -68,11 +68,16 @@ impl Default for Zone {
 impl Config {
     /// Builds the delivery configuration. Its secrets are read later.
     ///
-    /// Without routes, all receivers get every warning and critical alert.
-    pub(crate) fn delivery_config(&self) -> DeliveryConfig {
+    /// Without routes, all receivers get every warning and critical alert. Messages link to `page_url`,
+    /// unless `alerts.page` has another address.
+    pub(crate) fn delivery_config(&self, page_url: &str) -> DeliveryConfig {
+        let mut policy = self.policy();
+        if policy.page.is_empty() {
+            page_url.clone_into(&mut policy.page);
+        }
         DeliveryConfig {
             receivers: self.receivers.clone(),
-            policy: self.policy(),
+            policy,
             heartbeat: self.heartbeat(),
         }
     }

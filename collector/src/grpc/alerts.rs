@@ -5,7 +5,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use alerts::alert::{Mute, MuteRequest, NewMute, format_time};
+use alerts::alert::{Mute, MuteRequest, NewMute};
 use judge::gate::RequestOutcome;
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
@@ -50,7 +50,7 @@ impl AlertsService {
                 let accepted = if new.accepts { " and accepted" } else { "" };
                 let mut state = format!(
                     "muted{accepted} until {}, unless it gets worse",
-                    format_time(new.until_unix_ms)
+                    health::words::exact_time(new.until_unix_ms)
                 );
                 if !new.reason.is_empty() {
                     state = format!("{state} ({})", new.reason);
@@ -72,7 +72,7 @@ impl AlertsService {
         };
         let outcome: v1::Outcome = outcome.into_message();
 
-        let named = [format!("incident #{number}")];
+        let named = [format!("problem #{number}")];
         log_request(caller, verb, cluster, &named, &LoggedResult::from(&outcome));
         Ok(Response::new(v1::MuteResponse {
             outcome: Some(outcome),

@@ -53,7 +53,7 @@ fn times_around(keeper: &Keeper, around: Option<Around>) -> Result<RangeInclusiv
             let view = keeper.view();
             let Some(incident) = view.incidents.incident(number) else {
                 return Err(Status::not_found(format!(
-                    "there is no recent incident #{number}; `quorate why --incidents` lists them"
+                    "there is no recent problem #{number}; `quorate why --problems` lists them"
                 )));
             };
 
@@ -76,7 +76,7 @@ fn times_around(keeper: &Keeper, around: Option<Around>) -> Result<RangeInclusiv
             Ok(now - i64::from(seconds) * 1_000..=now + REQUEST_DELAY_MS)
         }
         None => Err(Status::invalid_argument(
-            "around: name an incident, a verdict or a time",
+            "around: name a problem, a verdict or a time",
         )),
     }
 }

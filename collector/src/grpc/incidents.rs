@@ -124,10 +124,7 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         is_found,
         unconfirmed,
         recovery,
-        evidence: found
-            .as_ref()
-            .map(|found| evidence_messages(view, found, now))
-            .unwrap_or_default(),
+        evidence: evidence_messages(view, incident, found.as_ref(), now),
         remedy,
         undo: found.map(|found| found.undo).unwrap_or_default(),
         mute: view
@@ -232,9 +229,23 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
     }
 }
 
-fn evidence_messages(view: &ClusterView, found: &Finding, now: Now) -> Vec<v1::Evidence> {
+fn evidence_messages(
+    view: &ClusterView,
+    incident: &Incident<'_>,
+    found: Option<&Finding>,
+    now: Now,
+) -> Vec<v1::Evidence> {
     let mut messages = Vec::new();
-    for seen in &found.evidence {
+    for (node, change) in incident.changes_before(&view.found) {
+        messages.push(v1::Evidence {
+            node: node.to_string(),
+            family: family_to_wire(facts::report::Family::Links).into(),
+            text: change.to_string(),
+            age_ms: Some(now.unix_ms.abs_diff(change.at_unix_ms)),
+        });
+    }
+
+    for seen in found.into_iter().flat_map(|found| &found.evidence) {
         let node = view.nodes.get(&seen.node);
         let held = node.and_then(|node| node.facts.get(&seen.family));
         messages.push(v1::Evidence {

@@ -71,7 +71,7 @@ pub(super) fn unseen_crash(
         what: Meaning::EndedAbruptly,
         words: format!(
             "the journal ends here, and the node booted at {}",
-            booted_at.strftime("%T UTC")
+            health::words::time_of_day(booted_at.as_millisecond())
         ),
     })
 }

@@ -215,7 +215,7 @@ impl CollectorWatch {
                     continue;
                 }
 
-                let detail = "the store is back; a new alert follows if the fault persists";
+                let detail = "the store is back; a new alert follows if the problem persists";
                 let headline = format!("handed over: {}", thread.last.text.headline);
                 let pending = PendingMessage {
                     id: self.alerts().next_message(),

@@ -139,7 +139,7 @@ fn rate_limit_delay(answer: &ChatAnswer, json: &Json) -> Option<Duration> {
 fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let mut embed = json!({
-        "title": format!("Incident {}", message.incident),
+        "title": format!("Problem {}", message.incident),
         "color": Tone::from_message(message).rgb(),
         "fields": embed_fields(&message_lines(sending)),
     });
@@ -149,7 +149,7 @@ fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     json!({
         // Set `content` because notifications show it. For an embed alone, some clients show
         // nothing.
-        "content": escape_to_fit(&message.summary(), CONTENT_CHARS, MARKDOWN),
+        "content": escape_to_fit(&message.title(), CONTENT_CHARS, MARKDOWN),
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
     })
@@ -224,7 +224,7 @@ mod tests {
             "{}",
             new.url
         );
-        let Some(ChatRequest::Http(edit)) = ask.request(MessageKind::Over, Some("42")) else {
+        let Some(ChatRequest::Http(edit)) = ask.request(MessageKind::Changed, Some("42")) else {
             panic!()
         };
         assert!(

@@ -267,14 +267,14 @@ fn mime_safe_key(key: &str) -> String {
 }
 
 fn plain_body(sending: &OutgoingMessage<'_>) -> String {
-    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
+    let headline = escape_to_fit(&sending.message.title(), HEADLINE_BYTES, PLAIN_BYTES);
     let below = plain_lines(&message_lines(sending), LINES_BYTES, PLAIN_BYTES);
     format!("{headline}\n\n{below}\n")
 }
 
 fn html_body(sending: &OutgoingMessage<'_>) -> String {
     let message = sending.message;
-    let headline = escape_to_fit(&message.summary(), HEADLINE_BYTES, HTML_BYTES);
+    let headline = escape_to_fit(&message.title(), HEADLINE_BYTES, HTML_BYTES);
     let colour = Tone::from_message(message).hex();
     let mut html = format!(
         "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\

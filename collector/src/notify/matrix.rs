@@ -143,7 +143,7 @@ impl Chat for Matrix {
 fn event_content(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let lines = message_lines(sending);
-    let headline = message.summary();
+    let headline = message.title();
     let mut html = format!(
         "<font color=\"{}\"><b>{}</b></font>",
         Tone::from_message(message).hex(),
@@ -157,7 +157,7 @@ fn event_content(sending: &OutgoingMessage<'_>) -> Json {
         let words = match link {
             Some(link) if label == MessageLine::LINK_LABEL => {
                 let link = escape_to_fit(link, usize::MAX, HTML_BYTES);
-                format!("<a href=\"{link}\">open the incident</a>")
+                format!("<a href=\"{link}\">open the problem</a>")
             }
             _ => words.replace('\n', "<br>"),
         };

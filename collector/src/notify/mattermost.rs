@@ -190,7 +190,7 @@ mod tests {
         );
         let first = Some("first".to_owned());
         assert_eq!(
-            ask.read(MessageKind::Over, 200, r#"{"id":"p1"}"#),
+            ask.read(MessageKind::Changed, 200, r#"{"id":"p1"}"#),
             DeliveryOutcome::Delivered { receipt: first }
         );
         let gone = r#"{"id":"app.post.get.app_error","status_code":404}"#;

@@ -89,7 +89,7 @@ impl Chat for PagerDuty {
                 set_field(
                     &mut event,
                     "links",
-                    json!([{"href": link, "text": "the incident"}]),
+                    json!([{"href": link, "text": "the problem"}]),
                 );
             }
         }

@@ -74,6 +74,10 @@ pub(super) enum SendMode<'a> {
 /// updates are skipped and all others are posted as new messages.
 pub(super) fn send_mode<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a>> {
     match (sending.message.kind, sending.first) {
+        // An edit notifies nobody, and whoever got up for the problem waits for its end.
+        (MessageKind::Over, _) if sending.message.severity == Severity::Critical => {
+            Some(SendMode::New)
+        }
         (MessageKind::Changed | MessageKind::Over | MessageKind::Joined, Some(first)) => {
             Some(SendMode::Edit(first))
         }
@@ -231,9 +235,39 @@ pub(super) fn escape_lines_to_fit(
     let mut cut = Vec::new();
     for line in lines {
         let room = max_size.saturating_sub((format.size)(line.label) + around);
-        cut.push((line.label, escape_to_fit(&line.words, room, format)));
+        let mut words = escape_to_fit(&line.words, room, format);
+        if line.label == MessageLine::FIX_LABEL {
+            words = with_code_spans(words, format);
+        }
+        cut.push((line.label, words));
     }
     cut
+}
+
+/// Shows the commands between backticks as code, if the format has a way.
+fn with_code_spans(escaped: String, format: Format) -> String {
+    let is_html = (format.escape)('"').is_some();
+    let backtick = match (format.escape)('`') {
+        Some(backtick) => backtick,
+        None if is_html => "`",
+        None => return escaped,
+    };
+
+    let mut text = String::new();
+    let mut rest = escaped.as_str();
+    while let Some((before, open)) = rest.split_once(backtick)
+        && let Some((code, after)) = open.split_once(backtick)
+    {
+        text.push_str(before);
+        if is_html {
+            text.push_str(&format!("<code>{code}</code>"));
+        } else {
+            // Markdown has no escapes inside code.
+            text.push_str(&format!("`{}`", code.replace('\\', "")));
+        }
+        rest = after;
+    }
+    text + rest
 }
 
 /// Formats the lines as `label: text`, one per line.
@@ -246,8 +280,7 @@ pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) ->
     rendered.join("\n")
 }
 
-/// Returns the title, truncated to `room`, and the first line of the body. That line is the detail,
-/// or the whole summary if the title did not fit.
+/// Returns the title, truncated to `room`. If it does not fit, it is also the first line of the body.
 pub(super) fn title_and_lead(
     message: &Message,
     room: usize,
@@ -255,14 +288,9 @@ pub(super) fn title_and_lead(
 ) -> (String, Option<String>) {
     let title = message.title();
     let fits = (format.size)(&escape_to_fit(&title, usize::MAX, format)) <= room;
-    let lead = if fits {
-        message.text.body()
-    } else {
-        message.summary()
-    };
     (
         escape_to_fit(&title, room, format),
-        Some(lead).filter(|lead| !lead.is_empty()),
+        (!fits).then_some(title),
     )
 }
 
@@ -382,6 +410,17 @@ mod tests {
         check("ab", 0, PLAIN, "");
         check("a\u{7}\tb\u{202e}\n", 9, PLAIN, "a  b \n");
         check("@all *b*", 99, MARKDOWN, "@\u{200b}all \\*b\\*");
+    }
+
+    #[test]
+    fn commands_of_a_fix_become_code() {
+        let fix = |format| {
+            let words = "Run `cat a_b >c`, not `this";
+            with_code_spans(escape_to_fit(words, 99, format), format)
+        };
+        assert_eq!(fix(HTML), "Run <code>cat a_b &gt;c</code>, not `this");
+        assert_eq!(fix(MARKDOWN), "Run `cat a_b >c`, not \\`this");
+        assert_eq!(fix(PLAIN), "Run `cat a_b >c`, not `this");
     }
 
     #[test]

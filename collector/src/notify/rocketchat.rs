@@ -199,7 +199,7 @@ fn attachment_payload(sending: &OutgoingMessage<'_>) -> Json {
 
 /// Builds the message text. The headline has no markup, because phones would show it literally.
 fn message_text(sending: &OutgoingMessage<'_>) -> String {
-    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_CHARS, MARKUP);
+    let headline = escape_to_fit(&sending.message.title(), HEADLINE_CHARS, MARKUP);
     format!("{headline}\n{}", markdown_lines(sending))
 }
 

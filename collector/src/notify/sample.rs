@@ -43,7 +43,6 @@ pub(crate) fn switch_down() -> Message {
             "pve-02: eno2: no carrier, 4 s ago".to_owned(),
             "pve-03: eno2: no carrier, 3 s ago".to_owned(),
         ],
-        explains: 15,
         others: vec!["corosync link 1 of pve-03 is down".to_owned()],
         ..sample_message(
             judge::rule::faults::SWITCH_DOWN,
@@ -101,8 +100,21 @@ pub(crate) fn bond_degraded() -> Message {
             "bond0 of pve-04",
             Severity::Warning,
             Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),
-            "ip link show eno2",
+            "Check the cable of eno2. `ip -br link` shows whether it is back.",
         )
+    }
+}
+
+/// The message that tries a receiver. It must not alarm those who get it.
+pub(super) fn test() -> Message {
+    let text = Text::new("alerts from Quorate arrive here", "nothing is wrong");
+    let message = sample_message(RuleId::UNKNOWN, "the collector", Severity::Info, text, "");
+    Message {
+        incident: 0,
+        rule: "test".to_owned(),
+        remedy: Vec::new(),
+        link: String::new(),
+        ..message
     }
 }
 
@@ -129,12 +141,12 @@ fn sample_message(
         at_unix_ms: 0,
         quorum: String::new(),
         evidence: Vec::new(),
-        explains: 0,
+        changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
         fault: 0,
         cause: None,
         others: Vec::new(),
         remedy: vec![remedy.to_owned()],
-        link: "https://quorate.example/incident/7".to_owned(),
+        link: "https://quorate.example/problems/7".to_owned(),
     }
 }

@@ -84,7 +84,7 @@ impl Chat for Teams {
 
 fn card_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let headline = escape_to_fit(&message.summary(), HEADLINE_BYTES, PLAIN_BYTES);
+    let headline = escape_to_fit(&message.title(), HEADLINE_BYTES, PLAIN_BYTES);
 
     let run = json!({"type": "TextRun", "text": headline, "weight": "bolder", "size": "medium"});
     let mut card_body = vec![json!({
@@ -113,7 +113,7 @@ fn card_payload(sending: &OutgoingMessage<'_>) -> Json {
         set_field(
             &mut card,
             "actions",
-            json!([{"type": "Action.OpenUrl", "title": "Open the incident", "url": link}]),
+            json!([{"type": "Action.OpenUrl", "title": "Open the problem", "url": link}]),
         );
     }
     json!({

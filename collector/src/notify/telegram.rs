@@ -177,13 +177,13 @@ fn message_id_json(receipt: &str) -> Json {
 }
 
 fn message_html(sending: &OutgoingMessage<'_>) -> String {
-    let headline = escape_to_fit(&sending.message.summary(), HEADLINE_CHARS, HTML_NO_MENTIONS);
+    let headline = escape_to_fit(&sending.message.title(), HEADLINE_CHARS, HTML_NO_MENTIONS);
     let mut text = format!("<b>{headline}</b>");
 
     let link = valid_link(sending.message);
     let link_size = link.map_or(0, |link| {
         utf16_len(&escape_to_fit(link, usize::MAX, HTML))
-            + "\n<a href=\"\">open the incident</a>".len()
+            + "\n<a href=\"\">open the problem</a>".len()
     });
 
     let mut details = message_lines(sending);
@@ -198,7 +198,7 @@ fn message_html(sending: &OutgoingMessage<'_>) -> String {
     }
     if let Some(link) = link {
         let link = escape_to_fit(link, usize::MAX, HTML);
-        text.push_str(&format!("\n<a href=\"{link}\">open the incident</a>"));
+        text.push_str(&format!("\n<a href=\"{link}\">open the problem</a>"));
     }
     text
 }
@@ -226,7 +226,7 @@ mod tests {
         };
         assert_eq!(
             ask.read(
-                MessageKind::Over,
+                MessageKind::Changed,
                 400,
                 &error_body("message is not modified: …")
             ),
@@ -234,7 +234,7 @@ mod tests {
         );
         assert_eq!(
             ask.read(
-                MessageKind::Over,
+                MessageKind::Changed,
                 400,
                 &error_body("message to edit not found")
             ),

@@ -15,9 +15,7 @@ pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Resu
         message: &Message {
             at_unix_ms: now_unix_ms,
             began_unix_ms: now_unix_ms,
-            link: String::new(),
-            remedy: vec!["Nothing is wrong. A real alert says here what to do.".to_owned()],
-            ..sample::switch_down()
+            ..sample::test()
         },
         key: &key,
         thread: &key,

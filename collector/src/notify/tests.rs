@@ -205,7 +205,7 @@ fn monster(kind: MessageKind) -> Message {
         at_unix_ms: i64::MIN,
         quorum: long(200),
         evidence: vec![long(300); 40],
-        explains: usize::MAX,
+        changes: vec![long(300); 3],
         alarms: std::collections::BTreeSet::new(),
         fault: 0,
         cause: None,
@@ -230,7 +230,7 @@ fn bare(kind: MessageKind) -> Message {
         at_unix_ms: 0,
         quorum: String::new(),
         evidence: Vec::new(),
-        explains: 0,
+        changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
         fault: 0,
         cause: None,
@@ -455,7 +455,7 @@ fn samples_are_marked_as_tests() {
         assert_eq!(message.rule, name.name);
     }
     assert_eq!(
-        alerts::alert::format_time(BEGAN_UNIX_MS),
+        ::health::words::exact_time(BEGAN_UNIX_MS),
         "2026-11-22 14:03:22 UTC"
     );
 }

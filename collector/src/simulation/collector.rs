@@ -241,7 +241,7 @@ async fn serve(
     started.set(keeper).unwrap();
 
     let (configs, configured) = mpsc::channel(1);
-    configs.send(config.delivery_config()).await.unwrap();
+    configs.send(config.delivery_config("")).await.unwrap();
     let can_write = watch::Sender::new(true);
     let delivery = DeliveryService {
         keepers,

@@ -10,8 +10,11 @@ use axum::Form;
 use axum::extract::rejection::FormRejection;
 use axum::extract::{Path, State};
 use axum::http::header::SET_COOKIE;
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{Html, IntoResponse as _, Redirect, Response};
+use axum::response::{AppendHeaders, Html, IntoResponse as _, Redirect, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::task::block_in_place;
@@ -23,16 +26,40 @@ use views::region::PageContext;
 use super::oidc::Provider;
 use super::password::PasswordForm;
 use super::server::WebServer;
-use super::visitor::Origin;
+use super::target::Target;
+use super::visitor::{Origin, cookie_value};
 use crate::authorization::peer::Peer;
 use crate::authorization::refusal::RefusalReason;
 use crate::identity::IdentityError;
 use crate::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
 use crate::tls_listener::handshakes::source;
 
+/// The time in which a login leads to the page that was asked for.
+const WANTED_PAGE_S: u64 = 900;
+
 /// Returns the login page, which unauthenticated visitors get in place of any other page.
 pub(super) fn login_required_page(server: &WebServer) -> Response {
     login_error_page(server, StatusCode::UNAUTHORIZED, "")
+}
+
+/// Like [`login_required_page`], and remembers the page that was asked for. Any kind of login then
+/// leads there. `path` is below the base.
+pub(super) fn login_page_before(
+    server: &WebServer,
+    path: &str,
+    query: &str,
+    parts: &Parts,
+) -> Response {
+    let page = match query {
+        "" => path.to_owned(),
+        _ => format!("{path}?{query}"),
+    };
+    let Some(origin) = server.request_origin(parts).filter(|_| page != "/") else {
+        return login_required_page(server);
+    };
+
+    let cookie = server.wanted_page_cookie(&URL_SAFE_NO_PAD.encode(page), WANTED_PAGE_S, origin);
+    ([(SET_COOKIE, cookie)], login_required_page(server)).into_response()
 }
 
 /// Returns the login page with an error message.
@@ -137,6 +164,7 @@ pub(super) fn logins_unavailable(error: &IdentityError) -> Response {
 pub(super) async fn log_in_with_link(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
+    headers: HeaderMap,
     Path(link): Path<String>,
     form: Result<Form<PasswordForm>, FormRejection>,
 ) -> Response {
@@ -168,7 +196,7 @@ pub(super) async fn log_in_with_link(
     };
 
     match server.redeem_link(&link, &person, password).await {
-        Ok(Some(session)) => redirect_with_session(&server, &session, origin),
+        Ok(Some(session)) => redirect_with_session(&server, &session, origin, &headers),
         Ok(None) => refuse_link(&server, origin),
         Err(error) => logins_unavailable(&error),
     }
@@ -190,10 +218,11 @@ fn refuse_link(server: &WebServer, origin: Origin) -> Response {
 pub(super) async fn log_in_with_password(
     State(server): State<Arc<WebServer>>,
     origin: Origin,
+    headers: HeaderMap,
     Form(form): Form<PasswordForm>,
 ) -> Response {
     match server.open_password_session(&form, origin).await {
-        Ok(session) => redirect_with_session(&server, &session, origin),
+        Ok(session) => redirect_with_session(&server, &session, origin, &headers),
         Err(error) => {
             let fields = LoginFields {
                 operator: &form.name,
@@ -205,10 +234,23 @@ pub(super) async fn log_in_with_password(
     }
 }
 
-fn redirect_with_session(server: &WebServer, session: &str, origin: Origin) -> Response {
+/// Sets the session's cookie, and leads to the page that was asked for before the login.
+pub(super) fn redirect_with_session(
+    server: &WebServer,
+    session: &str,
+    origin: Origin,
+    headers: &HeaderMap,
+) -> Response {
     let cookie = server.session_cookie(session, SESSION_LIFETIME.as_secs(), origin);
-    let start_page = format!("{}/", server.settings.base);
-    ([(SET_COOKIE, cookie)], Redirect::to(&start_page)).into_response()
+    let mut cookies = vec![(SET_COOKIE, cookie)];
+
+    let mut page = "/".to_owned();
+    if let Some(wanted) = server.wanted_page(headers) {
+        page = wanted;
+        cookies.push((SET_COOKIE, server.wanted_page_cookie("", 0, origin)));
+    }
+    let address = format!("{}{page}", server.settings.base);
+    (AppendHeaders(cookies), Redirect::to(&address)).into_response()
 }
 
 pub(super) async fn log_out(
@@ -297,6 +339,19 @@ impl WebServer {
         })?;
         person.actor().log("logged in to the page");
         Ok(session)
+    }
+
+    fn wanted_page_cookie(&self, value: &str, lifetime_s: u64, origin: Origin) -> String {
+        let (name, base) = (format!("{}-page", self.cookie_name()), &self.settings.base);
+        origin.set_cookie_value(&name, value, lifetime_s, &format!("{base}/"))
+    }
+
+    /// Returns the page in the cookie. Others can set cookies too, so it must be one of our own.
+    fn wanted_page(&self, headers: &HeaderMap) -> Option<String> {
+        let value = cookie_value(headers, &format!("{}-page", self.cookie_name()))?;
+        let page = String::from_utf8(URL_SAFE_NO_PAD.decode(value).ok()?).ok()?;
+        let is_plain = page.bytes().all(|byte| byte.is_ascii_graphic());
+        (is_plain && Target::from_path_and_query(&page).is_some()).then_some(page)
     }
 
     pub(super) fn session_cookie(&self, secret: &str, lifetime_s: u64, origin: Origin) -> String {

@@ -26,7 +26,6 @@ use serde::Deserialize;
 use super::login::{login_error_page, logins_unavailable};
 use super::server::WebServer;
 use super::visitor::{Origin, cookie_value};
-use crate::identity::access_token::SESSION_LIFETIME;
 use crate::identity::random;
 use crate::notify::SecretText;
 use account::NoAccount;
@@ -133,17 +132,9 @@ pub(super) async fn finish_login(
         Err(error) => return logins_unavailable(&error),
     };
 
-    let session_cookie = server.session_cookie(&session, SESSION_LIFETIME.as_secs(), origin);
-    let cookies = [
-        (SET_COOKIE, session_cookie),
-        (SET_COOKIE, server.login_cookie("", 0, origin)),
-    ];
-    let start_page = format!("{}/", server.settings.base);
-    (
-        axum::response::AppendHeaders(cookies),
-        Redirect::to(&start_page),
-    )
-        .into_response()
+    let ended = [(SET_COOKIE, server.login_cookie("", 0, origin))];
+    let redirect = super::login::redirect_with_session(&server, &session, origin, &headers);
+    (axum::response::AppendHeaders(ended), redirect).into_response()
 }
 
 /// Logs the cause and shows a page which says that the provider login failed.

@@ -418,7 +418,7 @@ impl PageMaker {
         let status = self.status().await?;
         let incident = status.incident(number).ok_or_else(|| {
             Status::not_found(format!(
-                "incident {number} does not exist, or is no longer kept"
+                "problem {number} does not exist, or is no longer kept"
             ))
         })?;
         let history = self.fetch_history(v1::ListHistoryRequest {

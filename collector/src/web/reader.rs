@@ -128,7 +128,7 @@ pub(super) async fn serve_page(
     };
 
     let Some(reader) = server.authenticate_reader(&parts) else {
-        return super::login::login_required_page(&server);
+        return super::login::login_page_before(&server, path, query, &parts);
     };
     let _permit = match server.page_permit(&reader) {
         Ok(permit) => permit,

@@ -25,8 +25,8 @@ pub(super) fn routes(server: Arc<WebServer>) -> Router {
         .route(&at("/api/v1/{name}"), get(api::serve_api))
         .route(&at("/maintenance/begin"), post(forms::begin_maintenance))
         .route(&at("/maintenance/end"), post(forms::end_maintenance))
-        .route(&at("/incidents/{number}/unmute"), post(forms::unmute))
-        .route(&at("/incidents/{number}/mute"), post(forms::mute))
+        .route(&at("/problems/{number}/unmute"), post(forms::unmute))
+        .route(&at("/problems/{number}/mute"), post(forms::mute))
         .route(&at("/search"), get(search::serve_search))
         .fallback(get(reader::serve_page))
         // The routes above are about a cluster. Every member serves those below by itself.

@@ -36,6 +36,14 @@ pub(crate) struct Web {
 }
 
 impl Web {
+    /// Returns the URL of the start page. It is empty if only a proxy can reach that.
+    pub(crate) fn reachable_address(&self) -> String {
+        match self.settings.listen.ip().is_loopback() {
+            true => String::new(),
+            false => self.settings.address(),
+        }
+    }
+
     pub(crate) fn open(
         mut settings: PageSettings,
         state_dir: &Path,

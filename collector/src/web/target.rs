@@ -57,7 +57,7 @@ impl Target {
             ["node", name] => PagePlace::Node((*name).to_owned()),
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
             ["history"] => PagePlace::History(TrendRange::from_word(&value("range"))),
-            ["incidents", number] => PagePlace::Incident(number.parse().ok()?),
+            ["problems", number] => PagePlace::Incident(number.parse().ok()?),
             ["maintenance"] => {
                 PagePlace::Maintenance(query_values(query, "target").pop().map(FormTarget::from))
             }
@@ -105,15 +105,8 @@ mod tests {
                 word("switch:sw a&b")
             ]))
         );
-        assert_eq!(place("/incidents/12", ""), Some(PagePlace::Incident(12)));
-        for nothing in [
-            "",
-            "/incidents/x",
-            "/node",
-            "/node/a/b",
-            "/network/",
-            "/%ff",
-        ] {
+        assert_eq!(place("/problems/12", ""), Some(PagePlace::Incident(12)));
+        for nothing in ["", "/problems/x", "/node", "/node/a/b", "/network/", "/%ff"] {
             assert_eq!(place(nothing, ""), None, "{nothing}");
         }
         let target = Target::parse("/network", "cluster=lab%202").unwrap();

@@ -102,7 +102,7 @@ impl PageMaker {
     async fn incident_trends(&self, number: u64) -> Result<v1::GetTrendsResponse, Status> {
         let status = self.status().await?;
         let incident = status.incident(number);
-        let incident = incident.ok_or_else(|| Status::not_found("the incident is gone"))?;
+        let incident = incident.ok_or_else(|| Status::not_found("the problem is gone"))?;
 
         let from_ms = incident.opened_unix_ms;
         let to_ms = incident

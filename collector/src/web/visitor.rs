@@ -190,7 +190,7 @@ impl WebServer {
     }
 
     /// Determines the request's source. Forwarding headers count only from a trusted proxy.
-    fn request_origin(&self, parts: &Parts) -> Option<Origin> {
+    pub(super) fn request_origin(&self, parts: &Parts) -> Option<Origin> {
         let client = parts.extensions.get::<UnauthenticatedClient>()?;
         let direct = Origin {
             address: client.address,

@@ -49,7 +49,7 @@ async fn audit_log_records_actions() {
         USER made the collector
         USER made the token _ for 1 nodes, until _
         USER made a certificate for quorate://all/operator/anna: _ until _
-        quorate://all/operator/anna at _ asked to mute incident #N of the cluster "pve": DONE - #N is muted until _ _ UTC, unless it gets worse (new cables)
+        quorate://all/operator/anna at _ asked to mute problem #N of the cluster "pve": DONE - #N is muted until _ _ UTC, unless it gets worse (new cables)
         USER revoked the node pve-01 of the cluster "pve" _"#]].assert_eq(&actions.join("\n").replace(&format!("#{number}"), "#N"));
     assert!(log.contains("/operator/anna at 127.0.0.1:"), "{log}");
 }

@@ -37,6 +37,25 @@ async fn link_sets_a_password_and_survives_mistakes() {
 }
 
 #[tokio::test]
+async fn login_leads_to_the_page_that_was_asked_for() {
+    let page = PageServer::start("");
+    page.post(&page.link(&["anna"]), SET, &[]).await;
+
+    let wanted = "/problems/7?cluster=c1";
+    let asked = page.get(wanted, Default::default()).await;
+    assert_eq!(asked.status(), 401);
+    let cookie = cookies(&asked).remove(0);
+
+    // The second value is `//evil.example/`.
+    let (name, _) = cookie.split_once('=').unwrap();
+    let forged = format!("{name}=Ly9ldmlsLmV4YW1wbGUv");
+    for (cookie, expected) in [(&cookie, wanted), (&forged, "/")] {
+        let done = page.post("/login", LOGIN, &[("cookie", cookie)]).await;
+        assert_eq!(done.headers()["location"], format!("/quorate{expected}"));
+    }
+}
+
+#[tokio::test]
 async fn password_change_ends_other_sessions_and_links() {
     const PATH: &str = "/settings/password";
     let page = PageServer::start("");

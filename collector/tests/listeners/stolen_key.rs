@@ -32,7 +32,7 @@ async fn lease_of_revoked_node_blocks_and_is_reported() {
     })
     .await;
 
-    let advice = "run `quorate maintenance break pve-01 --reason TEXT`";
+    let advice = "run `quorate maintenance end --force pve-01 --reason TEXT`";
     assert!(!done(&config, &["node", "revoke", "pve-02"]).contains("maintenance"));
     let output = done(&config, &["node", "revoke", "pve-01"]);
     assert!(

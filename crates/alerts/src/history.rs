@@ -40,7 +40,7 @@ struct JournalGapJson {
 
 const JOURNAL: &str = "journal";
 const AGENT: &str = "agent";
-const INCIDENT: &str = "incident";
+const INCIDENT: &str = "problem";
 
 impl HistoryLine {
     /// Parses a journal entry from the agent's JSON.
@@ -142,7 +142,7 @@ fn describe_transition(
     let (news, details) = match &transition.step {
         IncidentStep::Opened { said, .. } if is_first => ("opened", said),
         IncidentStep::Opened { said, .. } if place.under.is_some() => ("has an effect", said),
-        IncidentStep::Opened { said, .. } => ("has another finding", said),
+        IncidentStep::Opened { said, .. } => ("has another part", said),
         IncidentStep::Changed { said } => ("changed", said),
         IncidentStep::CameBack { said } => ("came back", said),
         IncidentStep::Moved if place.under.is_some() => {
@@ -153,16 +153,9 @@ fn describe_transition(
         IncidentStep::Reset { node } => return format!("#{number}: {node} was reset"),
         IncidentStep::Closed { why, impact } => {
             let end = why.describe(impact);
-            let part = if is_first {
-                "is"
-            } else {
-                "has a finding that is"
-            };
+            let part = if is_first { "is" } else { "has a part that is" };
             let line = format!("#{number} {part} {}{about}", end.headline);
-            return match end.detail.as_str() {
-                "" => line,
-                detail => format!("{line}; {detail}"),
-            };
+            return [vec![line], end.clauses].concat().join("; ");
         }
         IncidentStep::Told { node, words, .. } => {
             return format!("#{number} reported late: {node}: {words}");
@@ -256,7 +249,7 @@ mod tests {
         check(
             &HistoryLine::of_step(&opened, Some(&details)),
             &expect![[r#"
-                1970-01-01T00:00:00Z incident: #7 opened, warning: bond0 runs on 1 of 2 ports
+                1970-01-01T00:00:00Z problem: #7 opened, warning: bond0 runs on 1 of 2 ports
             "#]],
         );
         let mut moved = step(IncidentStep::Moved);
@@ -264,7 +257,7 @@ mod tests {
         check(
             &HistoryLine::of_step(&moved, Some(&details)),
             &expect![[r#"
-                1970-01-01T00:00:00Z incident: #7 explains: bond0 runs on 1 of 2 ports
+                1970-01-01T00:00:00Z problem: #7 explains: bond0 runs on 1 of 2 ports
             "#]],
         );
         let closed = step(IncidentStep::Closed {
@@ -274,7 +267,7 @@ mod tests {
         check(
             &HistoryLine::of_step(&closed, None),
             &expect![[r#"
-                1970-01-01T00:00:00Z incident: #7 is over
+                1970-01-01T00:00:00Z problem: #7 is over
             "#]],
         );
     }

@@ -34,7 +34,7 @@ use health::whatif::{Outcome, Rank};
 
 const NEVER_CHECKED: [&str; 2] = [
     "who else is in maintenance, so this is no permission to reboot",
-    "faults that need history or network tests, such as flapping links",
+    "problems that need history or network tests, such as flapping links",
 ];
 
 /// The result of one look at a cluster.
@@ -174,20 +174,20 @@ impl Diagnosis {
         !self.read.is_empty() && self.count(Section::Unread) == 0
     }
 
-    /// `1 fault, 2 weak points; read 7 of 8 nodes`
+    /// `1 problem, 2 pieces of advice; read 7 of 8 nodes`
     pub fn summary(&self) -> String {
         let mut parts = vec![match self.count(Section::Broken) {
-            0 => "no fault found".to_owned(),
-            faults => counted(faults, "fault"),
+            0 => "no problem found".to_owned(),
+            faults => counted(faults, "problem"),
         }];
-        for (section, noun) in [
-            (Section::NextBoot, "boot problem"),
-            (Section::WeakPoint, "weak point"),
-        ] {
-            let count = self.count(section);
-            if count > 0 {
-                parts.push(counted(count, noun));
-            }
+        match self.count(Section::NextBoot) {
+            0 => {}
+            count => parts.push(counted(count, "boot problem")),
+        }
+        match self.count(Section::WeakPoint) {
+            0 => {}
+            1 => parts.push("1 piece of advice".to_owned()),
+            count => parts.push(format!("{count} pieces of advice")),
         }
 
         let (read, all) = (self.read.len(), counted(self.nodes, "node"));
@@ -431,8 +431,9 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
         .find(|entry| entry.section == Section::WeakPoint && Some(entry.finding.rule) == rule);
     match of_rule {
         Some(Entry { finding, .. }) => {
-            let stated = finding.text.detail.trim_end_matches('.');
-            finding.text.detail = format!("{stated}. {}", point.finding.text.detail);
+            let stated = finding.text.detail();
+            let stated = stated.trim_end_matches('.');
+            finding.text.clauses = vec![format!("{stated}. {}", point.finding.text.detail())];
             finding.severity = finding.severity.max(point.severity());
         }
         None => entries.push(point),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use health::cluster::settings::SettingChange;
 use health::state::Stakes;
 use serde::{Deserialize, Serialize};
 
@@ -47,6 +48,8 @@ pub struct Finding {
     /// Numbers that distinguish two faults of the same subject, such as an MTU or VLAN ids. If an
     /// operator has accepted the finding, it warns again when they change.
     pub values: Vec<u32>,
+    /// The recent changes of settings on the affected nodes.
+    pub changes: Vec<(NodeName, SettingChange)>,
     /// The description. The guests that it names as hurt follow from `subject` and `effects`.
     pub text: Text,
     pub evidence: Vec<Evidence>,
@@ -96,6 +99,7 @@ impl Finding {
             rule: RuleId::UNKNOWN,
             nodes: BTreeSet::new(),
             values: Vec::new(),
+            changes: Vec::new(),
             is_settling: false,
             can_be_spike: false,
             stakes: Stakes::new(),

@@ -85,7 +85,7 @@ impl RuleId {
         urgency: Urgency::IfItLasts,
         maintenance: InMaintenance::Expected,
         acceptable: false,
-        recovery: "the fault is gone",
+        recovery: "the problem is gone",
     });
 
     pub(crate) const fn new(rule: &'static Rule) -> Self {

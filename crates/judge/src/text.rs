@@ -11,6 +11,8 @@ use facts::identity::short_name;
 use health::state::{Guest, Harm, HurtGuest};
 use serde::{Deserialize, Serialize};
 
+pub use health::words::set_time_zone;
+
 /// The description of a finding, a reason, an incident or a message.
 ///
 /// `Display` gives `title: details`, without people. [`Text::attributed`] adds them.
@@ -18,8 +20,9 @@ use serde::{Deserialize, Serialize};
 pub struct Text {
     /// The fault or other news, in about twelve words at most. It makes sense alone.
     pub headline: String,
-    /// Numbers, lists and consequences. It can be empty.
-    pub detail: String,
+    /// Numbers, lists and consequences, each complete in itself. An alert shows them as lines.
+    #[serde(default)]
+    pub clauses: Vec<String>,
     pub people: Vec<Attribution>,
     /// The guests that suffer from the fault now, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -49,22 +52,33 @@ pub enum PersonAction {
 
 impl Text {
     pub fn new(headline: impl Into<String>, detail: impl Into<String>) -> Self {
-        Self {
+        let text = Self {
             headline: headline.into(),
-            detail: detail.into(),
-            people: Vec::new(),
-            hurt: Vec::new(),
+            ..Self::default()
+        };
+        text.and(&detail.into())
+    }
+
+    pub fn from_clauses(headline: String, clauses: Vec<String>) -> Self {
+        Self {
+            headline,
+            clauses,
+            ..Self::default()
         }
     }
 
-    /// Appends a clause to the detail.
+    /// Appends a clause, unless it is empty.
     #[must_use]
     pub fn and(mut self, clause: &str) -> Self {
-        if !self.detail.is_empty() && !clause.is_empty() {
-            self.detail.push_str("; ");
+        if !clause.is_empty() {
+            self.clauses.push(clause.to_owned());
         }
-        self.detail.push_str(clause);
         self
+    }
+
+    /// The clauses as one line.
+    pub fn detail(&self) -> String {
+        self.clauses.join("; ")
     }
 
     /// Adds the people who are responsible, such as the owner of a lease.
@@ -84,7 +98,12 @@ impl Text {
     /// Puts a label such as `already over` before the title. The guests become plain words.
     #[must_use]
     pub fn labelled(&self, label: &str) -> Self {
-        Self::new(format!("{label}: {}", self.title()), self.details()).by(self.people.clone())
+        Self {
+            headline: format!("{label}: {}", self.title()),
+            clauses: self.detail_lines(),
+            people: self.people.clone(),
+            hurt: Vec::new(),
+        }
     }
 
     /// Appends the fault that causes this one. The guests are named once.
@@ -92,9 +111,9 @@ impl Text {
     pub fn caused_by(mut self, cause: &Self) -> Self {
         self.add_hurt(&cause.hurt);
 
-        let fault = Self::new(&cause.headline, &cause.detail);
-        self.and(&format!("cause: {fault}"))
-            .by(cause.people.clone())
+        self.clauses.push(format!("cause: {}", cause.headline));
+        self.clauses.extend_from_slice(&cause.clauses);
+        self.by(cause.people.clone())
     }
 
     /// Adds hurt guests. Each guest is listed once, with its worst harm.
@@ -110,9 +129,14 @@ impl Text {
         }
     }
 
-    /// The detail, then the guests that the title only counts or leaves out.
+    /// The [`Self::detail_lines`] as one line.
     pub fn details(&self) -> String {
-        let mut clauses = vec![self.detail.clone()];
+        self.detail_lines().join("; ")
+    }
+
+    /// The clauses, then the guests that the title only counts or leaves out.
+    pub fn detail_lines(&self) -> Vec<String> {
+        let mut clauses = self.clauses.clone();
         for (index, group) in self.hurt_guests_by_harm().enumerate() {
             let names = Guest::name_some(group.iter().map(|hurt| &hurt.guest), group.len());
             match (index, group.len()) {
@@ -122,7 +146,7 @@ impl Text {
                 (_, _) => clauses.push(format!("{} ({names})", describe_harm(group))),
             }
         }
-        join_clauses(clauses)
+        clauses
     }
 
     /// Everything in one line: `title: details; begun by anna (new kernel)`.
@@ -132,19 +156,18 @@ impl Text {
 
     /// Formats the details and the people, for views that show the title separately.
     pub fn body(&self) -> String {
-        let mut clauses = vec![self.details()];
-        clauses.extend(self.people.iter().map(ToString::to_string));
-        join_clauses(clauses)
+        self.body_lines().join("; ")
+    }
+
+    pub fn body_lines(&self) -> Vec<String> {
+        let mut lines = self.detail_lines();
+        lines.extend(self.people.iter().map(ToString::to_string));
+        lines
     }
 
     fn hurt_guests_by_harm(&self) -> impl Iterator<Item = &[HurtGuest]> {
         self.hurt.chunk_by(|first, next| first.harm == next.harm)
     }
-}
-
-fn join_clauses(mut clauses: Vec<String>) -> String {
-    clauses.retain(|clause| !clause.is_empty());
-    clauses.join("; ")
 }
 
 /// Describes guests with the same harm: `VM 402 "db" has no network`, `3 guests are stopped`.
@@ -270,7 +293,7 @@ mod tests {
         let mut effect = Text::from("storage nas is down");
         effect.add_hurt(&[hurt(402, "db", Harm::Storage)]);
         let cause = text(&[hurt(402, "db", Harm::StorageAndNetwork)]);
-        expect![[r#"VM 402 "db" lost storage and network: storage nas is down: cause: switch sw-a is down: 8 ports lost link"#]]
+        expect![[r#"VM 402 "db" lost storage and network: storage nas is down: cause: switch sw-a is down; 8 ports lost link"#]]
             .assert_eq(&effect.caused_by(&cause).to_string());
     }
 

@@ -45,7 +45,7 @@ impl Kind {
             Self::Vlan => "vlan",
             Self::Link => "link",
             Self::Qdevice => "device",
-            Self::Incident => "incident",
+            Self::Incident => "problem",
             Self::Port => "port",
             Self::SwitchLink => "between",
         }
@@ -226,7 +226,7 @@ impl NameIndex {
     pub fn add_incident(&mut self, number: u64, former: &[u64], headline: &str) {
         let item = self.get_or_add(Kind::Incident, &number, Element::Cluster);
         item.elements.clear();
-        item.label = format!("incident #{number} ({headline})");
+        item.label = format!("problem #{number} ({headline})");
         for number in former.iter().chain([&number]) {
             item.aliases
                 .extend([number.to_string(), format!("#{number}")]);
@@ -492,8 +492,8 @@ mod tests {
             switch link sw-a/sw-b
             pve-03/bond0
             corosync link 1
-            incident #777 (Cable is cut)
-            777 can mean 3 things; write `guest:777` for guest 777, or `vlan:777` for VLAN 777, or `incident:777` for incident #777 (Cable is cut)
+            problem #777 (Cable is cut)
+            777 can mean 3 things; write `guest:777` for guest 777, or `vlan:777` for VLAN 777, or `problem:777` for problem #777 (Cable is cut)
             pve-02 can mean 2 things; write `node:pve-02` for node pve-02, or `guest:777` for guest 777
             cannot find anything named PVE-03; did you mean pve-03?
             cannot find anything named pve-03/bnd0; did you mean pve-03/bond0?"#]].assert_eq(&lines.join("\n"));

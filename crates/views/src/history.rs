@@ -131,10 +131,10 @@ impl HistoryPage<'_> {
     fn headline(&self) -> String {
         let (incidents, range) = (self.incidents(), self.range.label);
         if incidents.is_empty() {
-            return format!("No incident recorded in the last {range}");
+            return format!("No problem recorded in the last {range}");
         }
 
-        let count = text::count(incidents.len(), "incident");
+        let count = text::count(incidents.len(), "problem");
         let open = incidents
             .iter()
             .filter(|incident| incident.closed_unix_ms.is_none());
@@ -179,8 +179,8 @@ impl HistoryPage<'_> {
             watched.push((step_start_ms(trends, step), step_start_ms(trends, step + 1)));
         }
 
-        let mut lane = Lane::new("Incidents");
-        lane.add_bars(axis.bars(watched.into_iter()), "is-watched", "no incident");
+        let mut lane = Lane::new("Problems");
+        lane.add_bars(axis.bars(watched.into_iter()), "is-watched", "no problem");
 
         for incident in self.incidents() {
             for period in &incident.periods {
@@ -228,7 +228,7 @@ impl HistoryPage<'_> {
 
 /// Sums up an incident's state: `Incident 7 · resolved: switch sw-b is back · came back once`.
 fn incident_remarks(incident: &Incident) -> String {
-    let mut remarks = vec![format!("Incident {}", incident.number)];
+    let mut remarks = vec![format!("Problem {}", incident.number)];
     match (incident.closed_unix_ms, &incident.recovery) {
         (Some(_), Some(recovery)) => remarks.push(format!("resolved: {recovery}")),
         (Some(_), None) => remarks.push("ended".to_owned()),

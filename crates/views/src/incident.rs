@@ -26,7 +26,7 @@ pub struct IncidentPage<'a> {
 
 impl Page for IncidentPage<'_> {
     fn title(&self) -> String {
-        format!("Incident {}", self.incident.number)
+        format!("Problem {}", self.incident.number)
     }
 
     fn layout(&self) -> Layout {
@@ -55,9 +55,6 @@ impl Page for IncidentPage<'_> {
 const MAX_LINES: usize = 400;
 /// Further guests are folded away.
 const MAX_GUESTS: usize = 8;
-/// The times of the changes that can be the cause, counted from the incident's start. The collector
-/// notices a change only with its next sample, and after a boot two minutes later.
-const SUSPECT_MS: std::ops::Range<i64> = -30 * 60_000..150_000;
 
 impl IncidentPage<'_> {
     fn can_act(&self) -> bool {
@@ -117,7 +114,7 @@ impl IncidentPage<'_> {
         for change in self.changes {
             if starts
                 .iter()
-                .any(|start| SUSPECT_MS.contains(&(change.at_unix_ms - start)))
+                .any(|start| health::cluster::settings::can_be_cause(change.at_unix_ms, *start))
             {
                 suspects.push(change);
             }

@@ -69,17 +69,17 @@ impl Links {
     }
 
     pub fn incident(&self, number: u64) -> String {
-        self.build_url(&format!("/incidents/{number}"), &[])
+        self.build_url(&format!("/problems/{number}"), &[])
     }
 
     /// The form target that unmutes an incident.
     pub fn unmute(&self, number: u64) -> String {
-        self.build_url(&format!("/incidents/{number}/unmute"), &[])
+        self.build_url(&format!("/problems/{number}/unmute"), &[])
     }
 
     /// The form target that mutes an incident. Takes `hours`, and optionally `reason` and `accept`.
     pub fn mute(&self, number: u64) -> String {
-        self.build_url(&format!("/incidents/{number}/mute"), &[])
+        self.build_url(&format!("/problems/{number}/mute"), &[])
     }
 
     pub fn maintenance(&self) -> String {

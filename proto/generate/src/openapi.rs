@@ -47,7 +47,7 @@ const ENDPOINTS: &[ApiEndpoint] = &[
     ),
     endpoint(
         "incidents",
-        "As `quorate why --incidents --json`",
+        "As `quorate why --problems --json`",
         &[],
         "GetStatusResponse",
     ),

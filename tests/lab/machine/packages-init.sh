@@ -75,7 +75,7 @@ answers() { # CODE ARGUMENT...: quorate exits with CODE
   [ "$code" = "$expected" ]
 }
 status_matches() { quorate status --json | jq -e "$1"; }
-incident() { quorate why --incidents --json | jq -e "any(.clusters[0].incidents[]; $1)"; }
+incident() { quorate why --problems --json | jq -e "any(.clusters[0].incidents[]; $1)"; }
 no_open_incidents() { quorate status --json | jq -e '[.clusters[0].incidents[] | select(.closed == null and .severity != "info")] == []'; }
 
 # Prints one line per alert received since the last `forget`.

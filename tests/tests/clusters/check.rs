@@ -109,7 +109,7 @@ fn mistyped_name_prints_one_line_and_exits_3() {
         ("maintenance begin sw1 --reason x", switch),
         ("maintenance end pve-3", node),
         ("maintenance end sw1", switch),
-        ("maintenance break pve-3 --reason x", node),
+        ("maintenance end --force pve-3 --reason x", node),
         ("maintenance run pve-3 -- true", node),
         ("what-if pve-3", node),
         ("what-if sw1", switch),

@@ -126,7 +126,7 @@ fn past_month_is_shown_and_plots_can_be_read() {
     read(
         &cluster,
         &browser,
-        "/incidents/3",
+        "/problems/3",
         "cause",
         &["VLAN 102 was removed"],
     );

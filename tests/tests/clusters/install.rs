@@ -151,7 +151,7 @@ fn install_brings_back_nodes_and_replaces_the_ca() {
     site.run("pve-01", &command, 0);
     site.run(
         MONITOR,
-        "quorate maintenance begin pve-01 --override pve-01 --reason earlier; quorate maintenance break pve-01 --reason done",
+        "quorate maintenance begin pve-01 --override pve-01 --reason earlier; quorate maintenance end --force pve-01 --reason done",
         0,
     );
     site.run(

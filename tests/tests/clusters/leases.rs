@@ -78,7 +78,14 @@ fn granted_leases(askers: Vec<Asker>) -> Vec<u64> {
 
 fn give_up(cluster: &TestCluster, lease: &Value) {
     let node = lease["nodes"][0].as_str().unwrap();
-    let args = ["maintenance", "break", node, "--reason", "the next round"];
+    let args = [
+        "maintenance",
+        "end",
+        "--force",
+        node,
+        "--reason",
+        "the next round",
+    ];
     assert_eq!(ask(cluster, &args).status.code(), Some(0));
 }
 
@@ -176,7 +183,7 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
 
 /// Returns the incident of the first rule, once it has an effect of the second.
 fn incident_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
-    let listing = json(&ask(cluster, &["why", "--incidents", "--json"]));
+    let listing = json(&ask(cluster, &["why", "--problems", "--json"]));
     let mut all = listing["clusters"][0]["incidents"].as_array()?.iter();
     let incident = all.find(|incident| incident["rule"] == cause)?;
 
@@ -252,7 +259,14 @@ fn guard_reports_refusal_and_timeout() {
     assert_eq!(code(&over), Some(69), "{}", text(&over));
     ask(
         &cluster,
-        &["maintenance", "break", "pve-02", "--reason", "done"],
+        &[
+            "maintenance",
+            "end",
+            "--force",
+            "pve-02",
+            "--reason",
+            "done",
+        ],
     );
 
     // The command runs but the node never reboots, so the lease stays and blocks the next one.

@@ -61,7 +61,14 @@ fn root_can_check_any_node_but_reserve_only_its_own() {
     let answer: Value = serde_json::from_slice(&own.stdout).unwrap();
     assert_eq!(answer["outcome"]["status"], "done", "{answer:#}");
     assert_eq!(answer["lease"]["owner"], "root@pve-02");
-    let take = ["maintenance", "break", "pve-02", "--reason", "mine now"];
+    let take = [
+        "maintenance",
+        "end",
+        "--force",
+        "pve-02",
+        "--reason",
+        "mine now",
+    ];
     let broken = ask(&cluster, "pve-02", &take);
     assert_eq!(broken.status.code(), Some(3), "{}", text(&broken));
 

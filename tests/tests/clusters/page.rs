@@ -134,7 +134,7 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
     cluster.rack.set_mtu("pve-03", DYING, 1_400).unwrap();
     cluster.rack.cut_cable("pve-03", DYING).unwrap();
     let number = cluster.wait_for_incident("port-down", "pve-03/eth1");
-    let incident = format!("/incidents/{}", number.unwrap());
+    let incident = format!("/problems/{}", number.unwrap());
     let change = "pve-03 eth1 MTU 1500 → 1400";
     shows(change);
     shows("eth1 1 in total");
@@ -333,7 +333,7 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
             .find(|one| one.rule == "port-down" && one.text().to_string().contains("eth1"))
             .unwrap()
     };
-    let page = format!("/incidents/{}", incident().number);
+    let page = format!("/problems/{}", incident().number);
     open(browser, &page);
     is_whole(browser, &page);
     submit(browser, "mute-form", &[]);

@@ -78,12 +78,12 @@ mod tests {
         );
         let step = v1::HistoryEntry {
             node: None,
-            source: "incident".to_owned(),
+            source: "problem".to_owned(),
             sentence: "#7 is over".to_owned(),
             incident: Some(7),
             ..entry()
         };
-        check(&step, "  -         incident   #7 is over\n");
+        check(&step, "  -         problem    #7 is over\n");
     }
 
     #[test]

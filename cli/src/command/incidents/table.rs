@@ -7,6 +7,7 @@ use facts::name_list::group_by_words;
 use facts::shell;
 use facts::text::counted;
 use proto::v1;
+use views::causes::is_weak_point;
 use views::convert::HasText;
 
 use crate::command::{mute, severity};
@@ -32,10 +33,10 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
     let open = status
         .incidents
         .iter()
-        .filter(|incident| incident.closed_unix_ms.is_none());
+        .filter(|incident| incident.closed_unix_ms.is_none() && !is_weak_point(incident));
     let count = match open.count() {
-        0 => "no open incident".to_owned(),
-        count => counted(count, "open incident"),
+        0 => "no open problem".to_owned(),
+        count => counted(count, "open problem"),
     };
     let name = terminal::escape(&status.name);
     let _ = writeln!(text, "{HEAD}{name}{HEAD:#}: {count}");
@@ -63,8 +64,8 @@ fn render_list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
     if !incident.effects().is_empty() {
         lines.push(format!(
             "with {}: see {}",
-            counted(incident.effects().len(), "more finding"),
-            shell!("quorate status incident:{}", incident.number)
+            counted(incident.effects().len(), "more detail"),
+            shell!("quorate status problem:{}", incident.number)
         ));
     }
     for line in evidence_lines(incident) {
@@ -88,11 +89,8 @@ pub(in crate::command) fn render_incident(
 ) -> String {
     let mut lines = vec![describe_period(incident)];
     lines.extend(status_notes(incident));
-    lines.push(format!(
-        "found by the rule {}: `{}` says what it means",
-        terminal::escape(&incident.rule),
-        shell!("quorate explain {}", incident.rule)
-    ));
+    let explain = shell!("quorate explain {}", incident.rule);
+    lines.push(format!("background: `{explain}`"));
 
     let first = terminal::wrap(&format_headline(incident, 0), 2, width);
     let mut text = with_style(&first, incident_style(incident));
@@ -169,7 +167,7 @@ fn format_headline(incident: &v1::Incident, indent: usize) -> String {
         "{}#{} {}: {}",
         " ".repeat(indent),
         incident.number,
-        severity::word(incident.severity()),
+        severity::of(incident),
         terminal::escape(&incident.text().attributed())
     )
 }

@@ -518,7 +518,7 @@ impl<'a> Runner<'a> {
         };
         let why = format!(
             "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
-             nobody works on it, end it with `quorate maintenance end` or `break`{untested}",
+             nobody works on it, end it with `quorate maintenance end`, if need be with `--force`{untested}",
             lease.sentence
         );
         Stop::new(HELD, why)

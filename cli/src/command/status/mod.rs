@@ -40,7 +40,7 @@ Exit codes:
   64  wrong usage")]
 #[command(mut_arg("json", |arg| arg.help("Print one JSON object instead of a table")))]
 pub(crate) struct Args {
-    /// An incident to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
+    /// A problem to show in full, or a node, guest, switch, port, storage or VLAN to show with its problems
     #[arg(value_name = "THING")]
     pub(super) target: Option<String>,
     /// Print the names of nodes and switches for shell completion, or nothing after one second

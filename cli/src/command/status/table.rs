@@ -85,7 +85,7 @@ impl StatusText<'_> {
 
         if let Some(first) = summary.problems.first() {
             let number = first.number;
-            text += &self.styled_line(PLAIN, &format!("  Details: `quorate status incident:{number}`. To mute: `quorate mute {number} --for 2h`."));
+            text += &self.styled_line(PLAIN, &format!("  Details: `quorate status problem:{number}`. To mute: `quorate mute {number} --for 2h`."));
         }
 
         text += &self.render_node_table(status);

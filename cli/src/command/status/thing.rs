@@ -2,6 +2,7 @@
 
 use proto::v1::{self, ThingKind};
 use serde::Serialize;
+use views::causes::is_weak_point;
 use views::details::Details;
 
 use super::{Args, table};
@@ -59,9 +60,13 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
             terminal::table_width(),
         ));
     } else if target.kind() != ThingKind::Incident {
-        let count = match cluster.incidents.len() {
-            0 => "no open incident".to_owned(),
-            count => facts::text::counted(count, "open incident"),
+        let problems = cluster
+            .incidents
+            .iter()
+            .filter(|incident| !is_weak_point(incident));
+        let count = match problems.count() {
+            0 => "no open problem".to_owned(),
+            count => facts::text::counted(count, "open problem"),
         };
         let heading = format!("{}: {count}", target.label);
         paragraphs.push(terminal::styled(HEAD, &heading, 2, width));
@@ -69,13 +74,22 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
 
     let mut shown = Vec::from_iter(&cluster.incidents);
     shown.sort_by_key(|incident| severity::incident_sort_key(incident));
+    let mut advice = String::new();
     for incident in shown {
-        paragraphs.push(incidents::render_incident(cluster, incident, width));
+        if is_weak_point(incident) && target.kind() != ThingKind::Incident {
+            let line = format!("#{} advice: {}", incident.number, incident.headline);
+            advice += &terminal::styled(terminal::PLAIN, &line, 4, width);
+        } else {
+            paragraphs.push(incidents::render_incident(cluster, incident, width));
+        }
     }
 
     let mut text = paragraphs.join("\n");
     for list in details.iter().flat_map(|details| &details.lists) {
         text += &node_table::render_list(list, terminal::table_width());
+    }
+    if !advice.is_empty() {
+        text += &format!("\n{advice}");
     }
     text
 }

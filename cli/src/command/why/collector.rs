@@ -215,7 +215,7 @@ fn add_incidents(
 
     let more = listed.len().saturating_sub(MAX_INCIDENTS);
     if more > 0 {
-        let note = format!("`quorate why --incidents` lists {more} more incidents.");
+        let note = format!("`quorate why --problems` lists {more} more problems.");
         records.notes.push(Line::new(note));
     }
 
@@ -251,7 +251,7 @@ fn add_weak_points(records: &mut Records, incidents: &[v1::Incident], since_ms: 
 
     for incident in incidents {
         if incident.closed_unix_ms.is_none() && is_weak_point(incident) {
-            let note = format!("Weak point: {}.", incident.text());
+            let note = format!("Advice: {}.", incident.text());
             records.notes.push(Line::new(note).foreign());
         }
     }
@@ -269,7 +269,7 @@ fn describe_outcome(incident: &v1::Incident) -> String {
     if incident.closed_unix_ms.is_none() {
         return format!(
             "not resolved yet, see `{}`",
-            shell!("quorate status incident:{}", incident.number)
+            shell!("quorate status problem:{}", incident.number)
         );
     }
 

@@ -41,7 +41,7 @@ exit 0";
 /// `/etc/pve` hangs when pmxcfs does.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Show what happened: outages, restarts, past incidents, events
+/// Show what happened: outages, restarts, past problems, events
 ///
 /// Finds the outages and explains each: what failed first, what became of each node, what had changed, and what to
 /// do. Root on a node needs no collector: it reads all nodes' journals over the cluster's own ssh, even for the time
@@ -53,7 +53,7 @@ Examples:
   quorate why pve-03 --since yesterday
   quorate why --since '2026-11-21 02:00'
   quorate why --anonymize --html outage.html
-  quorate why sw-a --incidents
+  quorate why sw-a --problems
   quorate why pve-03 --events -f
 
 Exit codes:
@@ -62,16 +62,16 @@ Exit codes:
   64  wrong usage")]
 #[command(mut_arg("json", |arg| arg.help("Print one JSON object; with --events, one a line")))]
 pub(crate) struct Args {
-    /// Only what affected this node, guest, switch, port, storage or VLAN, or only this incident
+    /// Only what affected this node, guest, switch, port, storage or VLAN, or only this problem
     #[arg(value_name = "THING")]
     pub(super) target: Option<String>,
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00' [default: 24h, or the last outage]
     #[arg(long, value_name = "WHEN", value_parser = since::parse)]
     pub(super) since: Option<Timestamp>,
-    /// List the open and past incidents, each with its evidence and what to do
+    /// List the open and past problems, each with its evidence and what to do
     #[arg(long, conflicts_with_all = ["events", "local", "lines", "follow"])]
-    incidents: bool,
-    /// List journal lines, changes and incident updates in the order of arrival. THING must be a node
+    problems: bool,
+    /// List journal lines, changes and updates of problems in the order of arrival. THING must be a node
     #[arg(long)]
     events: bool,
     /// Only the newest N events, up to 10000, or `all` [default: 50, or all with --since]
@@ -86,10 +86,10 @@ pub(crate) struct Args {
     #[arg(long, conflicts_with_all = ["events", "lines", "follow"])]
     local: bool,
     /// Also write a report that needs no other file
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "incidents"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "problems"])]
     html: Option<PathBuf>,
     /// Replace names and addresses, for a post in a forum
-    #[arg(long, conflicts_with_all = ["events", "incidents"])]
+    #[arg(long, conflicts_with_all = ["events", "problems"])]
     anonymize: bool,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
@@ -127,7 +127,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     if args.events {
         return events::run(args);
     }
-    if args.incidents {
+    if args.problems {
         return answer::print(list_incidents(args), args.output.json);
     }
 

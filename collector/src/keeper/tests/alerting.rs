@@ -111,7 +111,7 @@ fn alert_stays_pending_until_delivered() {
     assert_eq!(
         message.link,
         format!(
-            "https://quorate.example/incidents/{}?cluster={}",
+            "https://quorate.example/problems/{}?cluster={}",
             message.incident, message.cluster_id
         )
     );

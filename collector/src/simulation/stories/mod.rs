@@ -182,7 +182,7 @@ impl Story {
         Ok(())
     }
 
-    /// Writes down what `quorate why --incidents` gets.
+    /// Writes down what `quorate why --problems` gets.
     fn list_incidents(&mut self) {
         let collector = &self.simulation.collector;
         let (view, now) = collector.ask(async |keeper| {

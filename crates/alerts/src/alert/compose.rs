@@ -33,7 +33,7 @@ impl Composer<'_> {
         let (number, cluster) = (fault.place.incident, input.cluster_id);
         let link = match self.page {
             "" => String::new(),
-            page => format!("{page}/incidents/{number}?cluster={cluster}"),
+            page => format!("{page}/problems/{number}?cluster={cluster}"),
         };
 
         let mut message = Message {
@@ -50,7 +50,7 @@ impl Composer<'_> {
             at_unix_ms: input.unix_ms,
             quorum: quorum_line(input.votes),
             evidence: Vec::new(),
-            explains: top.effects,
+            changes: Vec::new(),
             alarms: alarms_of(leads),
             cause: top.cause.map(|cause| cause.id),
             others: self.other_fault_sentences(top, leads),
@@ -68,7 +68,6 @@ impl Composer<'_> {
             || last.fault != top.fault.id
             || last.incident != top.fault.place.incident
             || last.cause != top.cause.map(|cause| cause.id)
-            || last.explains < top.effects
             || last.alarms != alarms_of(leads)
             || last.others != self.other_fault_sentences(top, leads)
             || (last.text != self.fault_text(top.fault, &[])
@@ -191,7 +190,7 @@ impl Message {
             at_unix_ms: input.unix_ms,
             quorum: quorum_line(input.votes),
             evidence: Vec::new(),
-            explains: 0,
+            changes: Vec::new(),
             alarms: BTreeSet::new(),
             cause: None,
             others: Vec::new(),
@@ -211,6 +210,10 @@ impl Message {
         self.text = sanitize_text(&text);
         self.remedy = remedy;
         self.evidence = found.as_ref().map(evidence_lines).unwrap_or_default();
+
+        let changes = incident.changes_before(input.findings).into_iter();
+        let lines = changes.map(|(node, change)| sanitize_line(&format!("{node} {change}")));
+        self.changes = lines.collect();
     }
 }
 

@@ -65,7 +65,7 @@ impl Message {
 
         // The details of urgent incidents predict resets, which have happened or not by now.
         if !self.alarms.is_empty() {
-            self.text.detail.clear();
+            self.text.clauses.clear();
             self.others.clear();
         }
     }

@@ -18,8 +18,6 @@ pub(super) struct Lead<'a> {
     pub(super) route: &'a Route,
     /// The root cause of the group. `None` if `fault` is itself the root cause.
     pub(super) cause: Option<&'a Fault>,
-    /// The number of effects in the group.
-    pub(super) effects: usize,
     /// The group's unmuted faults with `Urgency::AtOnce`. Can include `fault`.
     pub(super) alarms: Vec<&'a Fault>,
     /// The start of the newest other effect that hurts guests and has outlasted its delay.
@@ -91,7 +89,6 @@ impl<'a> LeadSelector<'a> {
             fault,
             route: self.route_for(fault)?,
             cause: (fault.id != cause.id).then_some(cause),
-            effects: group.effects.len() + group.planned.len(),
             alarms: unmuted,
             harm_since_unix_ms: self.newest_harm_unix_ms(group, fault),
         })

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::{Fault, FaultId, Number};
-use facts::name_list::group_by_words;
+use facts::name_list::{group_by_words, listed};
 use facts::text::is_unprintable;
+use health::words::exact_time;
 use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
@@ -95,8 +95,9 @@ pub struct Message {
     pub quorum: String,
     /// At most [`MAX_EVIDENCE`] lines of evidence.
     pub evidence: Vec<String>,
-    /// The number of other findings that this incident is the cause of.
-    pub explains: usize,
+    /// The settings that changed just before.
+    #[serde(default)]
+    pub changes: Vec<String>,
     /// The urgent faults in this message. A new one can notify the receiver again.
     pub alarms: BTreeSet<Alarm>,
     /// The root cause, if the message is mainly about one of its effects.
@@ -141,6 +142,19 @@ pub struct MessageLine {
 impl MessageLine {
     /// The label of the line that links to the page.
     pub const LINK_LABEL: &str = "page";
+    /// The label of the line that has commands between backticks.
+    pub const FIX_LABEL: &str = "fix";
+
+    /// Puts several items below the label, one on each line.
+    fn list(label: &'static str, items: &[String]) -> Self {
+        match items {
+            [only] => Self::new(label, only.clone()),
+            _ => Self::new(
+                label,
+                items.iter().flat_map(|item| ["\n• ", item]).collect(),
+            ),
+        }
+    }
 
     fn new(label: &'static str, words: String) -> Self {
         Self {
@@ -188,19 +202,23 @@ impl Message {
 
     /// The lines below the headline, most important first.
     pub fn lines(&self) -> Vec<MessageLine> {
-        let time_label = if self.kind.is_end() { "began" } else { "since" };
-        let mut lines = vec![
-            MessageLine::new(time_label, format_time(self.began_unix_ms)),
-            MessageLine::new("quorum", self.quorum.clone()),
-        ];
+        let mut lines = vec![MessageLine::list("details", &self.text.body_lines())];
 
         // A message that ends its thread needs no evidence and no repair steps.
         if !self.kind.is_end() {
-            lines.extend(self.detail_lines());
+            lines.extend([
+                MessageLine::list("also", &self.others),
+                MessageLine::list("just before", &self.changes),
+                MessageLine::new(MessageLine::FIX_LABEL, numbered(&self.remedy).join("\n")),
+                MessageLine::list("seen", &self.evidence),
+            ]);
         }
+
+        let time_label = if self.kind.is_end() { "began" } else { "since" };
+        lines.push(MessageLine::new("quorum", self.quorum.clone()));
+        lines.push(MessageLine::new(time_label, exact_time(self.began_unix_ms)));
         if self.incident != 0 {
-            let incident = format!("#{} {}", self.incident, self.rule);
-            lines.push(MessageLine::new("incident", incident));
+            lines.push(MessageLine::new("problem", format!("#{}", self.incident)));
         }
         lines.push(MessageLine {
             label: MessageLine::LINK_LABEL,
@@ -212,33 +230,9 @@ impl Message {
         lines
     }
 
-    /// The lines with the other faults, the evidence, the effects and the repair steps.
-    fn detail_lines(&self) -> Vec<MessageLine> {
-        let other_label = match self.kind {
-            MessageKind::Weekly => "note",
-            _ => "and",
-        };
-
-        let mut lines = Vec::new();
-        for other in &self.others {
-            lines.push(MessageLine::new(other_label, other.clone()));
-        }
-        for seen in &self.evidence {
-            lines.push(MessageLine::new("seen", seen.clone()));
-        }
-        if self.explains > 0 {
-            lines.push(MessageLine::new(
-                "effects",
-                format_more_findings(self.explains),
-            ));
-        }
-        lines.push(MessageLine::new("do", numbered(&self.remedy).join("\n")));
-        lines
-    }
-
     /// Headline and lines as plain text.
     pub fn text(&self) -> String {
-        let mut text = self.summary();
+        let mut text = self.title();
         for line in self.lines() {
             text.push('\n');
             text.push_str(line.label);
@@ -249,34 +243,33 @@ impl Message {
     }
 }
 
-/// Formats a finding's evidence. Identical evidence from several nodes shares a line.
+/// Formats a finding's evidence. Identical evidence from several nodes shares a line, and what the
+/// text already says is left out.
 pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
-    let groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
+    let mut groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
+    groups.retain(|seen| {
+        found
+            .text
+            .clauses
+            .iter()
+            .all(|clause| *clause != seen.words)
+    });
     let lines = groups
         .iter()
         .map(|seen| sanitize_line(&format!("{}: {}", seen.nodes, seen.words)));
     lines.take(MAX_EVIDENCE).collect()
 }
 
-/// Formats the vote counts of all cluster partitions as one line.
+/// Formats the votes. If the nodes disagree, each part of the cluster gets a line.
 pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
-    let partitions: Vec<String> = votes.iter().map(ToString::to_string).collect();
-    partitions.join("; ")
-}
-
-fn format_more_findings(count: usize) -> String {
-    match count {
-        1 => "1 more finding".to_owned(),
-        more => format!("{more} more findings"),
+    if let [only] = votes {
+        return only.to_string();
     }
-}
 
-/// Formats a Unix time in milliseconds as `2026-11-22 14:03:22 UTC`.
-pub fn format_time(unix_ms: i64) -> String {
-    match Timestamp::from_millisecond(unix_ms) {
-        Ok(at) => at.strftime("%Y-%m-%d %H:%M:%S UTC").to_string(),
-        Err(_) => "an invalid time".to_owned(),
-    }
+    let parts = votes
+        .iter()
+        .map(|part| format!("{}: {part}", listed(&part.nodes)));
+    MessageLine::list("", &Vec::from_iter(parts)).words
 }
 
 /// Truncates `text` to at most `letters` characters, including the ellipsis.
@@ -309,7 +302,9 @@ pub(super) fn sanitize_line(text: &str) -> String {
 pub(super) fn sanitize_text(text: &Text) -> Text {
     let mut text = text.clone();
     text.headline = sanitize_line(&text.headline);
-    text.detail = sanitize_line(&text.detail);
+    for clause in &mut text.clauses {
+        *clause = sanitize_line(clause);
+    }
     for person in &mut text.people {
         person.name = sanitize_line(&person.name);
         person.reason = sanitize_line(&person.reason);

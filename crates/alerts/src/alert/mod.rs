@@ -38,9 +38,7 @@ pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::{decide, decide_with_muted};
 pub use deliveries::AlertDelivery;
 pub use judge::text::format_duration;
-pub use message::{
-    Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut, format_time,
-};
+pub use message::{Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut};
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::{AlertStep, Alerts, format_time};
+use super::{AlertStep, Alerts};
 use crate::incident::{
     Fault, FaultId, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number,
     Place,
@@ -335,11 +335,11 @@ pub struct NewMute {
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MuteRefusal {
-    #[error("cannot mute until {}: the end must be in the future, at most 366 days away", format_time(*.0))]
+    #[error("cannot mute until {}: the end must be in the future, at most 366 days away", health::words::exact_time(*.0))]
     BadEnd(i64),
-    #[error("{MAX_MUTES} incidents are muted already: end some with `quorate mute INCIDENT --end`")]
+    #[error("{MAX_MUTES} incidents are muted already: end some with `quorate mute NUMBER --end`")]
     TooMany,
-    #[error("there is no open incident #{0}: `quorate status` lists them")]
+    #[error("there is no open problem #{0}: `quorate status` lists them")]
     NoIncident(Number),
     #[error(
         "#{old} is now part of #{current}: see `quorate status {current}` before you mute that"

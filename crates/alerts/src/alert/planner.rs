@@ -476,7 +476,8 @@ impl Planner<'_> {
         // Guests that are known to be cut off need no second call from another of their paths.
         if matches!(fault.subject, Element::Need(..) | Element::Iface(..)) {
             let hurt = &fault.text(self.input.findings).hurt;
-            return hurt.is_empty() || !hurt.iter().all(|guest| thread.sent.has_told_of(guest));
+            let is_told = hurt.iter().all(|guest| thread.sent.has_told_of(guest));
+            return fault.said.severity >= thread.sent.severity && (hurt.is_empty() || !is_told);
         }
         if !is_of_node {
             return true;

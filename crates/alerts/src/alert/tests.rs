@@ -385,8 +385,8 @@ fn cause_found_later_takes_over_the_message_thread() {
     harness.degrades(4, "pve-04");
     harness.under(4, 3);
     harness.after(10_000).check(&[]);
-    // A later edit updates the number of effects.
-    harness.after(MIN).check(&[(MessageKind::Changed, 3)]);
+    // One more effect changes nothing in the message.
+    harness.after(MIN).check(&[]);
     for number in [1, 2, 4, 3] {
         harness.closes(number);
     }
@@ -574,7 +574,7 @@ fn delayed_message_drops_an_old_countdown() {
     findings[0].text = judge::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
     harness.decide_with(&findings);
     let decided = &harness.alerts.pending().next().unwrap().message;
-    findings[0].text.detail = "1 vote, 2 needed".to_owned();
+    findings[0].text.clauses = vec!["1 vote, 2 needed".to_owned()];
     let after = |ms, findings: &[Finding]| {
         let mut message = decided.clone();
         message.refresh(&AlertInput {
@@ -750,11 +750,13 @@ fn weekly_message_is_sent_even_without_alerts() {
     harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
     let week = &harness.newly_pending.last().unwrap().message;
     expect![[r#"
-        WEEKLY pve: 7 days: 1 alert, 1 short fault that ended by itself
-        since: 2027-01-18 08:00:00 UTC
+        WEEKLY pve: 7 days
+        details: 1 alert, 1 short problem that ended by itself
+        also: 
+        • advice: corosync-single-link of the cluster
+        • ended by itself: bond0 of pve-02 has 1 of 2 ports
         quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes
-        note: weak point: corosync-single-link of the cluster
-        note: ended by itself: bond0 of pve-02 has 1 of 2 ports"#]]
+        since: 2027-01-18 08:00:00 UTC"#]]
     .assert_eq(&week.text());
     // The next weekly summary does not repeat what this one reported.
     harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);

@@ -1,4 +1,4 @@
-//! The weekly summary message: short faults that caused no alert, new weaknesses of the setup, and
+//! The weekly summary message: short problems that caused no alert, new weaknesses of the setup, and
 //! upcoming expiries. It is also sent if all was well.
 
 use std::collections::BTreeSet;
@@ -80,7 +80,7 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
                 judge::rule::faults::KERNEL_ERRORS,
             ];
             if incident.is_open() && is_new && !left_out.contains(&incident.lead.rule) {
-                weak_points.push(format!("weak point: {}", cause_sentence(&incident)));
+                weak_points.push(format!("advice: {}", cause_sentence(&incident)));
             }
         } else if incident.is_open() {
             still_open += 1;
@@ -126,7 +126,7 @@ fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
 }
 
 /// Builds the summary's text: `all was well for 7 days`, or
-/// `7 days: 2 alerts, 1 short fault that ended by itself`.
+/// `7 days: 2 alerts, 1 short problem that ended by itself`.
 fn summary_text(days: i64, alerts: usize, short_faults: usize, open: usize) -> Text {
     let mut parts = Vec::new();
     match alerts {
@@ -136,8 +136,8 @@ fn summary_text(days: i64, alerts: usize, short_faults: usize, open: usize) -> T
     }
     match short_faults {
         0 => {}
-        1 => parts.push("1 short fault that ended by itself".to_owned()),
-        many => parts.push(format!("{many} short faults that ended by themselves")),
+        1 => parts.push("1 short problem that ended by itself".to_owned()),
+        many => parts.push(format!("{many} short problems that ended by themselves")),
     }
     if open > 0 {
         parts.push(format!("{open} still open"));

@@ -4,12 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name_list::listed;
-use jiff::Timestamp;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use health::element::Element;
+use health::words::exact_time;
 use judge::finding::Severity;
 use judge::rule::faults::LATE_HISTORY as RULE;
 use judge::text::Text;
@@ -110,23 +110,14 @@ impl History {
             }
         }
 
-        let (first, last) = (
-            format_utc_time(self.first_unix_ms),
-            format_utc_time(self.last_unix_ms),
-        );
+        let [first, last] = [self.first_unix_ms, self.last_unix_ms]
+            .map(|unix_ms| exact_time(unix_ms.unwrap_or_default()));
         let when = if first == last {
-            format!("at {first} UTC")
+            format!("at {first}")
         } else {
-            format!("from {first} to {last} UTC")
+            format!("from {first} to {last}")
         };
-        Text::new(format!("{when}, reported late"), clauses.join("; "))
-    }
-}
-
-fn format_utc_time(unix_ms: Option<i64>) -> String {
-    match unix_ms.map(Timestamp::from_millisecond) {
-        Some(Ok(at)) => at.strftime("%F %T").to_string(),
-        _ => "an unknown time".to_owned(),
+        Text::from_clauses(format!("{when}, reported late"), clauses)
     }
 }
 
@@ -225,7 +216,7 @@ mod tests {
         let open: Vec<_> = incidents.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:01:00 UTC, reported late: pve-01, pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:01:00 UTC, reported late: pve-01, pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -266,7 +257,7 @@ mod tests {
         let mut incidents = Incidents::default();
         apply(&mut incidents, &steps);
         let open = incidents.open().next().unwrap();
-        expect!["from 2027-01-15 08:00:00 to 2027-01-15 08:00:39 UTC, reported late: pve-01, pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
+        expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:00:39 UTC, reported late: pve-01, pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
     }
 
     #[test]

@@ -86,7 +86,7 @@ fn is_record_about_cluster(fault: &Fault) -> bool {
 /// Returns why the fault could not be found now, even if it were there.
 pub(super) fn missing_input_reason(fault: &Fault, scene: &Scene<'_>) -> Option<String> {
     if is_record_about_cluster(fault) && scene.leases.is_none() {
-        return Some("the leases cannot be read".to_owned());
+        return Some("the maintenance records cannot be read".to_owned());
     }
 
     let (mut read, mut unread) = (BTreeSet::new(), Vec::new());

@@ -5,12 +5,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::wait::CAUSE_SETTLES_MS;
 use super::{Cost, Fault, Impact, Incidents, Number};
+use facts::name::NodeName;
+use health::cluster::settings::{SettingChange, can_be_cause};
 use health::element::Element;
 use health::state::HurtGuest;
 use judge::finding::{Finding, Severity};
 use judge::merge::OtherNodes;
 use judge::rule::{InMaintenance, Urgency};
 use judge::text::Text;
+
+const MAX_CHANGES: usize = 3;
 
 /// One problem: its cause, its effects, and the same fault on other nodes.
 #[derive(Debug, Clone)]
@@ -228,7 +232,7 @@ impl<'a> Incident<'a> {
     }
 
     /// Returns the text and the repair steps with `lead` in the headline. If that is an effect, the
-    /// first step repairs its cause.
+    /// steps repair its cause.
     pub fn describe(&self, lead: &'a Fault, findings: &[Finding]) -> (Text, Vec<String>) {
         let line = self.line_of(lead);
         let (mut text, mut remedy) = (line.text(findings), line.remedy(findings));
@@ -243,9 +247,35 @@ impl<'a> Incident<'a> {
         if cause.id != lead.id {
             let cause = self.line_of(cause);
             text = text.caused_by(&cause.text(findings));
-            remedy = [cause.remedy(findings), remedy].concat();
+
+            // The effect ends with its cause. Only a coming reset can need a step of its own.
+            let repair = cause.remedy(findings);
+            if !repair.is_empty() && lead.said.prediction.is_none() {
+                remedy.clear();
+            }
+            remedy = [repair, remedy].concat();
         }
         (text, remedy)
+    }
+
+    /// Returns the settings that changed on the nodes of its cause just before that began, newest first.
+    pub fn changes_before<'f>(
+        &self,
+        findings: &'f [Finding],
+    ) -> Vec<&'f (NodeName, SettingChange)> {
+        let mut changes = Vec::new();
+        for fault in self.line_of(self.cause).faults {
+            let found = fault.finding(findings).into_iter();
+            let all = found.flat_map(|found| &found.changes);
+            changes.extend(
+                all.filter(|(_, change)| can_be_cause(change.at_unix_ms, fault.since_unix_ms())),
+            );
+        }
+
+        changes.sort_by_key(|(node, change)| (Reverse(change), node));
+        changes.dedup();
+        changes.truncate(MAX_CHANGES);
+        changes
     }
 
     /// Describes how the incident began. Later texts can describe its recovery.

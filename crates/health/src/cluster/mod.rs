@@ -19,6 +19,7 @@ mod node;
 mod outage;
 mod past;
 mod port_use;
+pub mod settings;
 mod talk;
 #[cfg(any(test, feature = "testing"))]
 pub mod tested_testing;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::awaited::AwaitedGuests;
+use super::settings::{self, SettingChange};
 use super::talk::Talks;
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
@@ -478,6 +479,9 @@ pub struct NodePast {
     /// The gateways and servers that have answered an echo test at some time.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub answering: BTreeSet<IpAddr>,
+    /// The latest changes of network settings, newest last.
+    #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
+    pub changes: VecDeque<SettingChange>,
 }
 
 /// The return of a silent node.
@@ -585,6 +589,7 @@ impl NodePast {
         }
         self.learn_power(seen, now);
         self.learn_ceph(before, seen);
+        self.learn_settings(before, seen, now);
 
         if has_new_fact(Family::Links, before, seen)
             && let Some(links) = seen.links()
@@ -691,6 +696,23 @@ impl NodePast {
             port.carrier_changes = Counter::default();
             port.short_outages = TransitionTimes::default();
         }
+    }
+
+    /// Records the settings that have changed on a running node. During a boot all of them do.
+    fn learn_settings(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+        if self.going_down.is_some() || self.boots.within(settings::BOOT_SETTLES_MS, now) > 0 {
+            return;
+        }
+
+        for family in settings::FAMILIES {
+            if has_new_fact(family, before, seen)
+                && let (Some(was), Some(is)) = (before.fact(family), seen.fact(family))
+            {
+                self.changes.extend(settings::changes(was, is, now.unix_ms));
+            }
+        }
+        let surplus = self.changes.len().saturating_sub(MAX_SAMPLES);
+        self.changes.drain(..surplus);
     }
 
     /// Keeps Ceph's last answer for as long as reading Ceph fails.

@@ -5,7 +5,6 @@
 //! them if its own step is longer. A step without a value was not measured, and is never zero.
 
 mod sampler;
-mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -15,8 +14,8 @@ use std::ops::Range;
 use facts::name::{IfaceName, NodeName};
 use serde::{Deserialize, Serialize};
 
+pub use crate::cluster::settings::{Setting, SettingChange};
 pub use sampler::Sampler;
-pub use settings::{Setting, SettingChange};
 
 /// A time in minutes since 1970, or a duration in minutes.
 pub type Minutes = u32;

@@ -10,9 +10,8 @@ use facts::name::NodeName;
 use facts::report::{Fact, Facts, Family};
 use facts::tasks::{Task, TaskKind, Tasks};
 
-use super::{
-    FINE_STEP, Metric, Minutes, NodeTrends, Origin, Trends, minutes, settings, step_start,
-};
+use super::{FINE_STEP, Metric, Minutes, NodeTrends, Origin, Trends, minutes, step_start};
+use crate::cluster::settings::{self, BOOT_SETTLES_MS};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::topology::is_port;
 
@@ -20,8 +19,6 @@ use crate::topology::is_port;
 const MAX_PORTS: usize = 16;
 /// The longest interval over which traffic is averaged. Agents send it at least every 15 minutes.
 const MAX_TRAFFIC_INTERVAL_S: u64 = 20 * 60;
-/// How long settings are not compared after a boot, while the network comes up.
-const BOOT_SETTLES_MS: u64 = 120_000;
 
 const MEASURED: [Family; 4] = [Family::Cmap, Family::Links, Family::Host, Family::Tasks];
 

@@ -62,10 +62,12 @@ fn unanswered(at: &Element, fault: &CardFault, first: &GuestCard) -> Words {
 
     let words = match &fault.trouble {
         CardTrouble::NetworkUnanswered { uplinks } => match uplinks.as_slice() {
-            [plug] => Words::new(headline, format!("the frames are lost on the node, at {}, or behind it", name_plug(plug)))
+            [plug] => Words::new(headline, format!("the cause can be a filter on {nodes}, {}, or the network behind it", name_plug(plug)))
                 .fix(format!(
-                    "Check that {} has the right VLANs and accepts the guests' MAC addresses, and that no filter on {nodes} drops \
-                     bridged traffic, as Docker's does (`iptables -S FORWARD`, `nft list ruleset`).", name_plug(plug))),
+                    "On {nodes}, run `iptables -S FORWARD` and `nft list ruleset`. A rule that drops forwarded \
+                     packets also hits guests; Docker adds one."))
+                .fix(format!(
+                    "Check that {} carries the guests' VLANs, and accepts their MAC addresses.", name_plug(plug))),
             _ => {
                 let ports = list_ports(&uplinks.iter().map(|plug| plug.id.clone()).collect());
                 let switches = match at {
@@ -89,7 +91,9 @@ fn unanswered(at: &Element, fault: &CardFault, first: &GuestCard) -> Words {
 fn reading(card: &GuestCard) -> String {
     let name = &card.port.name;
     match &card.port.attachment {
-        Attachment::Attached => format!("{name} has sent, and got no answer from beyond the node"),
+        Attachment::Attached => {
+            format!("{name} sends packets, and gets no answer from beyond the node")
+        }
         Attachment::Loose(part) => format!("{part} is plugged into no bridge"),
         Attachment::Disabled(part) => format!("{part} is down"),
         Attachment::NoVlan(part) => format!("{part} has lost its VLAN"),

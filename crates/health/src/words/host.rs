@@ -157,7 +157,7 @@ fn mishap_name(mishap: &Mishap) -> String {
 }
 
 fn format_entry_time(entry: &RecordEntry) -> String {
-    entry.at.strftime("%Y-%m-%d %H:%M UTC").to_string()
+    super::clock(entry.at.as_millisecond())
 }
 
 fn describe_overload(node: &str, shortage: &Shortage) -> Words {

@@ -64,7 +64,7 @@ fn port_outage(node: &NodeName, name: &IfaceName, is_disabled: bool, outage: &Po
         };
         (
             format!("{node} {name} {state}"),
-            format!("Check the cable of {name} on {node}, and the port at its other end."),
+            format!("Check the cable of {name} on {node}, and its switch port."),
         )
     };
 

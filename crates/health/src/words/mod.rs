@@ -16,13 +16,13 @@ mod quorum;
 mod rejoin;
 mod setting;
 mod storage;
+mod time;
 mod vlan_set;
 mod watchdog;
 
 use std::collections::BTreeSet;
 
 use facts::name::enumerated;
-use jiff::Timestamp;
 
 use crate::fault::{ExitReason, Fault, Kind};
 use crate::purpose::{self, Purpose};
@@ -36,6 +36,8 @@ const PING_HEADERS_BYTES: u32 = 28;
 
 pub use host::{dispute_remedy, symptom};
 pub use own::unmatched_route;
+pub use path::plugged_into;
+pub use time::{clock, exact_time, period, set_time_zone, time_of_day};
 pub use vlan_set::VlanSet;
 pub use watchdog::coming_resets;
 
@@ -45,7 +47,8 @@ pub struct Words {
     pub headline: String,
     /// The headline for a place that already names the node.
     pub clause: String,
-    pub detail: String,
+    /// The numbers, lists and consequences.
+    pub details: Vec<String>,
     /// A short form of the readings that show the fault. Journal lines are verbatim.
     pub evidence: Vec<String>,
     /// The same, where the witnesses have read different things.
@@ -56,8 +59,8 @@ pub struct Words {
     pub undo: String,
     /// The headline for its end, if that of its name is too general.
     pub recovery: String,
-    /// If the headline announces a reset: the headline and the detail for when its time has passed.
-    pub without_reset: Option<(String, String)>,
+    /// If the headline announces a reset: the headline and the details for when its time has passed.
+    pub without_reset: Option<(String, Vec<String>)>,
 }
 
 pub fn describe(fault: &Fault) -> Words {
@@ -94,21 +97,6 @@ pub fn describe(fault: &Fault) -> Words {
     }
 }
 
-/// Formats a Unix time in milliseconds as `2026-11-21 14:02 UTC`.
-pub fn clock(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).ok();
-    at.map_or_else(
-        || "an unknown time".to_owned(),
-        |at| at.strftime("%Y-%m-%d %H:%M UTC").to_string(),
-    )
-}
-
-/// Formats a Unix time in milliseconds as `03:13:05 UTC`.
-pub fn time_of_day(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
-    at.strftime("%H:%M:%S UTC").to_string()
-}
-
 /// Adds to the headline of a port's fault that further ports of its node have no link either.
 pub fn with_further_ports(headline: &str, ports: &BTreeSet<&IfaceName>) -> String {
     format!("{headline}, after {}", enumerated(ports))
@@ -136,12 +124,12 @@ pub fn lost_needs(needs: &[&Need]) -> String {
 impl Words {
     fn new(headline: impl Into<String>, detail: impl Into<String>) -> Self {
         let headline = headline.into();
-        Self {
+        let words = Self {
             clause: headline.clone(),
             headline,
-            detail: detail.into(),
             ..Self::default()
-        }
+        };
+        words.and(&detail.into())
     }
 
     fn in_short(self, clause: impl Into<String>) -> Self {
@@ -151,12 +139,11 @@ impl Words {
         }
     }
 
-    /// Appends a clause to the detail.
+    /// Appends a detail, unless it is empty.
     fn and(mut self, clause: &str) -> Self {
-        if !self.detail.is_empty() && !clause.is_empty() {
-            self.detail.push_str("; ");
+        if !clause.is_empty() {
+            self.details.push(clause.to_owned());
         }
-        self.detail.push_str(clause);
         self
     }
 

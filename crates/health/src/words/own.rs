@@ -46,11 +46,11 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
             fix: reminders.clone(),
             ..Words::new(
                 "a file for `quorate`, a token or a backup needs renewal",
-                format!("`quorate why --incidents` shows {}", counted(reminders.len(), "reminder")),
+                format!("`quorate why --problems` shows {}", counted(reminders.len(), "reminder")),
             )
         },
         OwnFault::Panicked { subjects } => Words::new(
-            "a bug in Quorate can hide faults",
+            "a bug in Quorate can hide problems",
             format!("it cannot judge {}, and gives no verdicts", listed(subjects)),
         )
         .fix("Upgrade Quorate, or report the bug with the file from `quorate export` and the panic in `journalctl -u quorate-collector`."),

@@ -56,9 +56,8 @@ pub(super) fn describe(fault: &PathFault) -> Words {
             (words.fix(fix), "the gateway does not answer")
         }
         _ => {
-            let words = failed_tests(fault)
-                .fix("Then run `quorate network test` again.")
-                .undo("Restore the settings that you changed.");
+            let words =
+                failed_tests(fault).fix("`quorate network test` shows whether that has helped.");
             (words, "test packets are lost")
         }
     };
@@ -112,10 +111,10 @@ fn failed_tests(fault: &PathFault) -> Words {
         }
         Trouble::ServerLost => at(format!("{} has lost a server", place.element()))
             .fix("Check that server, its cable and its switch port."),
-        _ if !place.is_at_ends => at(format!("{name} passes no test packets"))
+        _ if !place.is_at_ends => at(format!("{name} drops all test packets"))
             .fix("Check the switches between these ports, and the cables that join them."),
         _ => {
-            let mut words = at(format!("{name} passes no test packets"));
+            let mut words = at(format!("{name} drops all test packets"));
             if count == 1 && place.ends.keys().all(|end| end.vlan.is_some()) {
                 words = words.and(&format!("only {traffic} is tested"));
             }
@@ -145,10 +144,17 @@ fn partial_loss(fault: &PathFault) -> Words {
         ),
         _ => (
             name(place),
-            "Check the cables and the error counters at both ends, and look for traffic that fills a port. In a bond, one bad member is enough.",
+            "Read the error counters with `ip -s link` on the node, and on its switch ports. Replace the cable or the transceiver of a port that has errors.",
         ),
     };
 
+    // Without a name for the switch, nothing points away from the card and its cable.
+    let name = match &place.extent {
+        Extent::Port(plug) if plug.switch.is_none() && plug.peer.is_none() => {
+            format!("{} {}", plug.id.0, plug.id.1)
+        }
+        _ => name,
+    };
     let mut words = match (figures.stalls, figures.loss_percent()) {
         (0, 0) => Words::new(format!("{name} loses packets"), "the packets of some nodes"),
         (0, percent) => Words::new(
@@ -269,11 +275,22 @@ pub(super) fn name_plug(plug: &Plug) -> String {
     }
 }
 
+/// Returns `eno3 is plugged into sw-a port 6`, or nothing if the switch is unknown.
+pub fn plugged_into(plug: &Plug) -> String {
+    let (_, port) = &plug.id;
+    match (&plug.switch, &plug.switch_port) {
+        (Some(switch), Some(number)) => format!("{port} is plugged into {switch} port {number}"),
+        (Some(switch), None) => format!("{port} is plugged into {switch}"),
+        (None, _) => String::new(),
+    }
+}
+
 /// Names the ports at which a place shows, and all that can be at fault. Empty if its name says it all.
 pub(super) fn suspects(place: &Place) -> String {
     Words::new("", failing_ports(place))
         .and(&alternatives(place))
-        .detail
+        .details
+        .join("; ")
 }
 
 pub(super) fn alternatives(place: &Place) -> String {

@@ -72,7 +72,7 @@ fn describe_absence(name: &str, absence: &Absence) -> Words {
         None => (
             "is down or cut off",
             format!(
-                "Check the console and the power of {name}. Do not reboot another node before {name} is back."
+                "Check the console and the power of {name}. If it runs, check its cables and switch ports. Do not reboot another node before {name} is back."
             ),
         ),
         Some(CorosyncState::Answers) => (

@@ -149,7 +149,7 @@ impl RejoinProblem {
             }
             Self::NotListed(_) => "Put the node's name from corosync.conf back into /etc/hostname.",
             Self::Unresolved(_) | Self::ForeignAddress(..) => {
-                "Give the host name the node's own address in /etc/hosts; `getent ahosts NAME` shows the result."
+                "In /etc/hosts, give the host name the node's management address. `getent ahosts $(hostname)` shows the result."
             }
             Self::RingName(..) => {
                 "Give the name its running address in /etc/hosts or DNS; `corosync-cmapctl runtime.members` lists those."

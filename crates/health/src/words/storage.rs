@@ -28,11 +28,11 @@ pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
     }
 
     let reading = match outages.iter().any(|outage| outage.is_unanswered) {
-        true => format!("the server of {id} does not answer"),
+        true => format!("the server of storage {id} does not answer"),
         false => format!("{id} is inactive"),
     };
     words.seen(reading).fix(format!(
-        "Check the server of {id} and the path to it. `{}` on a node shows the error.",
+        "Run `{}` to see the error. If other nodes still reach the server of storage {id}, check the cable and the switch port. Otherwise check that server.",
         shell!("pvesm status --storage {}", id)
     ))
 }
@@ -52,7 +52,7 @@ pub(super) fn describe_replication(node: &Element, fault: &ReplicationFault) -> 
     let risk = match oldest.state.last_sync {
         Some(at) => format!(
             "a crash of {node} would lose the changes since {}",
-            at.strftime("%F %R UTC")
+            super::clock(at.as_millisecond())
         ),
         None => format!("job {} has never made a replica", oldest.id),
     };

@@ -143,7 +143,7 @@ impl Words {
             None => format!("within {} s", reset.within_ms / 1_000),
         };
         Self {
-            without_reset: Some((self.headline, self.detail)),
+            without_reset: Some((self.headline, self.details)),
             ..Self::new(format!("{} resets itself {when}", reset.node), detail)
         }
     }

@@ -348,6 +348,25 @@ impl World<'_> {
             switch_port: past.and_then(|past| past.chassis.as_ref()?.port.clone()),
         }
     }
+
+    /// Returns the plugs of a port, or of the ports below a bond, bridge or VLAN interface.
+    pub fn plugs_below(&self, node: &NodeName, interface: &IfaceName) -> Vec<Plug> {
+        let mut ports = BTreeSet::new();
+        let traced = self.graph.nodes.get(node);
+        if traced.is_some_and(|traced| traced.ports.contains_key(interface)) {
+            ports.insert(interface);
+        } else {
+            let stacks = self.graph.needs_of(node).iter().flat_map(Need::stacks);
+            for stack in stacks.filter(|stack| stack.uses(interface)) {
+                ports.extend(stack.ports.iter().map(|port| &port.name));
+            }
+        }
+
+        ports
+            .into_iter()
+            .map(|port| self.plug(&(node.clone(), port.clone())))
+            .collect()
+    }
 }
 
 fn losses_at(port: &PortId, blame: &Blame) -> BTreeSet<(Loss, Option<VlanId>, Scope)> {

@@ -271,7 +271,7 @@ fn check<const N: usize>(name: &str, cases: [(ClusterFixture, &str); N]) {
         let found = crate::rule::findings_of(rule, &fixture.scene());
         match found.first() {
             Some(found) => assert!(
-                !start.is_empty() && found.text.detail.starts_with(start),
+                !start.is_empty() && found.text.detail().starts_with(start),
                 "{index}: {}",
                 found.text
             ),

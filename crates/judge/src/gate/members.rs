@@ -156,10 +156,10 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (answer, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
         (false, _) => (Answer::NoGo, "this would be the second node down"),
         // The simulation covers its guests, and the switch can be what needs the repair.
-        (true, Some(_)) => (Answer::Warn, "this would be a second fault at once"),
+        (true, Some(_)) => (Answer::Warn, "this would be a second failure at once"),
         (true, None) if uses_only_other_switches(case, name) => (
             Answer::Warn,
-            "this would be a second fault at once, but its guests last used other switches",
+            "this would be a second failure at once, but its guests last used other switches",
         ),
         (true, None) => (
             Answer::NoGo,

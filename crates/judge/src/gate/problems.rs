@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 use health::element::Element;
+use health::purpose::Purpose;
 use health::state::{Stake, State};
 use health::words::dispute_remedy;
 
@@ -66,8 +67,8 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         let answer = match consequence {
             _ if *state != State::Broken => Answer::Warn,
             Consequence::NoBoot | Consequence::NoRejoin => Answer::NoGo,
-            // The same traffic has the same trouble on another port.
-            Consequence::TrafficMoves(..) => Answer::Warn,
+            // A storage that fails for its guests fails no worse on another port.
+            Consequence::TrafficMoves(_, Purpose::Storage(_)) => Answer::Warn,
             _ if is_on_target => Answer::Warn,
             _ => Answer::NoGo,
         };

@@ -97,8 +97,8 @@ impl Reason {
     /// Whether an earlier reason already says what this one says.
     fn repeats(&self, earlier: &Self) -> bool {
         let (own, other) = (&self.text, &earlier.text);
-        let is_part_of_other = own.detail.is_empty()
-            && (own.headline == other.headline || own.headline == other.detail);
+        let is_part_of_other = own.detail().is_empty()
+            && (own.headline == other.headline || own.headline == other.detail());
         own == other || (self.answer == Answer::Go && is_part_of_other)
     }
 }
@@ -213,7 +213,7 @@ pub(super) fn not_checked(reasons: &[Reason]) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for reason in reasons {
         if reason.is_note_with_style(NoteStyle::NotChecked) {
-            parts.push(&reason.text.detail);
+            parts.extend(reason.text.clauses.iter().map(String::as_str));
         }
     }
     parts.join("; ")

@@ -272,7 +272,7 @@ impl Verdict {
         if let Some(always) = &claims.unknowable {
             let mut text = Text::new("never checked", always);
             for note in reasons.extract_if(.., |reason| reason.kind == ReasonKind::NeverChecked) {
-                text = text.and(&note.text.detail);
+                text = text.and(&note.text.detail());
             }
             reasons.push(Reason::note(
                 ReasonKind::NeverChecked,

@@ -12,7 +12,6 @@ pub(crate) mod testing;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::kind::ReasonKind;
@@ -342,7 +341,7 @@ impl Lease {
     }
 
     pub fn break_command(&self) -> ShellCommand {
-        self.with_target(shell!("quorate maintenance break"))
+        self.with_target(shell!("quorate maintenance end --force"))
             .words("--reason TEXT")
     }
 
@@ -427,19 +426,9 @@ impl Lease {
         };
         format!(
             "reserved{work}{despite}, planned {}",
-            format_period(self.began_unix_ms, self.until_unix_ms()),
+            health::words::period(self.began_unix_ms, self.until_unix_ms()),
         )
     }
-}
-
-/// Formats a period as `2026-11-21 14:02 to 15:02 UTC`. The second date appears only if it differs.
-fn format_period(from_unix_ms: i64, to_unix_ms: i64) -> String {
-    let [Ok(from), Ok(to)] = [from_unix_ms, to_unix_ms].map(Timestamp::from_millisecond) else {
-        return "for an unknown time".to_owned();
-    };
-    let day = |at: Timestamp| at.as_second().div_euclid(86_400);
-    let end = if day(from) == day(to) { "%R" } else { "%F %R" };
-    format!("{} to {} UTC", from.strftime("%F %R"), to.strftime(end))
 }
 
 /// All maintenance leases, failed updates and rollouts of a cluster, built by applying

@@ -378,7 +378,7 @@ fn rename_of_a_working_card_does_not_hide_other_damage() {
         kernels(report).cards[0].naming = Naming::LinkFile("eno1".to_owned());
     });
     expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
 }
 
 #[test]
@@ -450,7 +450,7 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
     site.fixture.reboot("pve-01").edit("pve-01", rename);
     site.wait(30);
     expect!["eno2 is now called eno2np1; it got udev 257.7-1"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
     assert_eq!(site.canary("pve-01"), None);
     site.fixture.edit("pve-02", |report| {
         value(&mut report.packages)
@@ -490,7 +490,7 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
             });
         }
         site.wait(30);
-        let found = site.canary("pve-02").map(|it| it.text.detail);
+        let found = site.canary("pve-02").map(|it| it.text.detail());
         assert_eq!(found.as_deref(), detail);
         assert!(site.leases().regressions().count() <= 1);
     }
@@ -581,7 +581,7 @@ fn pinning_a_name_does_not_hide_other_damage() {
     });
     site.wait(30);
     expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail);
+        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
 }
 
 #[test]

@@ -168,7 +168,7 @@ mod tests {
             (bug.rule, bug.severity),
             (faults::COLLECTOR_BUG, Severity::Critical)
         );
-        assert!(bug.text.detail.contains("switches"));
+        assert!(bug.text.detail().contains("switches"));
 
         let request = Request::of_nodes([crate::testing::name("pve-01")], Action::Reboot);
         let answer = |found| gate::check(&healthy.scene(), found, &request).answer;

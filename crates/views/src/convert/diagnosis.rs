@@ -40,7 +40,7 @@ pub fn diagnosis(scene: &Scene<'_>, diagnosis: &Diagnosis) -> v1::Diagnosis {
 }
 
 pub trait DiagnosisExt {
-    /// The first line: `OK - no fault found, 2 weak points; read 8 of 8 nodes`.
+    /// The first line: `OK - no problem found, 2 weak points; read 8 of 8 nodes`.
     fn sentence(&self) -> String;
 
     /// Returns the title and the entries of each section that has any.
@@ -103,7 +103,7 @@ fn section_title(section: DiagnosisSection) -> &'static str {
         DiagnosisSection::Broken => "Broken now",
         DiagnosisSection::Unread => "Could not be read",
         DiagnosisSection::NextBoot => "Might not come back after a reboot",
-        DiagnosisSection::WeakPoint => "Weak points and single points of failure",
+        DiagnosisSection::WeakPoint => "Advice",
         DiagnosisSection::Restart => "Last restarts",
         DiagnosisSection::Unspecified => "Other",
     }

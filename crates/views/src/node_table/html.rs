@@ -77,7 +77,7 @@ impl TableHtml<'_> {
     /// Describes the strip of hours for those who cannot see it.
     fn day_label(cell: &Cell) -> String {
         let hours = cell.parts.iter().filter(|hour| hour.symbol.is_some());
-        format!("incidents in {} of the last 24 hours", hours.count())
+        format!("problems in {} of the last 24 hours", hours.count())
     }
 }
 

@@ -198,7 +198,7 @@ fn omission_notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String
         notes.push(format!("Incomplete, because a limit was reached: {nodes}."));
     }
     if trends.marks_cut_unix_ms.is_some() {
-        notes.push("Only the newest incidents and maintenance are marked.".to_owned());
+        notes.push("Only the newest problems and maintenance are marked.".to_owned());
     }
     notes
 }

@@ -69,7 +69,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
         subject: Some((&finding.subject).into_message()),
         severity: severity.into(),
         headline: finding.text.headline.clone(),
-        detail: finding.text.detail.clone(),
+        detail: finding.text.detail(),
         remedy: finding.remedy.clone(),
         opened_unix_ms: sample::ago(120),
         is_found: true,

@@ -75,8 +75,8 @@ fn one_list_has_everything_in_the_range() {
 
     let html = history(&incidents, &day(2), "");
     let parts = [
-        "2 incidents in the last 24 hours, 1 still open",
-        "/incidents/3",
+        "2 problems in the last 24 hours, 1 still open",
+        "/problems/3",
         "id=\"entries\"",
         "MTU 9000",
         "maintenance",
@@ -124,8 +124,8 @@ fn incident_shows_guests_then_change_then_fix() {
         "id=\"fix\"",
         "<details id=\"events\">",
     ];
-    assert_in_order(&pages["/incidents/1"], &parts);
-    assert!(!pages["/incidents/2"].contains("MTU 9000"));
+    assert_in_order(&pages["/problems/1"], &parts);
+    assert!(!pages["/problems/2"].contains("MTU 9000"));
 }
 
 #[test]

@@ -129,7 +129,7 @@ impl Gallery<'_> {
                 history: &self.sample.history,
                 changes: &trends.changes,
             };
-            self.add(&format!("/incidents/{}", incident.number), &page);
+            self.add(&format!("/problems/{}", incident.number), &page);
         }
     }
 

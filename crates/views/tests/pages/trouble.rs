@@ -70,7 +70,7 @@ fn maintenance_is_offered_only_if_it_can_begin() {
 fn resolved_incident_is_titled_by_its_end() {
     let sample = sample("dead-switch");
     let title = "bond0 of pve-05 is stable again";
-    assert!(html(&sample, "/incidents/11").contains(&format!("<b>{title}</b></h1>")));
+    assert!(html(&sample, "/problems/11").contains(&format!("<b>{title}</b></h1>")));
     assert!(html(&sample, "/history").contains(&format!("resolved: {title}")));
 }
 

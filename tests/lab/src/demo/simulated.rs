@@ -101,7 +101,7 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
     screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
     screen.narrate("Everything depends on sw-a now:");
     scene.show_no_go(screen, &["check", "sw-a"])?;
-    screen.narrate("sw-b has power again. The incident ends when it has worked for half a minute:");
+    screen.narrate("sw-b has power again. The problem ends when it has worked for half a minute:");
     scene.cluster.set(Fault::SWITCH_OFF, false)?;
     let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");
     screen.chat(&scene.cluster.wait_for_alert(is_end)?);

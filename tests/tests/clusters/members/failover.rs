@@ -137,7 +137,14 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     wait("the lease to end", || {
         site.ask(
             others[0],
-            &["maintenance", "break", holders[0], "--reason", "next round"],
+            &[
+                "maintenance",
+                "end",
+                "--force",
+                holders[0],
+                "--reason",
+                "next round",
+            ],
         )
         .status
         .success()

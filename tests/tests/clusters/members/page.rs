@@ -248,7 +248,7 @@ fn page_and_keys_survive_failover_behind_nginx() {
         });
     };
     check_keys(&site);
-    let mute = format!("{PAGE}/incidents/1/mute");
+    let mute = format!("{PAGE}/problems/1/mute");
     assert_everywhere(&site, &["-H", &bearer, "-d", "hours=1", &mute], "401", "");
     check_forms(&site);
 

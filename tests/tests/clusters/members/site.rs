@@ -334,7 +334,14 @@ fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
         "before the move",
     ];
     collector.cli_output(rack, &begin).unwrap();
-    let end = ["maintenance", "break", "pve-01", "--reason", "done"];
+    let end = [
+        "maintenance",
+        "end",
+        "--force",
+        "pve-01",
+        "--reason",
+        "done",
+    ];
     collector.terminal(rack, &end).unwrap();
 
     let to = ["move", "--to", &postgres.url()];

@@ -209,7 +209,7 @@ impl Quorate {
     }
 
     pub(crate) fn incidents(&self, rig: &Rig) -> Result<Vec<Incident>> {
-        field(&ask(rig, "why --incidents")?, "/clusters/0/incidents")
+        field(&ask(rig, "why --problems")?, "/clusters/0/incidents")
     }
 
     /// Runs `quorate check`.

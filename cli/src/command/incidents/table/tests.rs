@@ -81,8 +81,7 @@ fn one_incident_is_shown_in_full() {
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
               since THEN, came back 2 times
-              found by the rule bond-degraded: `quorate explain
-                bond-degraded` says what it means
+              background: `quorate explain bond-degraded`
 
             Evidence
               pve-01, pve-02: eno2: MII status down (age unknown)
@@ -123,8 +122,7 @@ fn mute_is_shown() {
               their ports to it
               since THEN, came back 2 times
               muted until THEN by ben: new\u{1b}cables
-              found by the rule bond-degraded: `quorate explain
-                bond-degraded` says what it means
+              background: `quorate explain bond-degraded`
 
             What to do
               Look at the switch: its power, its management page.
@@ -145,12 +143,12 @@ fn incident_list_shows_each_root_cause_once() {
     check(
         &render_incidents(&answered, Some(60)),
         expect![[r#"
-            : 1 open incident
+            : 1 open problem
               #7 critical: switch sw-a is gone: 2 nodes have no carrier
                 on their ports to it
                 since THEN, came back 2 times;
                   background: `quorate explain bond-degraded`
-                with 2 more findings: see quorate status incident:7
+                with 2 more details: see quorate status problem:7
                 seen on pve-01, pve-02: eno2: MII status down (age
                   unknown)
                 What to do: Look at the switch: its power, its

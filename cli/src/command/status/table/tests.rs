@@ -211,7 +211,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
             The fault is no longer seen. Wait: the incident closes once that is stable,
             usually after 30 s.
           #2 muted: switch sw-d is down
-          Details: `quorate status incident:5`. To mute: `quorate mute 5 --for 2h`.
+          Details: `quorate status problem:5`. To mute: `quorate mute 5 --for 2h`.
 
           NODE      sw-a  sw-b  COROSYNC   STORAGE     VLANS     GUESTS  24 H    REBOOT
           + pve-01  ++    ++    ++ 0.2 ms  + 25G 9000  + 3 of 3  4       ______  GO

@@ -48,7 +48,7 @@ fn ordering_cycle_problem(units: &Units) -> Option<BootProblem> {
 
     Some(outlook.problem(
         format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
-        "Remove one `After=` or `Before=` of the ordering cycle. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
+        "Before the next reboot, remove the `After=` or `Before=` that was added to one of these units; `systemctl cat` shows their files. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
     ))
 }
 

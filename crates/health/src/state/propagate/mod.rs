@@ -233,7 +233,7 @@ impl Health<'_> {
         }
 
         if self.found().is_incomplete && !status.is_absent && status.state < State::Unknown {
-            status.add(State::Unknown, "a bug in Quorate can hide its faults");
+            status.add(State::Unknown, "a bug in Quorate can hide its problems");
         }
     }
 

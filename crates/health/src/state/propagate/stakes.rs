@@ -194,7 +194,7 @@ fn narrowed_storage(mismatch: &MtuMismatch) -> Option<Stake> {
     else {
         return None;
     };
-    (mtu.bytes < *usual_bytes && segment.purpose.is_storage())
+    (mtu.bytes < *usual_bytes && matches!(segment.purpose, Purpose::Storage(_)))
         .then(|| Stake::Need(mtu.node.clone(), segment.purpose.clone()))
 }
 

@@ -63,14 +63,15 @@ fn shared_ip(fault: &Fault, address: IpAddr, intruder: Option<&Intruder>) -> Wor
     Words::new(
         format!("{who} uses {address}, the address of {node}"),
         format!(
-            "it answers as {}, so {node} loses traffic on {interface}",
+            "its MAC address is {}, and {node} loses traffic to it on {interface}",
             listed(&intruder.macs)
         ),
     )
     .fix(format!(
-        "Look up {} in the switch's address table, and give that machine another address.",
+        "Find the machine with {} in the guests' configurations, or in the MAC tables of the switches.",
         listed(intruder.macs.first())
     ))
+    .fix("Give it another IP address, or disconnect it.")
 }
 
 fn shared_mac(conflict: &MacConflict) -> Words {

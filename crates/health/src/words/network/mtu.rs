@@ -19,7 +19,7 @@ pub(super) fn describe(mismatches: &[MtuMismatch]) -> Words {
     let mut all = mismatches.iter().map(describe_one);
     let mut words = all.next().unwrap_or_default();
     for other in all {
-        words = words.and(&other.detail);
+        words.details.extend(other.details.iter().cloned());
     }
 
     for mismatch in mismatches {

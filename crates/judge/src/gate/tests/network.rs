@@ -462,7 +462,7 @@ fn iscsi_multipath_survives_one_switch_only() {
     });
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::Go);
     pull(&mut fixture, "pve-02", "nic2");
-    expect!["warning pve-02/nic2: pve-02 nic2 lost link: its traffic takes another path, with less redundancy"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic2: pve-02 nic2 lost link: its traffic takes another path, with less redundancy; nic2 is plugged into sw-s port Ethernet2"].assert_eq(&alarms(&fixture));
     expect(
         &take_down(&fixture, "sw-c"),
         Answer::NoGo,

@@ -248,7 +248,7 @@ fn limits_are_named_only_if_guests_move_or_start() {
     let limits = |fixture: &ClusterFixture| {
         let mut notes = reboot(fixture, "pve-01").reasons;
         notes.retain(|note| note.kind == ReasonKind::NeverChecked);
-        String::from_iter(notes.into_iter().map(|note| note.text.detail))
+        String::from_iter(notes.into_iter().map(|note| note.text.detail()))
     };
 
     let moving = limits(&migrating(fixture.clone()));

@@ -108,13 +108,25 @@ pub(super) fn finding_of(scene: &Scene<'_>, fault: &Fault) -> Option<Finding> {
     if let Some(headline) = presence::unplanned_shutdown(scene, fault) {
         found.text.headline = headline;
     }
-    Some(with_rule_defaults(rule, found))
+
+    let mut found = with_rule_defaults(rule, found);
+    for node in found
+        .nodes
+        .iter()
+        .filter_map(|name| scene.cluster.nodes.get(name))
+    {
+        let changes = node.past.changes.iter().cloned();
+        found
+            .changes
+            .extend(changes.map(|change| (node.name.clone(), change)));
+    }
+    Some(found)
 }
 
 fn finding(problem: Problem<'_>) -> Finding {
     let fault = problem.fault;
     let words = words::describe(fault);
-    let mut text = Text::new(words.headline, words.detail);
+    let mut text = Text::from_clauses(words.headline, words.details);
     if !problem.together_with.is_empty() {
         text.headline = words::with_further_ports(&text.headline, &problem.together_with);
     }
@@ -185,18 +197,19 @@ fn announce_resets(
     resets: &[Reset],
     kind: &Kind,
     text: &mut Text,
-    without_reset: Option<(String, String)>,
+    without_reset: Option<(String, Vec<String>)>,
 ) -> Option<Box<Prediction>> {
-    if let Some((headline, detail)) = without_reset {
-        return Prediction::of(resets, Text::new(headline, detail));
+    if let Some((headline, details)) = without_reset {
+        return Prediction::of(resets, Text::from_clauses(headline, details));
     }
 
     // The votes that a partition lacks come before what follows from that.
     let clause = words::coming_resets(resets);
-    text.detail = match kind {
-        Kind::Quorum(_) => Text::new("", &text.detail).and(&clause).detail,
-        _ => Text::new("", clause).and(&text.detail).detail,
-    };
+    match kind {
+        _ if clause.is_empty() => {}
+        Kind::Quorum(_) => text.clauses.push(clause),
+        _ => text.clauses.insert(0, clause),
+    }
     Prediction::of(resets, text.headline.as_str().into())
 }
 

@@ -76,7 +76,7 @@ rules! {
     LEASE_WITHDRAWN: "lease-withdrawn", Maintenance, IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
     LEASE_OVERRIDDEN: "lease-overridden", Maintenance, IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
     LEASE_NODE_REVOKED: "lease-node-revoked", Maintenance, IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
-    LEASE_BROKEN: "lease-broken", Maintenance, IfItLasts, NeverExpected, BINDING, "the warning about `maintenance break` expired";
+    LEASE_BROKEN: "lease-broken", Maintenance, IfItLasts, NeverExpected, BINDING, "the warning about `maintenance end --force` expired";
 
     NEED_UNEXPLAINED: "cause-unknown", GuestNetwork, IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
 

@@ -9,6 +9,7 @@ use health::fault::{Kind, KnetTrouble, LinkFault, NetworkFault, Trouble};
 use health::purpose::Purpose;
 use health::topology::Need;
 use health::words::{self, VlanSet};
+use health::world::place::{Extent, Plug};
 
 use crate::finding::Finding;
 use crate::scene::Scene;
@@ -29,10 +30,7 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
             lost.retain(|need| need.is_vital());
             lost.sort_by_key(|need| &need.purpose);
             if !lost.is_empty() {
-                found
-                    .text
-                    .detail
-                    .insert_str(0, &format!("{}; ", words::lost_needs(&lost)));
+                found.text.clauses.insert(0, words::lost_needs(&lost));
             }
 
             let links = lost_corosync_links(scene, &found.effects);
@@ -45,6 +43,9 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
         _ => {}
     }
     found.text = std::mem::take(&mut found.text).and(&clause);
+    for plug in suspect_plugs(scene, kind, &found.subject) {
+        found.text = std::mem::take(&mut found.text).and(&words::plugged_into(&plug));
+    }
 
     match kind {
         Kind::Network(fault) => {
@@ -64,6 +65,28 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
         }
         _ => {}
     }
+}
+
+/// Returns the switch ports that the fix of a fault sends people to, unless its headline names them.
+fn suspect_plugs(scene: &Scene<'_>, kind: &Kind, at: &Element) -> Vec<Plug> {
+    let Element::Iface(node, interface) = at else {
+        return Vec::new();
+    };
+
+    let interfaces = match kind {
+        Kind::Link(LinkFault::Hung(_) | LinkFault::Unmonitored) => return Vec::new(),
+        Kind::Link(kind) if !kind.ports().is_empty() => kind.ports(),
+        Kind::Path(path) => match &path.place.extent {
+            Extent::Port(plug) if plug.switch_port.is_some() => return Vec::new(),
+            _ => vec![interface],
+        },
+        Kind::Link(_) | Kind::Knet(_) => vec![interface],
+        _ => return Vec::new(),
+    };
+    interfaces
+        .into_iter()
+        .flat_map(|interface| scene.world().plugs_below(node, interface))
+        .collect()
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.

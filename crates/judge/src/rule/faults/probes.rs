@@ -29,7 +29,7 @@ pub fn pmxcfs_hangs_on(node: &NodeName, error: &ReadError) -> Finding {
     let fault = Fault::new(Element::Node(node.clone()), kind);
     let words = words::describe(&fault);
 
-    let text = Text::new(words.headline, words.detail);
+    let text = Text::from_clauses(words.headline, words.details);
     let mut found = Finding::new(Severity::Critical, fault.at, text).with_evidence(
         node,
         Family::Members,

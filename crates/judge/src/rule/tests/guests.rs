@@ -45,7 +45,7 @@ fn guest_is_named_before_the_fault() {
         guest.config.as_mut().unwrap().name = Some("db".to_owned());
     });
     pull(&mut fixture, "pve-03", "nic3");
-    expect![[r#"critical pve-03/nic3: VM 103 "db" has no network: pve-03 nic3 lost link: no path to guest network vmbr1"#]]
+    expect![[r#"critical pve-03/nic3: VM 103 "db" has no network: pve-03 nic3 lost link: no path to guest network vmbr1; nic3 is plugged into sw-g port Ethernet3"#]]
         .assert_eq(&alarms(&fixture));
 }
 

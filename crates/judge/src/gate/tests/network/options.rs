@@ -52,7 +52,7 @@ fn table(fixture: &ClusterFixture, text: &str, options: &[(&str, &str)]) -> Stri
     for (interface, option) in options {
         let verdict = judge(fixture, text, &with_option(text, interface, option));
         assert_ne!(verdict.answer, Answer::Go, "{option}");
-        table += &format!("{}: {}\n", verdict.answer, verdict.reasons[0].text.detail);
+        table += &format!("{}: {}\n", verdict.answer, verdict.reasons[0].text.detail());
     }
     table
 }

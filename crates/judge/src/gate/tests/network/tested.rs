@@ -107,7 +107,7 @@ fn lossy_bond_member_is_named_before_it_takes_over() {
             .try_into()
             .unwrap();
         assert_eq!(found.subject, port("pve-02", aggregate.unwrap_or("nic1")));
-        assert!(found.text.detail.contains("30 %"), "{found:?}");
+        assert!(found.text.detail().contains("30 %"), "{found:?}");
 
         let mut reasons = take_down(&fixture, "sw-a").reasons;
         reasons.retain(|reason| reason.kind == ReasonKind::NetworkLost);

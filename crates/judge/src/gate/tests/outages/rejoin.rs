@@ -73,7 +73,7 @@ fn check_second(fixture: &ClusterFixture, answer: Answer, words: &str) {
     let verdict = reboot(fixture, "pve-02");
     assert_eq!(verdict.answer, answer, "{}", verdict.sentence());
     let is_it =
-        |it: &Reason| it.kind == ReasonKind::WouldNotRejoin && it.text.detail.contains(words);
+        |it: &Reason| it.kind == ReasonKind::WouldNotRejoin && it.text.detail().contains(words);
     assert!(verdict.reasons.iter().any(is_it), "{:#?}", verdict.reasons);
 }
 
@@ -502,7 +502,7 @@ fn reason_for_an_exit_is_quoted() {
             .contains("Could not open")
     );
     let found = rule::findings_of(crate::rule::faults::PMXCFS_SILENT, &fixture.scene());
-    assert!(found[0].text.detail.contains("Unable to resolve"));
+    assert!(found[0].text.detail().contains("Unable to resolve"));
     assert!(found[0].remedy[0].contains("/etc/hosts"));
 }
 

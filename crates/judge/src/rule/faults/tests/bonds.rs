@@ -188,18 +188,18 @@ fn changes_show_their_faults() {
         );
     }
     expect![[r#"
-        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down
-        warning pve-03/bond0: bond0 of pve-03 is down: eno1 and eno2 are down; no path to the management network and the collector, corosync link 0 is down
-        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno1 is down
+        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/bond0: bond0 of pve-03 is down: eno1 and eno2 are down; no path to the management network and the collector, corosync link 0 is down; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno1 is down; eno1 is plugged into sw-a port Ethernet3
         warning pve-03/bond0: bond0 of pve-03 does not monitor its ports: a dead port stays in use (miimon 0, no ARP targets)
-        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is missing
-        warning pve-03/eno2: eno2 of pve-03 runs at 100 Mbps: another port of its bond runs at 10000 Mbps
-        warning pve-03/eno2: eno2 of pve-03 runs at half duplex: it loses frames under load
-        warning pve-03/eno2: eno2 of pve-03 has no LACP partner: its link is up, but it carries nothing
-        warning pve-03/bond0: bond0 of pve-03 has no LACP partner: the switch does not answer, so one port at most carries traffic
-        warning pve-03/bond0: bond0 of pve-03 has several LACP partners: its ports hear the LACP systems 02:1c:73:aa:01:00 and 02:99:00:00:00:01, and only one carries traffic
-        warning pve-03/bond0: bond0 of pve-03 does not aggregate eno1: eno1 is answered by the same switch, but idle
-        warning pve-03/eno2: eno2 of pve-03 cannot agree with its LACP partner: it is churned, and one side has the port state 7 (63 or 61 is good)"#]].assert_eq(&told.join("\n"));
+        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports: eno2 is missing; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/eno2: eno2 of pve-03 runs at 100 Mbps: another port of its bond runs at 10000 Mbps; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/eno2: eno2 of pve-03 runs at half duplex: it loses frames under load; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/eno2: eno2 of pve-03 has no LACP partner: its link is up, but it carries nothing; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/bond0: bond0 of pve-03 has no LACP partner: the switch does not answer, so one port at most carries traffic; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/bond0: bond0 of pve-03 has several LACP partners: its ports hear the LACP systems 02:1c:73:aa:01:00 and 02:99:00:00:00:01, and only one carries traffic; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5
+        warning pve-03/bond0: bond0 of pve-03 does not aggregate eno1: eno1 is answered by the same switch, but idle; eno1 is plugged into sw-a port Ethernet3
+        warning pve-03/eno2: eno2 of pve-03 cannot agree with its LACP partner: it is churned, and one side has the port state 7 (63 or 61 is good); eno2 is plugged into sw-b port Ethernet5"#]].assert_eq(&told.join("\n"));
 }
 
 fn delay(fixture: &ClusterFixture) -> Delay {
@@ -295,9 +295,9 @@ fn bond_flaps_until_it_is_stable() {
             })
             .advance_s(10);
     }
-    expect![
-        "warning pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes"
-    ]
+    expect![[
+        r#"warning pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes"#
+    ]]
     .assert_eq(&sentences(&fixture));
     assert!(faults(fixture.advance_s(700)).is_empty());
 }
@@ -310,7 +310,7 @@ fn active_port_keeps_changing() {
             bond(report).active_slave = Some(iface(port))
         });
     }
-    expect!["warning pve-03/bond0: bond0 of pve-03 keeps changing its active port: 7 times within 10 minutes; packets are lost each time"].assert_eq(&sentences(&fixture));
+    expect!["warning pve-03/bond0: bond0 of pve-03 keeps changing its active port: 7 times within 10 minutes; packets are lost each time; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5"].assert_eq(&sentences(&fixture));
 }
 
 #[test]
@@ -324,7 +324,7 @@ fn bond_below_min_links_is_down() {
     });
     assert_eq!(faults(&fixture), ["bond-down critical pve-03/bond0"]);
     assert_eq!(state_of_bond(&fixture), State::Broken);
-    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage and network: bond0 of pve-03 is down: nic1 is down, min_links is 2; no path to storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, corosync link 0 is down"#]].assert_eq(&sentences(&fixture));
+    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage and network: bond0 of pve-03 is down: nic1 is down, min_links is 2; no path to storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, corosync link 0 is down; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&sentences(&fixture));
 }
 
 #[test]
@@ -360,7 +360,7 @@ fn open_vswitch_has_the_same_faults() {
             member.enabled = Some(false);
         }
     });
-    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage and network: bond0 of pve-03 is down: nic0 and nic1 are not accepted by LACP; no path to storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, corosync link 0 is down"#]].assert_eq(&sentences(&unanswered));
+    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage and network: bond0 of pve-03 is down: nic0 and nic1 are not accepted by LACP; no path to storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more, corosync link 0 is down; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&sentences(&unanswered));
 
     pull(&mut fixture, "pve-03", "nic1");
     assert_eq!(faults(&fixture), [DEGRADED]);

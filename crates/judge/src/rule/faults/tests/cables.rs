@@ -22,12 +22,12 @@ fn pulled_cable_names_port_and_victims() {
     let mut fixture = separate();
     pull(&mut fixture, "pve-03", "nic2");
     set_inactive(&mut fixture, "pve-03", "nas");
-    expect![[r#"critical pve-03/nic2: VM 103 "web-3" lost storage: pve-03 nic2 lost link: no path to storage nas"#]]
+    expect![[r#"critical pve-03/nic2: VM 103 "web-3" lost storage: pve-03 nic2 lost link: no path to storage nas; nic2 is plugged into sw-s port Ethernet3"#]]
     .assert_eq(&alarms(&fixture));
 
     let mut fixture = separate();
     pull(&mut fixture, "pve-03", "nic3");
-    expect![[r#"critical pve-03/nic3: VM 103 "web-3" has no network: pve-03 nic3 lost link: no path to guest network vmbr1"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-03/nic3: VM 103 "web-3" has no network: pve-03 nic3 lost link: no path to guest network vmbr1; nic3 is plugged into sw-g port Ethernet3"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn unused_port_is_no_incident() {
 fn member_of_an_open_vswitch_bond_is_watched() {
     let mut fixture = open_vswitch();
     pull(&mut fixture, "pve-02", "nic1");
-    expect!["warning pve-02/bond0: bond0 of pve-02 runs on 1 of 2 ports: nic1 is down"]
+    expect!["warning pve-02/bond0: bond0 of pve-02 runs on 1 of 2 ports: nic1 is down; nic1 is plugged into sw-b port Ethernet2"]
         .assert_eq(&alarms(&fixture));
 }
 

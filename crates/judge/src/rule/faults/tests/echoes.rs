@@ -117,12 +117,12 @@ fn bond_that_alone_loses_packets_to_servers_is_one_fault() {
         }
     });
 
-    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"].assert_eq(&alarms(&fixture));
 
     fixture.edit_all(|_, report| {
         storage_config(report, "nas").server = Some(format!("{NAS} 10.10.0.252"));
     });
-    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.10.0.252 and 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.10.0.252 and 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas and storage pbs"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-02/bond0: the way from pve-02 bond0 to 10.10.0.252 and 10.40.0.200 loses packets: about 30 % of the test packets; the fault is at 10.10.0.252 and 10.40.0.200, at pve-02 bond0, or between them; storage nas can be the cause too; it carries storage nas and storage pbs; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -257,7 +257,7 @@ fn second_interface_in_the_subnet_is_blamed_before_the_switch() {
 fn bond_without_lacp_is_blamed_before_a_vlan() {
     let mut fixture = trunk("bond-mode balance-rr");
     set_echoes(&mut fixture, STORAGE, bad_end(2, Lost));
-    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: bond0 of pve-02 loses packets: the packets of some nodes; it carries storage nas"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: bond0 of pve-02 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn mute_member_of_a_bond_loses_only_some_partners() {
         let is_hashed_there = [(3, 1), (1, 3), (3, SERVER)].contains(&(from, to));
         if is_hashed_there { Lost } else { Passed }
     });
-    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage: the switch at pve-03 bond0 loses packets: the packets of some nodes; it carries storage nas"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage: the switch at pve-03 bond0 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -288,7 +288,7 @@ fn address_that_never_answered_counts_only_in_a_network_of_the_cluster() {
         let datacenter = value(&mut report.ha).config.datacenter.as_mut().unwrap();
         datacenter.migration_network = Some("10.40.0.0/24".to_owned());
     });
-    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: the switch at pve-02 bond0 passes no test packets: only VLAN 40 is tested; no path to storage nas and the migration network"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: the switch at pve-02 bond0 drops all test packets: only VLAN 40 is tested; no path to storage nas and the migration network; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -422,7 +422,7 @@ fn card_that_only_guests_use_is_blamed_like_any_other() {
     expect!["warning pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) loses packets: about 30 % of the test packets; it carries guest network vmbr1"].assert_eq(&alarms(&fixture));
 
     set_echoes(&mut fixture, "fe80", bad_end(2, Lost));
-    expect!["warning pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) passes no test packets"]
+    expect!["warning pve-02/nic3: sw-g port Ethernet2 (pve-02 nic3) drops all test packets"]
         .assert_eq(&alarms(&fixture));
 }
 
@@ -464,7 +464,7 @@ fn gateway_that_ignores_one_node_is_lost_for_it() {
         alarms(&fixture)
     };
 
-    expect![""].assert_eq(&said(&[2], &[]));
+    expect!["warning pve-02/vmbr0: pve-02 does not reach its gateway 10.10.0.254: it gets no answer on vmbr0; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"].assert_eq(&said(&[2], &[]));
     // A new filter, and a router that limits its answers.
     assert_eq!(said(&[1, 2, 3], &[]), "");
     assert_eq!(said(&[2], &[3]), "");

@@ -158,5 +158,5 @@ fn newer_agents_are_one_finding() {
 fn text_of_a_reminder_names_nobody() {
     let mut fixture = ClusterFixture::with_nodes(3);
     fixture.cluster.monitoring.reminders = vec!["anna's file expires".to_owned()];
-    expect!["info renewals: a file for `quorate`, a token or a backup needs renewal: `quorate why --incidents` shows 1 reminder"].assert_eq(&fixture.sentences(COLLECTOR_UPKEEP));
+    expect!["info renewals: a file for `quorate`, a token or a backup needs renewal: `quorate why --problems` shows 1 reminder"].assert_eq(&fixture.sentences(COLLECTOR_UPKEEP));
 }

@@ -33,7 +33,7 @@ fn reports_errors_while_the_counter_rises() {
     fixture.advance_s(30);
     statistics.rx_crc_errors = Some(4_025);
     count(&mut fixture, &statistics);
-    expect!["warning pve-03/eno1: eno1 of pve-03 has errors: within 10 minutes, 25 frames arrived damaged and 0 could not be sent"].assert_eq(&sentences(&fixture));
+    expect!["warning pve-03/eno1: eno1 of pve-03 has errors: within 10 minutes, 25 frames arrived damaged and 0 could not be sent; eno1 is plugged into sw-a port Ethernet3"].assert_eq(&sentences(&fixture));
     fixture.advance_s(700);
     assert!(faults(&fixture).is_empty());
 }
@@ -65,7 +65,7 @@ fn receive(fixture: &mut ClusterFixture, minutes: u32, frames: u64, missed: u64)
 fn reports_a_port_that_keeps_dropping_frames() {
     let mut fixture = separate();
     receive(&mut fixture, 3, 5_000_000, 60_000);
-    expect!["warning pve-03/nic2: nic2 of pve-03 is full and drops frames: about 60000 a minute"]
+    expect!["warning pve-03/nic2: nic2 of pve-03 is full and drops frames: about 60000 a minute; nic2 is plugged into sw-s port Ethernet3"]
         .assert_eq(&sentences(&fixture));
 
     receive(&mut fixture, 10, 5_000_000, 0);
@@ -110,9 +110,9 @@ fn reports_flapping_port_with_the_count() {
             value(&mut report.links)[0].carrier = Some(carrier);
         });
     }
-    expect![
-        "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"
-    ]
+    expect![[
+        r#"warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"#
+    ]]
     .assert_eq(&sentences(&fixture));
 }
 
@@ -164,9 +164,9 @@ fn reports_a_short_outage_every_few_minutes() {
         assert!(faults(&fixture).is_empty());
         interrupt(&mut fixture, 3, 330);
     }
-    expect![
-        "warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 8 times within 60 minutes"
-    ]
+    expect![[
+        r#"warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 8 times within 60 minutes"#
+    ]]
     .assert_eq(&sentences(&fixture));
 
     fixture.advance_s(601);
@@ -267,7 +267,7 @@ fn reports_port_that_became_slower() {
     fixture.edit("pve-03", |report| {
         value(&mut report.links)[0].speed_mbps = Some(100);
     });
-    expect!["warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps: it ran at 10000 Mbps before"]
+    expect!["warning pve-03/eno1: eno1 of pve-03 runs at 100 Mbps: it ran at 10000 Mbps before; eno1 is plugged into sw-a port Ethernet3"]
         .assert_eq(&fixture.sentences(LINK_SLOW));
 }
 
@@ -303,7 +303,7 @@ fn edit(fixture: &mut ClusterFixture, node: &str, change: impl FnOnce(&mut Link)
 
 #[test]
 fn reports_port_that_is_slower_than_the_majority() {
-    expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on other nodes it runs at 10000 Mbps"].assert_eq(&with_speeds(&[10_000, 10_000, 1_000, 10_000]).sentences(LINK_SLOW));
+    expect!["warning pve-03/eno3: eno3 of pve-03 runs at 1000 Mbps: on other nodes it runs at 10000 Mbps; eno3 is plugged into sw-b"].assert_eq(&with_speeds(&[10_000, 10_000, 1_000, 10_000]).sentences(LINK_SLOW));
     let mut fixture = with_speeds(&[1_000, 1_000, 100]);
     assert_eq!(fixture.found(LINK_SLOW), ["warning pve-03/eno3"]);
     edit(&mut fixture, "pve-01", |port| {

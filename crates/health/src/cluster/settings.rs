@@ -14,12 +14,14 @@ use facts::report::{Fact, Family};
 use serde::{Deserialize, Serialize};
 
 /// The kinds of facts that have settings.
-pub(super) const FAMILIES: [Family; 4] = [
+pub(crate) const FAMILIES: [Family; 4] = [
     Family::Links,
     Family::Bridges,
     Family::Ovs,
     Family::Corosync,
 ];
+/// How long settings are not compared after a boot, while the network comes up.
+pub(crate) const BOOT_SETTLES_MS: u64 = 120_000;
 /// The maximum length of a stored name or value.
 const MAX_CHARS: usize = 160;
 const NONE: &str = "none";
@@ -68,11 +70,25 @@ pub struct SettingChange {
     pub after: String,
 }
 
+/// Whether a change can be the cause of something. The collector can notice it later than its effect,
+/// after a boot by two minutes.
+pub fn can_be_cause(changed_unix_ms: i64, began_unix_ms: i64) -> bool {
+    (-30 * 60_000..150_000).contains(&changed_unix_ms.saturating_sub(began_unix_ms))
+}
+
+/// Formats the change as `bond0.30 MTU: 9000 → 1500`.
+impl fmt::Display for SettingChange {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (before, after) = (&self.before, &self.after);
+        write!(f, "{} {}: {before} → {after}", self.subject, self.setting)
+    }
+}
+
 /// The settings in one fact. A value is `None` if it is unknown.
 type Settings<'a> = BTreeMap<(&'a str, Setting), Option<String>>;
 
 /// Compares two facts of one kind. A value that is unknown in either is no change.
-pub(super) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<SettingChange> {
+pub(crate) fn changes(before: &Fact, after: &Fact, at_unix_ms: i64) -> Vec<SettingChange> {
     let (was, is) = (settings_of(before), settings_of(after));
     let gone = was.keys().filter(|key| !is.contains_key(*key));
 
