@@ -1,10 +1,9 @@
 //! Makes a recording fit for a public bug report, so that it still replays to the same result.
 //!
-//! Each word that is not in `anonymize/vocabulary.txt` gets an alias, in values and in keys. A field
-//! that is added later is therefore private by default. The vocabulary holds the words of our own
-//! types and those that rules look for, so a storage called `backup` keeps its name.
+//! Each word that is not in the vocabulary of [`Aliases`] gets an alias, in values and in keys. A
+//! field that is added later is therefore private by default. The vocabulary holds the words of our
+//! own types and those that rules look for, so a storage called `backup` keeps its name.
 
-mod aliases;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -12,9 +11,7 @@ use std::collections::BTreeSet;
 use std::{io, mem};
 
 use serde_json::{Map, Value};
-use views::why::anonymize::match_mac_address;
-
-use aliases::{Aliases, Words};
+use views::anonymize::{Aliases, Words, match_mac_address};
 
 /// Fields that describe software. They stay as they are.
 const SOFTWARE: &str = "version manager_version on_hold package \
@@ -29,16 +26,6 @@ const COROSYNC_KEYS: &str = "name addr .ip host status provider model mode versi
 /// The programs whose journal lines are kept. The API's daemons are missing: they quote commands.
 const DAEMONS: &str = "kernel corosync corosync-qdevice pmxcfs watchdog-mux pve-ha-lrm pve-ha-crm \
     pvestatd ovs-vswitchd";
-/// A daemon's line is cut off at the first of these.
-const SECRET_MARKERS: [&str; 7] = [
-    "passw",
-    "secret",
-    "token=",
-    "key=",
-    "://",
-    "command '",
-    "command line",
-];
 /// A string with more words is free text, whatever its field is called.
 const MAX_NAME_WORDS: usize = 6;
 
@@ -206,7 +193,7 @@ fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String
         return text.to_owned();
     }
     if place.is_from_daemon && is_listed("message quote", place.field) {
-        return aliases.replace(before_secret(text), Words::KnownNames);
+        return aliases.replace_in_log_line(text);
     }
 
     let is_free_text = if place.is_corosync_setting() {
@@ -221,7 +208,7 @@ fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String
             return text.to_owned();
         }
         let address = text.trim_start_matches("ether ");
-        match_mac_address(address).is_none_or(|(length, _)| length != address.len())
+        match_mac_address(address).is_none_or(|length| length != address.len())
     } else {
         is_listed(FREE_TEXT, place.field) || text.split_whitespace().count() > MAX_NAME_WORDS
     };
@@ -230,12 +217,4 @@ fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String
         return format!("omitted-{:08x}", aliases.digest(text));
     }
     aliases.replace(text, Words::All)
-}
-
-fn before_secret(line: &str) -> &str {
-    let lower = line.to_ascii_lowercase();
-    let starts = SECRET_MARKERS
-        .iter()
-        .filter_map(|marker| lower.find(marker));
-    starts.min().and_then(|end| line.get(..end)).unwrap_or(line)
 }

@@ -18,6 +18,7 @@ pub mod node_table;
 pub mod summary;
 pub mod verdict_layout;
 
+pub mod anonymize;
 pub mod assets;
 pub mod diagnosis;
 pub mod failure;

@@ -35,8 +35,8 @@ pub(super) struct Records {
     /// Incidents, and outages that the collector learnt of afterwards.
     pub(super) lines: Vec<(Timestamp, String)>,
     pub(super) notes: Vec<Line>,
-    /// The kind and the name of each cluster, guest, storage and switch, for `--anonymize`.
-    pub(super) names: Vec<(&'static str, String)>,
+    /// The name of each cluster, guest, storage and switch, for `--anonymize`.
+    pub(super) names: Vec<String>,
 }
 
 /// Fetches the journal lines, incidents and outages that the collector has for a post-mortem.
@@ -158,25 +158,22 @@ fn fetch_corosync_ids(
     None
 }
 
-fn names_to_anonymize(
-    status: &v1::GetStatusResponse,
-    storages: Vec<v1::Thing>,
-) -> Vec<(&'static str, String)> {
+fn names_to_anonymize(status: &v1::GetStatusResponse, storages: Vec<v1::Thing>) -> Vec<String> {
     let mut names = Vec::new();
     for storage in storages {
-        names.push(("storage", storage.name));
+        names.push(storage.name);
     }
 
     for cluster in &status.clusters {
-        names.push(("cluster", cluster.name.clone()));
+        names.push(cluster.name.clone());
         let Some(overview) = &cluster.overview else {
             continue;
         };
         for switch in &overview.switches {
-            names.push(("switch", switch.name.clone()));
+            names.push(switch.name.clone());
         }
         for guest in overview.nodes.iter().flat_map(|node| &node.guests) {
-            names.extend(guest.name.clone().map(|name| ("guest", name)));
+            names.extend(guest.name.clone());
         }
     }
     names

@@ -3,7 +3,7 @@
 mod collector;
 mod journals;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -17,7 +17,6 @@ use jiff::tz::TimeZone;
 use judge::thing::Kind;
 use judge::why::{Analysis, Line, PostMortem, Question, Section};
 use proto::v1;
-use views::why::Anonymizer;
 
 use self::collector::Records;
 use self::journals::Journals;
@@ -31,19 +30,19 @@ use crate::{answer, direct};
 
 /// A report is meant to be pasted into a mail or a forum.
 const MAX_WIDTH: usize = 80;
-/// Prints the names that `--anonymize` replaces, each after its kind.
+/// Prints the names that `--anonymize` replaces.
 const NAMES: &str = r"cd /etc/pve || exit
-ls nodes | sed 's/^/host /'
-cat nodes/*/qemu-server/*.conf nodes/*/lxc/*.conf | sed -nE 's/^(host)?name: /guest /p'
-sed -nE 's/^[a-z]+: /storage /p; s/^\s+(server|portal) /host /p' storage.cfg
-sed -nE 's/^\s*cluster_name: /cluster /p' corosync.conf
+ls nodes
+cat nodes/*/qemu-server/*.conf nodes/*/lxc/*.conf | sed -nE 's/^(host)?name: //p'
+sed -nE 's/^[a-z]+: //p; s/^\s+(server|portal) //p' storage.cfg
+sed -nE 's/^\s*cluster_name: //p' corosync.conf
 exit 0";
 /// `/etc/pve` hangs when pmxcfs does.
 const NAMES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Show what happened: outages, restarts, past problems, events
 ///
-/// Finds the outages and explains each: what failed first, what became of each node, what had changed, and what to
+/// Finds the outages and explains each: the probable cause, what became of each node, what had changed, and what to
 /// do. Root on a node needs no collector: it reads all nodes' journals over the cluster's own ssh, even for the time
 /// before Quorate was installed.
 #[derive(Debug, clap::Args)]
@@ -178,19 +177,21 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
     };
     let mut records = gather_records(args, &mut question)?;
 
-    let nodes = Vec::from_iter(records.past.nodes.keys().chain(records.past.ids.values()));
-    let anonymizer = args
-        .anonymize
-        .then(|| build_anonymizer(nodes, records.names, &mut records.notes));
+    let nodes = records.past.nodes.keys().chain(records.past.ids.values());
+    let nodes = BTreeSet::from_iter(nodes.map(NodeName::to_string));
 
     // Outages belong to nodes. For anything else, only its incidents are listed.
     if args.target.is_some() && question.node.is_none() {
         records.past = Past::default();
     }
 
+    if args.anonymize {
+        add_private_names(&mut records);
+    }
+
     let mut report = Analysis::new(&question, records.past, &records.lines).report(records.notes);
-    if let Some(mut anonymizer) = anonymizer {
-        anonymizer.apply(&mut report);
+    if args.anonymize {
+        views::why::anonymize(&mut report, &nodes, &records.names);
     }
     if let Some(path) = args.html.clone() {
         std::fs::write(&path, views::why::render(&report))
@@ -304,35 +305,22 @@ fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
     journals.read_windows(&windows, past);
 }
 
-/// Builds the anonymizer from the collector's `names` and those in `/etc/pve`. Adds a note on what
-/// it does not replace.
-fn build_anonymizer(
-    mut nodes: Vec<&NodeName>,
-    mut names: Vec<(&'static str, String)>,
-    notes: &mut Vec<Line>,
-) -> Anonymizer {
+/// Adds the names in `/etc/pve` to those that the collector knows, and a note on what remains.
+fn add_private_names(records: &mut Records) {
     if direct::is_node()
         && let Ok(text) = Shell::Local.run(NAMES, &[], NAMES_TIMEOUT)
     {
-        for kind in ["host", "guest", "storage", "cluster"] {
-            let found = facts::parse::past::tagged(&text, kind);
-            names.extend(found.map(|name| (kind, name.trim().to_owned())));
-        }
+        records.names.extend(text.lines().map(str::to_owned));
     }
 
-    let mut note =
-        "Names and addresses are replaced. Read this before you post it: serial numbers \
-                    and names that Proxmox VE does not know remain."
-            .to_owned();
-    if !names.iter().any(|(kind, _)| *kind == "guest") {
-        note += " No names of guests were found, so these remain too.";
+    records.notes.push(Line::new(
+        "Names and addresses are replaced. Read this before you post it: serial numbers, common \
+         words and names that Proxmox VE does not know remain.",
+    ));
+    if records.names.is_empty() {
+        let note = "The names of guests and storages could not be read, so these remain too.";
+        records.notes.push(Line::new(note));
     }
-    notes.push(Line::new(note));
-
-    nodes.sort();
-    nodes.dedup();
-    let nodes = Vec::from_iter(nodes.into_iter().map(NodeName::to_string));
-    Anonymizer::new(&nodes, &names)
 }
 
 fn render_post_mortem(report: &PostMortem, width: usize) -> String {

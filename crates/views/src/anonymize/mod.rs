@@ -1,14 +1,25 @@
-//! Gives each name and address one alias for a whole export.
+//! Gives each name and address one alias for a whole export or post-mortem.
+
+mod patterns;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use views::why::anonymize::{
-    match_domain_name, match_ip_address, match_mac_address, match_user_name,
-};
+pub use patterns::match_mac_address;
+use patterns::{match_ip_address, match_private_name};
 
 const VOCABULARY: &str = include_str!("vocabulary.txt");
+/// A journal line is cut off at the first of these.
+const SECRET_MARKERS: [&str; 7] = [
+    "passw",
+    "secret",
+    "token=",
+    "key=",
+    "://",
+    "command '",
+    "command line",
+];
 
 /// Ranges with a meaning, which no address enters or leaves: the first 16 bits and the length.
 const IPV4_RANGES: &[(u16, u32)] = &[
@@ -23,14 +34,17 @@ const IPV4_RANGES: &[(u16, u32)] = &[
 const IPV6_RANGES: &[(u16, u32)] = &[(0x0000, 16), (0xfc00, 7), (0xfe80, 64), (0xff00, 16)];
 
 /// Which words outside the vocabulary are replaced.
-#[derive(Clone, Copy, PartialEq)]
-pub(super) enum Words {
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub enum Words {
     All,
     /// Users, domains, and words that have an alias already.
     KnownNames,
+    /// Only nodes and addresses are replaced, in text that Quorate wrote.
+    None,
 }
 
-pub(super) struct Aliases {
+#[derive(Debug)]
+pub struct Aliases {
     /// A hash function with a random key, which is never written down.
     key: RandomState,
     vocabulary: HashSet<&'static str>,
@@ -41,7 +55,7 @@ pub(super) struct Aliases {
 }
 
 impl Aliases {
-    pub(super) fn new(nodes: &BTreeSet<String>) -> Self {
+    pub fn new(nodes: &BTreeSet<String>) -> Self {
         let mut aliases = Self {
             key: RandomState::new(),
             vocabulary: VOCABULARY.split_whitespace().collect(),
@@ -67,12 +81,12 @@ impl Aliases {
         aliases
     }
 
-    pub(super) fn digest(&self, value: impl Hash) -> u32 {
+    pub fn digest(&self, value: impl Hash) -> u32 {
         u32::try_from(self.key.hash_one(value) >> 32).unwrap_or_default()
     }
 
     /// Whether `text` has only words of the vocabulary, single letters and numbers.
-    pub(super) fn is_public(&self, text: &str) -> bool {
+    pub fn is_public(&self, text: &str) -> bool {
         let lower = text.to_lowercase();
         let mut words = lower.split(|letter: char| !letter.is_alphabetic());
         words.all(|word| word.len() <= 1 || self.vocabulary.contains(word))
@@ -84,13 +98,19 @@ impl Aliases {
         is_number || (self.is_public(node) && !node.contains(char::is_numeric))
     }
 
-    pub(super) fn replace(&mut self, text: &str, words: Words) -> String {
+    /// Replaces the names in a line that another program wrote, and cuts it off where a secret or a
+    /// URL can begin.
+    pub fn replace_in_log_line(&mut self, line: &str) -> String {
+        self.replace(before_secret(line), Words::KnownNames)
+    }
+
+    pub fn replace(&mut self, text: &str, words: Words) -> String {
         let mut result = String::new();
         let mut rest = text;
         let mut name_bytes_left = 0;
         while let Some(letter) = rest.chars().next() {
             if words == Words::KnownNames
-                && let Some(name) = match_user_name(rest).or_else(|| match_domain_name(rest))
+                && let Some(name) = match_private_name(rest)
             {
                 name_bytes_left = name_bytes_left.max(name.len());
             }
@@ -116,7 +136,7 @@ impl Aliases {
         {
             return Some((uuid.len(), self.hex(uuid)));
         }
-        if let Some((length, _)) = match_mac_address(text) {
+        if let Some(length) = match_mac_address(text) {
             return Some((length, self.mac(text.get(..length)?)?));
         }
         if let Some((length, address)) = match_ip_address(text) {
@@ -144,7 +164,7 @@ impl Aliases {
         if word.len() >= min_id_length && is_hex(word) {
             return self.hex(word);
         }
-        if self.is_public(word) {
+        if words == Words::None || self.is_public(word) {
             return word.to_owned();
         }
 
@@ -205,7 +225,7 @@ impl Aliases {
         }
         let (start, last) = text.split_at_checked(text.len().checked_sub(2)?)?;
         let well_known = "00:00:00:00:00: ff:ff:ff:ff:ff: 01:80:c2:00:00: 00:00:5e:00:01:";
-        if super::is_listed(well_known, start) {
+        if well_known.split(' ').any(|known| known == start) {
             return Some(text.to_owned());
         }
 
@@ -256,6 +276,14 @@ impl Aliases {
         }
         alias
     }
+}
+
+fn before_secret(line: &str) -> &str {
+    let lower = line.to_ascii_lowercase();
+    let starts = SECRET_MARKERS
+        .iter()
+        .filter_map(|marker| lower.find(marker));
+    starts.min().and_then(|end| line.get(..end)).unwrap_or(line)
 }
 
 fn first_word(text: &str) -> &str {
