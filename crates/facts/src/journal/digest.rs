@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 
-use super::symptom::Symptoms;
+use super::symptom::{Symptom, Symptoms};
 use super::{Daemon, Ending, Journal, JournalEvent, Meaning, Mishap, Record, boot_end, boots};
 
 /// The time of the last entry of each boot, by its id.
@@ -73,6 +73,17 @@ impl Digest {
         journal.record = self.record.clone();
     }
 
+    /// Returns the symptom that an added line belongs to.
+    pub fn symptom_of(&self, line: &JournalEvent) -> Option<Symptom> {
+        self.symptoms.find(line)
+    }
+
+    /// Whether the node is shutting down, or systemd is stopping the daemon that the line is about.
+    pub fn is_planned_work(&self, line: &JournalEvent) -> bool {
+        let daemon = line.daemon;
+        self.is_shutting_down || daemon.is_some_and(|daemon| self.stopping.contains(&daemon))
+    }
+
     /// Returns the uptime up to which the history covered this line's source: the kernel, or all
     /// other programs.
     fn history_uptime_ms_mut(&mut self, line: &JournalEvent) -> &mut Option<u64> {
@@ -102,10 +113,7 @@ impl Digest {
             _ => {}
         }
 
-        let is_stopping = line
-            .daemon
-            .is_some_and(|daemon| self.stopping.contains(&daemon));
-        if line.is_daemon_failure() && (is_stopping || self.is_shutting_down) {
+        if line.is_daemon_failure() && self.is_planned_work(line) {
             return;
         }
         self.symptoms.add(line);

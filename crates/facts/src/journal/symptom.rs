@@ -285,6 +285,12 @@ impl Symptoms {
         symptoms
     }
 
+    /// Returns the symptom that lines of this shape are, as far as they were added.
+    pub(super) fn find(&self, line: &JournalEvent) -> Option<Symptom> {
+        let mut repeats = self.tally.repeats().iter();
+        self.symptom_from_repeat(repeats.find(|repeat| repeat.line.is_like(line))?)
+    }
+
     /// Converts a group of similar lines to a symptom, with its certainty and expiry.
     fn symptom_from_repeat(&self, repeat: &Repeat) -> Option<Symptom> {
         let line = &repeat.line;
