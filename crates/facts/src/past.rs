@@ -20,8 +20,9 @@ pub struct NodePast {
     /// Oldest first.
     pub boots: Vec<Boot>,
     pub packages: Vec<PackageChange>,
-    /// Backups and migrations.
     pub tasks: Vec<PastTask>,
+    /// The lines that stand for several, by their cursor.
+    pub folds: BTreeMap<String, Fold>,
     /// How far the node's clock is ahead of ours now.
     pub skew_ms: i64,
     /// Whether the node itself answered. If not, all lines are from a collector.
@@ -30,7 +31,7 @@ pub struct NodePast {
     pub error: Option<String>,
     /// The time of the present boot, if the journal is kept only in memory.
     pub volatile_since: Option<Timestamp>,
-    /// Set if there were too many lines about the cluster, and those before this time were not read.
+    /// Set if there were too many lines, and some before this time were not read.
     pub cut_before: Option<Timestamp>,
 }
 
@@ -42,6 +43,14 @@ pub struct Boot {
     pub last: Timestamp,
     /// A selection of its lines, oldest first.
     pub lines: Vec<JournalEvent>,
+}
+
+/// Lines of one shape, of which the node sent only the first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fold {
+    pub count: u64,
+    /// The time from the first line to the last.
+    pub span_ms: i64,
 }
 
 /// A package that dpkg installed, upgraded or removed.
@@ -131,6 +140,15 @@ impl NodePast {
         boot.first = boot.first.min(time);
         boot.last = boot.last.max(time);
         Some(boot)
+    }
+
+    /// Returns the lines that `line` stands for, itself included.
+    pub fn fold_of(&self, line: &JournalEvent) -> Fold {
+        let fold = line.cursor.as_ref().and_then(|id| self.folds.get(id));
+        fold.copied().unwrap_or(Fold {
+            count: 1,
+            span_ms: 0,
+        })
     }
 
     pub fn lines(&self) -> impl Iterator<Item = &JournalEvent> {

@@ -13,7 +13,8 @@ use super::{ask, json, text, wanted};
 
 /// Real journals of Proxmox VE 9. The tests of `judge::why` describe the format and the events.
 const REAL: &str = include_str!("../../../crates/judge/testdata/why/four-events.txt");
-const HOSTILE: &str = "\x1b[2J<script> secret-db on nas.example.org, 2001:db8::7 failed";
+const HOSTILE: &str =
+    "\x1b[2J<script> payroll-db on nas.example.org, 2001:db8::7 failed: https://ntfy/topic";
 
 fn headlines(report: &Value) -> Vec<&str> {
     let outages = report["outages"].as_array().unwrap().iter();
@@ -68,13 +69,13 @@ fn why_reads_all_journals_over_ssh() {
     let changes = "echo \"$(date -d '3 hours ago' '+%F %T') upgrade corosync:amd64 3.1.8 3.1.9\" \
         >/var/log/dpkg.log";
     shell(&rack, "pve-03", changes);
-    let guest = "cd /etc/pve/nodes/pve-01; mkdir -p qemu-server; echo 'name: secret-db' >qemu-server/900.conf";
+    let guest = "cd /etc/pve/nodes/pve-01; mkdir -p qemu-server; echo 'name: payroll-db' >qemu-server/900.conf";
     shell(&rack, "pve-01", guest);
 
     let report = json(&quorate(&rack, "pve-01", &["why", "--json"]));
     let expected = [
         "pve-03 was fenced after losing quorum",
-        "pve-02, pve-03 ended without a trace; pve-01 was fenced after losing quorum",
+        "pve-02, pve-03 ended without a trace, and pve-01 was fenced after losing quorum",
         "pve-02 was fenced with no sign of lost quorum",
         "pve-03 was shut down on purpose",
     ];
@@ -90,7 +91,7 @@ fn why_reads_all_journals_over_ssh() {
     for output in [&printed, &html] {
         assert!(output.contains("corosync 3.1.8"), "{output}");
         assert!(
-            output.contains("secret-db") && !output.contains('\x1b'),
+            output.contains("payroll-db") && !output.contains('\x1b'),
             "{output}"
         );
     }
@@ -99,8 +100,8 @@ fn why_reads_all_journals_over_ssh() {
     let args = ["why", "--anonymize", "--html", "/run/why.html"];
     let public =
         text(&quorate(&rack, "pve-01", &args)) + &shell(&rack, "pve-01", "cat /run/why.html");
-    assert!(public.contains("node3 was fenced"), "{public}");
-    for private in ["pve-0", "secret-db", "example.org", "2001:db8"] {
+    assert!(public.contains("node-3 was fenced"), "{public}");
+    for private in ["pve-0", "payroll-db", "example.org", "2001:db8", "ntfy"] {
         assert!(!public.contains(private), "{private}: {public}");
     }
 

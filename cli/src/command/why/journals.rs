@@ -1,51 +1,41 @@
 //! Reads the nodes' journals for a post-mortem, over ssh and all at the same time.
 //!
-//! journalctl selects the lines on the node, by indexed fields, and every query has a limit. A first
-//! round reads what shows outages, and the end of each boot. A second reads more around the outages.
+//! journalctl selects the lines by indexed fields, and `fold.pl` folds them on the node. So a storm of
+//! lines costs time, but hides no other line.
 
-use std::collections::BTreeMap;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use facts::name::NodeName;
+use facts::journal::JournalEvent;
 use facts::parse::journal::FIELDS;
-use facts::parse::past::{self, OUTAGE_PHRASES, tagged};
+use facts::parse::past::{self, tagged};
 use facts::past::{NodePast, Past};
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use judge::why::Window;
 
 use crate::direct;
 use crate::ssh::{self, Node, Shell, SshError};
 
 /// The time limit of a script on the node. What it has printed by then is used.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(120);
-const SSH_TIMEOUT: Duration = Duration::from_secs(135);
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(240);
+const SSH_TIMEOUT: Duration = Duration::from_secs(255);
 /// The limit of a script's output, below that of ssh.
 const MAX_BYTES: usize = 30 << 20;
-/// The most lines of one search for outages.
-const MAX_MARKERS: usize = 5_000;
-/// The most lines of any other query over weeks.
-const MAX_RARE: usize = 1_000;
-/// The most lines of one source around one time.
-const MAX_NEAR: usize = 300;
-/// The most boots whose last lines are read.
-const MAX_BOOTS: usize = 30;
+/// The last line of a script that ran to its end.
+const END: &str = "script end\n";
 
-const DAEMONS: &str = "-t corosync -t corosync-qdevice -t pmxcfs -t watchdog-mux -t pve-ha-lrm \
-    -t pve-ha-crm -t systemd-logind -t systemd-pstore -t systemd-shutdown";
-const KERNEL_WARNINGS: &str = "_TRANSPORT=kernel -p 0..4";
-const ROOT_WARNINGS: &str = "_UID=0 -p 0..4";
-/// Each is read with a limit of its own, so that a storm in one cannot hide the others.
-const SOURCES: [&str; 5] = [
-    KERNEL_WARNINGS,
-    "_TRANSPORT=kernel -p 5..6",
-    DAEMONS,
+const FOLD: &str = include_str!("fold.pl");
+/// The selections of journalctl. Each has limits of its own, so that a storm in one leaves time for
+/// the others.
+const SOURCES: [&str; 6] = [
+    "_UID=0 -t corosync -t corosync-qdevice",
+    "_UID=0 -t pmxcfs -t watchdog-mux -t pve-ha-lrm -t pve-ha-crm -t systemd-logind -t systemd-pstore",
     "_PID=1",
-    ROOT_WARNINGS,
+    "_TRANSPORT=kernel -p 0..4",
+    "_UID=0 -p 0..4",
+    "_TRANSPORT=kernel -p 5..6",
 ];
 
 /// Prints the tagged lines of [`past`]. It does not touch `/etc/pve`, which can hang.
@@ -55,92 +45,61 @@ const SURVEY: &str = r#"journalctl -q --no-pager --list-boots -o json | sed 's/^
   test -e "/run/log/journal/$(cat /etc/machine-id)/system.journal" && sed -n 's/^btime/volatile/p' /proc/stat
   zcat -f /var/log/dpkg.log.2.gz /var/log/dpkg.log.1 /var/log/dpkg.log |
     grep -aE '^[^ ]+ [^ ]+ (install|upgrade|remove) ' | tail -n 5000 | sed 's/^/dpkg /'
-  cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index |
-    grep -aE ':(vzdump|qmigrate|vzmigrate):' | tail -n 2000 | sed 's/^/index /'
+  cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index | tail -n 5000 | sed 's/^/index /'
   head -n 1000 /var/log/pve/tasks/active | sed 's/^/active /'
 } 2>/dev/null
 "#;
 
-/// The nodes that answered.
-#[derive(Debug, Default)]
-pub(super) struct Journals {
-    shells: BTreeMap<NodeName, Shell>,
-}
+/// Reads the journals since `since` into `past`, which can already hold a collector's lines.
+pub(super) fn read(nodes: &[Node], since: Timestamp, past: &mut Past) {
+    print_progress("reading the journals, which can take a minute");
+    let results = ssh::in_parallel(nodes, |node| read_node(node, since));
+    print_progress("");
 
-impl Journals {
-    /// Finds the boots and the signs of outages since `since`.
-    pub(super) fn survey(nodes: &[Node], since: Timestamp, past: &mut Past) -> Self {
-        let results = in_parallel_with_progress("searching the journals", nodes, |node| {
-            survey_node(node, since)
-        });
-
-        let mut journals = Self::default();
-        for (node, result) in nodes.iter().zip(results) {
-            let entry = past.nodes.entry(node.name.clone()).or_default();
-            match result {
-                Ok((shell, mut read)) => {
-                    read.add(entry.lines().cloned());
-                    *entry = read;
-                    journals.shells.insert(node.name.clone(), shell);
-                }
-                Err(error) => entry.error = Some(error_chain(&error)),
+    for (node, result) in nodes.iter().zip(results) {
+        let entry = past.nodes.entry(node.name.clone()).or_default();
+        match result {
+            Ok(mut read) => {
+                let lost = entry.lines().filter(|line| !is_in_journal(&read, line));
+                read.add(Vec::from_iter(lost.cloned()));
+                *entry = read;
             }
-        }
-        journals
-    }
-
-    /// Reads each node's journal in its time windows around the outages, and adds the lines to
-    /// `past`.
-    pub(super) fn read_windows(&self, windows: &BTreeMap<NodeName, Vec<Window>>, past: &mut Past) {
-        let shells = Vec::from_iter(&self.shells);
-        let outputs =
-            in_parallel_with_progress("reading around the outages", &shells, |(name, shell)| {
-                let windows = windows.get(*name).into_iter().flatten();
-                run_journal_script(shell, &String::from_iter(windows.map(window_queries)))
-            });
-
-        for ((name, _), output) in shells.into_iter().zip(outputs) {
-            add_output(past.nodes.entry(name.clone()).or_default(), output);
+            Err(error) => entry.error = Some(error_chain(&error)),
         }
     }
 }
 
-/// Connects to a node, and reads its boots, the signs of outages since `since`, and the last lines
-/// of each boot.
-fn survey_node(node: &Node, since: Timestamp) -> Result<(Shell, NodePast), SshError> {
+/// Whether a collector's line has also reached the node's disk, and so is counted already.
+fn is_in_journal(node: &NodePast, line: &JournalEvent) -> bool {
+    let Some(time) = line.time.filter(|time| Some(*time) > node.cut_before) else {
+        return false;
+    };
+
+    let mut boots = node.boots.iter();
+    boots.any(|boot| (boot.first..=boot.last).contains(&time))
+}
+
+/// Connects to a node, and reads its boots, its logs of packages and tasks, and its journal.
+fn read_node(node: &Node, since: Timestamp) -> Result<NodePast, SshError> {
     let shell = node.connect()?;
     let skew_ms = measure_skew_ms(&shell)?;
     let since = Timestamp::from_millisecond(since.as_millisecond() + skew_ms).unwrap_or(since);
 
-    let output = run_journal_script(&shell, &survey_script(since))?;
+    let output = run_script(&shell, &journal_script(since))?;
     let zone = tagged(&output.text, "zone").find_map(|name| TimeZone::get(name).ok());
     let Some(mut read) = past::parse(&output.text, &zone.unwrap_or_else(TimeZone::system)) else {
         let why = "journalctl lists no boots as JSON, which needs Proxmox VE 8 or newer";
         return Err(SshError::Failed(output.error.unwrap_or(why.to_owned())));
     };
+
+    read.boots.retain(|boot| boot.last >= since);
+    read.add(past::entries(&output.text));
     read.skew_ms = skew_ms;
-    read.cut_before = truncated_before(&output.text);
-
-    // The last boot before the period shows how its first one came about.
-    let older = read.boots.iter().rposition(|boot| boot.first < since);
-    read.boots.drain(..older.unwrap_or(0));
-    add_output(&mut read, Ok(output));
-
-    let boot_ends = run_journal_script(&shell, &boot_end_queries(&read));
-    add_output(&mut read, boot_ends);
-    Ok((shell, read))
-}
-
-/// Returns the queries for the last lines of each boot that has ended.
-fn boot_end_queries(node: &NodePast) -> String {
-    let mut script = String::new();
-    for boot in node.boots.iter().rev().skip(1).take(MAX_BOOTS) {
-        for source in SOURCES {
-            let selection = format!("{} {source}", shell!("-b {}", boot.id));
-            script += &newest_lines_query(MAX_NEAR, &selection);
-        }
+    read.error = output.error;
+    if !output.text.ends_with(END) {
+        read.cut_before = Some(Timestamp::now());
     }
-    script
+    Ok(read)
 }
 
 /// Measures how far the node's clock is at least ahead of ours.
@@ -160,69 +119,20 @@ fn measure_skew_ms(shell: &Shell) -> Result<i64, SshError> {
     Ok(direct::least_skew_ms(&times, began, ended).unwrap_or(0))
 }
 
-/// Builds the script that lists the boots, and searches the journal for signs of outages since
-/// `since`.
-fn survey_script(since: Timestamp) -> String {
-    let since = format!("--since @{}", since.as_second().max(0));
+/// Builds the script that prints all that [`past`] parses.
+fn journal_script(since: Timestamp) -> String {
+    let since = since.as_second().max(0);
+    let query =
+        format!("journalctl -qr --no-pager -o json --output-fields={FIELDS} --since @{since}");
 
-    let mut script = SURVEY.to_owned();
-    for (programs, phrases) in OUTAGE_PHRASES {
-        let (programs, phrases) = (programs.join(" -t "), phrases.join("|"));
-        script += &newest_lines_query(
-            MAX_MARKERS,
-            &format!("{since} -t {programs} -g '{phrases}'"),
-        );
-        script += "echo 'markers end'\n";
-    }
-
-    for selection in [
-        "_TRANSPORT=kernel -p 0..3",
-        "_TRANSPORT=kernel -p 4..4",
-        "_TRANSPORT=kernel -p 5..6 -g '^Linux version |^BERT: |^traps: pve|^pve.*: segfault at '",
-        "_PID=1 -p 0..5 -g '^(corosync|pve|watchdog-mux)[a-z-]*[.]service'",
-        "-t corosync -g 'link: [0-9] is (up|down)'",
-    ] {
-        script += &newest_lines_query(MAX_RARE, &format!("{since} {selection}"));
-    }
-    script
-}
-
-/// Returns the time before which markers are missing, if a search for them reached its limit.
-fn truncated_before(text: &str) -> Option<Timestamp> {
-    let (searches, _) = text.rsplit_once("markers end\n")?;
-
-    let mut cut = None;
-    for markers in searches.split("markers end\n") {
-        if markers.lines().filter(|line| line.starts_with('{')).count() >= MAX_MARKERS {
-            cut = cut.max(past::entries(markers).next().and_then(|oldest| oldest.time));
-        }
-    }
-    cut
-}
-
-/// Builds the journal queries for the lines before and after one outage.
-fn window_queries(window: &Window) -> String {
-    let [from, outage, to] = [window.from, window.outage, window.to].map(Timestamp::as_second);
-    let mut script = String::new();
+    let mut script = format!(
+        "{SURVEY}fold() {{ {}; }}\n",
+        shell!("perl -e").exact_arg(FOLD)
+    );
     for source in SOURCES {
-        script += &newest_lines_query(
-            MAX_NEAR,
-            &format!("--since @{from} --until @{outage} {source}"),
-        );
-        script += &format!("j --since @{outage} --until @{to} {source} | head -n {MAX_NEAR}\n");
-    }
-
-    // These show what is ordinary on the node.
-    for source in [KERNEL_WARNINGS, ROOT_WARNINGS] {
-        script += &newest_lines_query(MAX_NEAR, &format!("--until @{from} {source}"));
+        script += &format!("{query} {source} | fold\n");
     }
     script
-}
-
-/// Builds a query for the newest `limit` matching lines, oldest first. journalctl stops when `head`
-/// has enough.
-fn newest_lines_query(limit: usize, selection: &str) -> String {
-    format!("j -r {selection} | head -n {limit} | tac\n")
 }
 
 struct Output {
@@ -231,12 +141,9 @@ struct Output {
     error: Option<String>,
 }
 
-/// Runs a script at low priority, within limits of time and size. It can call journalctl as `j`.
-fn run_journal_script(shell: &Shell, script: &str) -> Result<Output, SshError> {
-    let script = format!(
-        "j() {{ journalctl -q --no-pager -o json --output-fields={FIELDS} \"$@\"; }}\n\
-         echo begin >&2\n{script}echo 'script end'"
-    );
+/// Runs a script at low priority, within limits of time and size.
+fn run_script(shell: &Shell, script: &str) -> Result<Output, SshError> {
+    let script = format!("echo begin >&2\n{script}echo {END}");
     let limited = format!(
         "{} | head -c {MAX_BYTES}",
         crate::ssh::in_background(&script, SCRIPT_TIMEOUT)
@@ -248,42 +155,10 @@ fn run_journal_script(shell: &Shell, script: &str) -> Result<Output, SshError> {
     let errors = errors.rsplit("begin\n").next().unwrap_or_default();
     let mut error = errors.lines().next().map(str::to_owned);
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
-    if !text.ends_with("script end\n") {
+    if !text.ends_with(END) {
         error = error.or(Some("its journal is too slow or too large".to_owned()));
     }
     Ok(Output { text, error })
-}
-
-/// Adds a script's journal lines to the node's past, and keeps the first error.
-fn add_output(node: &mut NodePast, output: Result<Output, SshError>) {
-    let error = match output {
-        Ok(output) => {
-            node.add(past::entries(&output.text));
-            output.error
-        }
-        Err(error) => Some(error_chain(&error)),
-    };
-    node.error = node.error.take().or(error);
-}
-
-/// Does the work for all nodes at the same time, and shows the progress on a terminal.
-fn in_parallel_with_progress<N: Sync, T: Send>(
-    title: &str,
-    nodes: &[N],
-    work: impl Fn(&N) -> T + Sync,
-) -> Vec<T> {
-    let done = AtomicUsize::new(0);
-    print_progress(&format!("{title}: 0 of {} nodes", nodes.len()));
-
-    let results = ssh::in_parallel(nodes, |node| {
-        let result = work(node);
-        let done = done.fetch_add(1, Ordering::Relaxed) + 1;
-        print_progress(&format!("{title}: {done} of {} nodes", nodes.len()));
-        result
-    });
-
-    print_progress("");
-    results
 }
 
 /// Overwrites the last line of progress.
@@ -300,9 +175,54 @@ mod tests {
 
     #[test]
     fn script_that_stops_early_or_complains_is_incomplete() {
-        let error = |script| run_journal_script(&Shell::Local, script).unwrap().error;
+        let error = |script| run_script(&Shell::Local, script).unwrap().error;
         assert_eq!(error("true\n"), None);
         assert_eq!(error("echo damaged >&2\n").as_deref(), Some("damaged"));
         assert!(error("exit\n").is_some());
+    }
+
+    /// Folds what a Perl program prints with `line(SECOND, MESSAGE)`, newest first.
+    fn fold(program: &str) -> NodePast {
+        let line = r#"sub line { printf qq({"__CURSOR":"c%d","__REALTIME_TIMESTAMP":"%d000000","_BOOT_ID":"a","_TRANSPORT":"kernel","SYSLOG_FACILITY":"0","SYSLOG_IDENTIFIER":"kernel","PRIORITY":"4","MESSAGE":"%s"}\n), $n++, @_ }"#;
+        let perl = |program: &str| shell!("perl -e").exact_arg(program).to_string();
+        let script = format!(
+            "echo 'boots []'; {} 2>&- | {}\n",
+            perl(&format!("{line} {program}")),
+            perl(FOLD)
+        );
+
+        let output = run_script(&Shell::Local, &script).unwrap();
+        assert_eq!(output.error, None);
+        let mut node = past::parse(&output.text, &TimeZone::UTC).unwrap();
+        node.add(past::entries(&output.text));
+        node
+    }
+
+    #[test]
+    fn storm_is_folded_and_hides_nothing() {
+        let node = fold(r#"line(30_000 - $_, "packet $_ dropped") for 0..24_999; line(9, "rare")"#);
+
+        let mut found = Vec::new();
+        for line in node.lines() {
+            let fold = node.fold_of(line);
+            found.push((line.time.unwrap().as_second(), fold.count, fold.span_ms));
+        }
+        assert_eq!(
+            found,
+            [(9, 1, 0), (5_001, 24_999, 24_999_000), (30_000, 1, 0)]
+        );
+        assert_eq!(node.cut_before, None);
+    }
+
+    #[test]
+    fn changes_of_state_are_not_folded() {
+        let node = fold(r#"line(100 - $_, "eno1: NIC Link is Down") for 1..9"#);
+        assert_eq!(node.lines().count(), 9);
+    }
+
+    #[test]
+    fn endless_shapes_are_cut_and_say_so() {
+        let node = fold(r#"line(30_000 - $_, "x$_") for 1..20_000"#);
+        assert_eq!(node.cut_before, node.lines().next().unwrap().time);
     }
 }

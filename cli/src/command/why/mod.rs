@@ -3,7 +3,7 @@
 mod collector;
 mod journals;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -19,7 +19,6 @@ use judge::why::{Analysis, Line, PostMortem, Question, Section};
 use proto::v1;
 
 use self::collector::Records;
-use self::journals::Journals;
 use super::events::{self, LineLimit, since};
 use super::incidents;
 use crate::answer::OutputArgs;
@@ -289,20 +288,11 @@ fn journal_nodes(args: &Args) -> Result<Vec<Node>, NoJournal> {
     Ok(nodes)
 }
 
-/// Reads the journals in two rounds: one finds the outages, and the other reads the lines around
-/// them.
 fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
     if let Ok(conf) = ssh::read_corosync_conf() {
         past.ids.extend(facts::corosync_conf::names_by_id(&conf));
     }
-    let journals = Journals::survey(nodes, question.read_since(), past);
-
-    let outline = Analysis::new(question, past.clone(), &[]);
-    let mut windows = BTreeMap::new();
-    for node in nodes {
-        windows.insert(node.name.clone(), outline.windows(&node.name));
-    }
-    journals.read_windows(&windows, past);
+    journals::read(nodes, question.read_since(), past);
 }
 
 /// Adds the names in `/etc/pve` to those that the collector knows, and a note on what remains.

@@ -8,35 +8,23 @@
 //! | `zone` | the name of the node's time zone |
 //! | `dpkg` | a line of `/var/log/dpkg.log` |
 //! | `index`, `active` | a line of that file in `/var/log/pve/tasks` |
+//! | `fold` | the cursor of an entry, how many lines it stands for, and their span in milliseconds |
+//! | `cut` | the time in seconds before which lines are missing |
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
-use serde::Deserialize;
 
 use super::{journal, tasks};
-use crate::journal::{JournalEvent, MAX_MESSAGE_CHARS, Meaning, WARNING};
+use crate::journal::{JournalEvent, Meaning};
 use crate::name::NodeName;
-use crate::past::{Boot, Detail, NodePast, PackageChange, PastTask};
+use crate::past::{Boot, Detail, Fold, NodePast, PackageChange, PastTask};
 use crate::tasks::TaskOutcome;
 
-/// Programs, and the phrases of their lines that show an outage. These are searched for in weeks of
-/// journal, as parts of a regular expression. The talkative programs have short lists of their own,
-/// because each phrase costs time in every line.
-#[rustfmt::skip]
-pub const OUTAGE_PHRASES: &[(&[&str], &[&str])] = &[
-    (&["corosync"], &["A new membership", "primary component", "by sysadmin", "exiting normally"]),
-    (&["pmxcfs"], &[
-        "node lost quorum", "node has quorum", "transaction failed", "serious internal error",
-        "cpg_send_message retry",
-    ]),
-    (&["watchdog-mux", "pve-ha-lrm", "pve-ha-crm", "systemd-logind", "systemd-pstore", "systemd-shutdown"], &[
-        "atchdog", "lost lock", "_lock$", "acquired lock", "fenc", "too long", "System is ",
-        "The system will", "Power key", "PStore dmesg",
-    ]),
-];
-
-const TRACE_PHRASES: [&str; 7] = [
+const TRACE_PHRASES: [&str; 10] = [
+    "Tainted: ",
+    "Not tainted ",
+    "hung_task_timeout_secs",
     "---[ ",
     "Call Trace:",
     "Code: ",
@@ -54,16 +42,30 @@ pub fn tagged<'a>(text: &'a str, tag: &'a str) -> impl Iterator<Item = &'a str> 
 
 /// Parses everything but the entries. `zone` is the node's. Returns `None` without a list of boots.
 pub fn parse(text: &str, zone: &TimeZone) -> Option<NodePast> {
-    let volatile = tagged(text, "volatile").find_map(|seconds| seconds.parse().ok());
     let packages = tagged(text, "dpkg").filter_map(|line| parse_package_change(line, zone));
+    let cuts = tagged(text, "cut").filter_map(parse_seconds);
     Some(NodePast {
         boots: parse_boots(tagged(text, "boots").next()?)?,
         packages: packages.collect(),
         tasks: parse_past_tasks(text),
         is_read: true,
-        volatile_since: volatile.and_then(|seconds| Timestamp::from_second(seconds).ok()),
+        folds: tagged(text, "fold").filter_map(parse_fold).collect(),
+        volatile_since: tagged(text, "volatile").find_map(parse_seconds),
+        cut_before: cuts.max(),
         ..NodePast::default()
     })
+}
+
+fn parse_seconds(text: &str) -> Option<Timestamp> {
+    Timestamp::from_second(text.parse().ok()?).ok()
+}
+
+fn parse_fold(line: &str) -> Option<(String, Fold)> {
+    let mut words = line.split(' ');
+    let cursor = words.next()?.to_owned();
+    let count = words.next()?.parse().ok()?;
+    let span_ms = words.next()?.parse().ok()?;
+    Some((cursor, Fold { count, span_ms }))
 }
 
 fn parse_boots(json: &str) -> Option<Vec<Boot>> {
@@ -130,50 +132,7 @@ fn parse_past_tasks(text: &str) -> Vec<PastTask> {
 /// Returns the entries that the agent would keep, and the warnings of root's other programs.
 pub fn entries(text: &str) -> impl Iterator<Item = JournalEvent> {
     let lines = text.lines().filter(|line| line.starts_with('{'));
-    lines.filter_map(|line| {
-        let entry = journal::parse_line(line).ok()?;
-        if entry.event.is_some() {
-            return entry.event;
-        }
-        Some(JournalEvent {
-            time: entry.time,
-            cursor: entry.cursor,
-            ..parse_other_root_warning(line)?
-        })
-    })
-}
-
-/// Parses a warning or error of any other program that runs as root. Such an event is not
-/// classified, and can only be quoted.
-fn parse_other_root_warning(line: &str) -> Option<JournalEvent> {
-    let entry: serde_json::Value = serde_json::from_str(line).ok()?;
-    let field = |name: &str| entry.get(name)?.as_str();
-
-    let (identifier, priority) = (field("SYSLOG_IDENTIFIER")?, field("PRIORITY")?);
-    let priority: u8 = priority.parse().ok()?;
-    let is_impostor = journal::programs().any(|name| name == identifier) && field("_PID")? != "1";
-    if priority > WARNING || field("_UID")? != "0" || is_impostor {
-        return None;
-    }
-
-    let uptime_us: u64 = field("__MONOTONIC_TIMESTAMP")?.parse().ok()?;
-    // journalctl prints a text with control characters as an array of bytes.
-    let text = match field("MESSAGE") {
-        Some(text) => text.to_owned(),
-        None => {
-            let bytes = Vec::<u8>::deserialize(entry.get("MESSAGE")?).ok()?;
-            String::from_utf8_lossy(&bytes).into_owned()
-        }
-    };
-    let message = text.trim().chars().take(MAX_MESSAGE_CHARS);
-    Some(JournalEvent {
-        uptime_ms: Some(uptime_us / 1_000),
-        boot_id: Some(field("_BOOT_ID")?.to_owned()),
-        identifier: Some(identifier.to_owned()),
-        priority: Some(priority),
-        message: message.collect(),
-        ..JournalEvent::default()
-    })
+    lines.filter_map(journal::parse_event_or_warning)
 }
 
 /// Extracts structured data, such as the nodes that joined, from a line of corosync, HA or the

@@ -3,30 +3,22 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::journal::{Ending, JournalEvent};
+use facts::journal::Ending;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use facts::shell;
-use facts::text::counted;
 
-use super::cause::{self, Cause};
+use super::cause;
 use super::changes::{self, RECENT_DAYS};
-use super::clock::{Ms, SECOND, timestamp};
-use super::outage::{Case, Fate, Outage, PAUSE, was_running};
+use super::clock::{DAY, MINUTE, Ms, timestamp};
+use super::fault::Fault;
+use super::outage::{Case, Fate, LEAD, Outage, was_running};
 use super::report::{Account, Line, sections};
-use super::timeline::What;
-use super::{Analysis, DATE, unusual, words};
+use super::timeline::{LEAVING, What};
+use super::{Analysis, DATE, words};
 use crate::text::format_duration;
 
 /// The most steps of a timeline. Those in the middle are left out.
 const MAX_STEPS: usize = 30;
-/// The most quotes for one outage. Each node gets its share, but at least [`MIN_QUOTES`].
-const MAX_QUOTES: usize = 10;
-const MIN_QUOTES: usize = 3;
-/// From this count on, the limits of reading can hide further lines.
-const MANY_LINES: usize = 50;
-/// The most earlier outages that are listed.
-const MAX_EARLIER: usize = 3;
 
 pub(super) struct Writer<'a> {
     pub(super) analysis: &'a Analysis<'a>,
@@ -39,90 +31,57 @@ impl Writer<'_> {
         let parts = if outage.is_planned() {
             sections([
                 ("What became of the nodes", self.fate_lines()),
-                ("Unusual lines", self.unusual_journal_lines()),
                 ("What had changed", self.recent_change_lines()),
             ])
         } else {
-            let cause = Cause::of(&analysis.past, &analysis.timeline, outage);
             sections([
-                ("What failed first", self.first_failure_lines()),
+                ("Why (inferred)", self.inference_lines()),
                 ("What the journals show", self.timeline_lines()),
                 ("What became of the nodes", self.fate_lines()),
-                ("Unusual lines", self.unusual_journal_lines()),
-                ("Inferred, not seen", self.inference_lines(&cause)),
-                ("Unknown", self.open_question_lines(&cause)),
+                ("Unusual lines", self.unusual_lines()),
+                ("Unknown", self.open_question_lines()),
                 ("What had changed", self.recent_change_lines()),
-                ("Has it happened before?", self.earlier_outage_lines()),
-                ("What to do", self.remedy(&cause)),
+                ("What to do", self.remedy()),
             ])
         };
         Account {
             at: timestamp(outage.at),
             label: analysis.format_local_time(outage.at, DATE),
-            headline: words::headline(&analysis.timeline, outage),
+            headline: words::headline(outage),
             is_planned: outage.is_planned(),
             sections: parts,
         }
     }
 
-    /// Formats a time, without the date if it is that of the outage.
     fn format_time(&self, at: Ms) -> String {
-        let analysis = self.analysis;
-        let is_same_day = analysis.format_local_time(at, "%F")
-            == analysis.format_local_time(self.outage.at, "%F");
-        analysis.format_local_time(at, if is_same_day { "%T" } else { "%a %d %b %T" })
+        self.analysis.format_time_near(at, self.outage.at)
     }
 
     fn timed_line(&self, at: Ms, text: impl Into<String>) -> Line {
         Line::timed(timestamp(at), self.format_time(at), text)
     }
 
-    fn quote_journal_line(&self, node: &NodeName, line: &JournalEvent, count: usize) -> Line {
-        let sender = line.identifier.as_deref().unwrap_or_default();
-        let text = line.message.lines().next().unwrap_or_default();
-        let repeats = match count {
-            0 | 1 => String::new(),
-            2..MANY_LINES => format!(" ({count} times)"),
-            _ => format!(" (at least {count} times)"),
-        };
-        let at = line
-            .time
-            .map_or(self.outage.at, |time| time.as_millisecond());
-
-        let mut quote = self.timed_line(at, format!("{node} {sender}: {text}{repeats}"));
-        quote.is_quote = true;
-        quote.foreign()
-    }
-
-    fn first_failure_lines(&self) -> Vec<Line> {
-        let timeline = &self.analysis.timeline;
-        let Some(first) = cause::first_failure(timeline, self.outage) else {
-            return vec![Line::new(
-                "Unknown: no journal shows a failure before the end.",
-            )];
-        };
-
-        let same = timeline.between(first.at, first.at + 3 * SECOND);
-        let steps = words::describe_steps(same.filter(|moment| moment.what == first.what));
-        Vec::from_iter(
-            steps
-                .into_iter()
-                .map(|(at, text)| self.timed_line(at, text)),
-        )
-    }
-
-    /// Lists the events of the outage in order of time, followed by what the collector recorded.
+    /// Lists the events of the outage in order of time.
     fn timeline_lines(&self) -> Vec<Line> {
         let (analysis, outage) = (self.analysis, self.outage);
-        let first = cause::first_failure(&analysis.timeline, outage);
-        let from = first.map_or(outage.at, |first| first.at.min(outage.at));
+        let next = analysis.outages.iter().find(|other| other.at > outage.at);
+        let end = next
+            .map_or(Ms::MAX, |next| next.at - LEAVING)
+            .max(outage.last_case_at());
+        let affected = outage.nodes();
 
-        // A node can stay away for weeks, while other outages come and go.
         let mut shown = Vec::new();
-        for moment in analysis.timeline.between(from, outage.until() + PAUSE) {
-            let is_own = moment.at <= outage.last_case_at().min(outage.at + PAUSE)
-                || analysis.outage_at(moment) == Some(outage.at);
-            if is_own && !matches!(moment.what, What::LinkUp(_)) {
+        for moment in analysis.timeline.all() {
+            let (is_own, lead) = match moment.what {
+                What::LinkUp(_) | What::Fault(Fault::TokenLost) => continue,
+                What::Booted | What::Joined | What::QuorumGained => (true, 0),
+                What::Fault(_) => (moment.at <= end && affected.contains(&moment.node), LEAD),
+                _ => (moment.at <= end, 2 * MINUTE),
+            };
+            if is_own
+                && outage.is_near(moment.at, moment.until, lead)
+                && !analysis.timeline.has_booted_since(moment, outage.at)
+            {
                 shown.push(moment);
             }
         }
@@ -143,13 +102,6 @@ impl Writer<'_> {
             let left_out = lines.len() - MAX_STEPS + 1;
             let middle = MAX_STEPS / 2..MAX_STEPS / 2 + left_out;
             lines.splice(middle, [Line::new(format!("({left_out} more steps)"))]);
-        }
-
-        for (at, text) in analysis.recorded {
-            let at = at.as_millisecond();
-            if outage.shows_record_at(at) {
-                lines.push(self.timed_line(at, format!("collector: {text}")).foreign());
-            }
         }
         lines
     }
@@ -219,90 +171,82 @@ impl Writer<'_> {
             return Vec::new();
         };
         let nodes = BTreeSet::from_iter(group.iter().map(|case| &case.node));
-        let mut text = words::describe_fate(&nodes, first.fate);
-        if nodes.len() > 1 && first.end.is_some() {
-            text.push_str(", at the same time");
-        }
+        let text = words::describe_fate(&nodes, first.fate);
 
-        let outcome = match (first.fate, self.latest_end_of(group)) {
-            (Fate::LoggedFault, Some(until)) => {
-                format!("Last logged at {}", self.format_time(until))
-            }
-            (fate, Some(until)) => {
-                let back = if fate.is_restart() { "Booted" } else { "Back" };
+        let outcome = match self.outage.end_of(group) {
+            Some(until) => {
+                let back = if first.fate.is_restart() {
+                    "Booted"
+                } else {
+                    "Back"
+                };
                 let later = format_duration(until - first.at);
                 format!("{back} at {}, {later} later", self.format_time(until))
             }
-            (_, None) => "No journal shows a return".to_owned(),
+            None => "No journal shows a return".to_owned(),
         };
 
         let mut lines = vec![Line::new(format!("{text}. {outcome}."))];
         if let Some(end) = &first.end
             && let Some(line) = &end.evidence
         {
-            lines.push(self.quote_journal_line(&first.node, line, 1));
+            let at = line.time.map_or(first.at, |time| time.as_millisecond());
+            lines.push(
+                self.timed_line(at, words::quote(&first.node, line, ""))
+                    .quoted(),
+            );
         }
-        lines
-    }
 
-    /// Returns when the last of these cases ended. `None` if one of them has no known end.
-    fn latest_end_of(&self, cases: &[&Case]) -> Option<Ms> {
-        let mut latest: Option<Ms> = None;
-        for case in cases {
-            let end = self.outage.final_end_of(case)?;
-            latest = latest.max(Some(end));
-        }
-        latest
-    }
-
-    fn unusual_journal_lines(&self) -> Vec<Line> {
-        let (analysis, affected) = (self.analysis, self.outage.nodes());
-        let share = (MAX_QUOTES / affected.len().max(1)).max(MIN_QUOTES);
-
-        let mut lines = Vec::new();
-        for (name, node) in &analysis.past.nodes {
-            let is_affected = affected.contains(name);
-            let limit = if is_affected { share } else { 1 };
-            for quote in unusual::quotes(node, self.outage, &analysis.outages, limit) {
-                // The fault of a bystander counts only if it is new.
-                let is_new = quote.at >= self.outage.at - PAUSE && !self.outage.is_planned();
-                if is_affected || (quote.line.is_fault() && is_new) {
-                    lines.push(self.quote_journal_line(name, quote.line, quote.count));
-                }
+        let Analysis { past, timeline, .. } = self.analysis;
+        for case in group {
+            if let Some(booted) = case.until.filter(|_| case.fate.is_restart())
+                && past.ids.len() > 1
+                && timeline.return_of(&case.node, booted).is_none()
+            {
+                let node = &case.node;
+                lines.push(Line::new(format!(
+                    "No journal shows that {node} joined the cluster again."
+                )));
             }
         }
-        lines.sort_by_key(|line| line.at);
-
-        if lines.is_empty() && !self.outage.is_planned() && self.has_journal_from_before() {
-            lines.push(Line::new("None was found."));
-        }
         lines
     }
 
-    /// Whether the journal of an affected node reaches back before the outage.
-    fn has_journal_from_before(&self) -> bool {
-        let began = timestamp(self.outage.at);
-        self.outage
-            .nodes()
-            .into_iter()
-            .filter_map(|name| self.analysis.past.nodes.get(name))
-            .flat_map(|node| &node.boots)
-            .any(|boot| boot.first < began)
+    fn unusual_lines(&self) -> Vec<Line> {
+        let outage = self.outage;
+        self.analysis
+            .quote_lines(&outage.nodes(), outage.at - LEAD, outage.at, |quote| {
+                outage.is_near(quote.at, quote.until, LEAD)
+            })
     }
 
     /// Lists the conclusions that no journal line states, such as the probable cause or a probable
     /// fence.
-    fn inference_lines(&self, cause: &Cause) -> Vec<Line> {
-        let is_obvious = self.outage.has_only_logged_faults() && matches!(cause, Cause::Symptom(_));
-        let mut found = Vec::from_iter(cause.inference().filter(|_| !is_obvious));
+    fn inference_lines(&self) -> Vec<Line> {
+        let hit = self.outage.first_wave();
+        let mut found = vec![match &self.outage.cause {
+            Some(cause) => words::describe_cause(cause),
+            None => format!(
+                "Unknown. No line explains what happened to {}.",
+                listed(hit.keys())
+            ),
+        }];
 
-        let mut fenced = BTreeSet::new();
+        let (mut later, mut fenced) = (BTreeSet::new(), BTreeSet::new());
         for case in &self.outage.cases {
-            match case.fate {
-                Fate::Ended(Ending::ProbablyFenced(_)) => drop(fenced.insert(&case.node)),
-                Fate::Ended(Ending::NoTrace) => found.extend(self.staggered_link_losses(case)),
-                _ => {}
+            if !case.fate.is_planned() && !hit.contains_key(&case.node) {
+                later.insert(&case.node);
             }
+            if matches!(case.fate, Fate::Ended(Ending::ProbablyFenced(_))) {
+                fenced.insert(&case.node);
+            }
+        }
+
+        if !later.is_empty() {
+            found.push(format!(
+                "{} failed later, and can have another cause.",
+                listed(later)
+            ));
         }
         if !fenced.is_empty() {
             found.push(format!(
@@ -314,49 +258,16 @@ impl Writer<'_> {
         found.into_iter().map(Line::new).collect()
     }
 
-    /// Notes that the peers lost their links to a node one after another, which rules out a power
-    /// cut.
-    fn staggered_link_losses(&self, case: &Case) -> Option<String> {
-        let mut first_loss = BTreeMap::new();
-        for moment in self.analysis.timeline.between(case.at - PAUSE, case.at) {
-            if moment.peer.as_ref() != Some(&case.node) {
-                continue;
-            }
-            match moment.what {
-                What::LinkDown(link) => drop(first_loss.entry(link).or_insert(moment.at)),
-                What::LinkUp(link) => drop(first_loss.remove(&link)),
-                _ => {}
-            }
-        }
-
-        let apart = first_loss.values().max()? - first_loss.values().min()?;
-        (apart >= 10 * SECOND).then(|| {
-            format!(
-                "The others lost their links to {} one after another, {} apart. So it was still \
-                 running when the trouble began: a power cut ends all links at once.",
-                case.node,
-                format_duration(apart)
-            )
-        })
-    }
-
-    fn open_question_lines(&self, cause: &Cause) -> Vec<Line> {
+    fn open_question_lines(&self) -> Vec<Line> {
         let outage = self.outage;
         let mut found = self.open_questions_of_traceless_ends();
-
-        if let Cause::HaStuck(nodes) = cause {
-            let nodes = listed(nodes);
-            found.push(format!(
-                "What stopped HA on {nodes}: no line names the reason."
-            ));
-        }
 
         let mut unseen = outage.with_fate(Fate::Unknown);
         unseen.extend(outage.with_fate(Fate::Restarted));
         if !unseen.is_empty() {
             let nodes = listed(unseen);
             found.push(format!(
-                "What happened on {nodes}: no journal of that time was read."
+                "What happened on {nodes}: the lines of that time were not read."
             ));
         }
         found.into_iter().map(Line::new).collect()
@@ -408,66 +319,41 @@ impl Writer<'_> {
             return lines;
         }
 
-        let nodes = outage.nodes().into_iter();
-        let (read, unread): (Vec<_>, Vec<_>) =
-            nodes.partition(|name| past.nodes.get(*name).is_some_and(|node| node.is_read));
-        if lines.is_empty() && !read.is_empty() {
+        // A log proves that nothing happened only if it reaches back far enough.
+        let week_before = timestamp(outage.at - RECENT_DAYS * DAY);
+        let (mut no_packages, mut no_tasks) = (outage.nodes(), outage.nodes());
+        for (name, node) in &past.nodes {
+            if node.packages.iter().any(|change| change.at < week_before) {
+                no_packages.remove(name);
+            }
+            if node
+                .tasks
+                .iter()
+                .any(|entry| entry.task.started < timestamp(outage.at))
+            {
+                no_tasks.remove(name);
+            }
+        }
+
+        if lines.is_empty() && no_packages.is_empty() {
             lines.push(Line::new(format!(
-                "No package or kernel changed on {} in the {RECENT_DAYS} days before. No backup was running.",
-                listed(read)
+                "No package changed in the {RECENT_DAYS} days before."
             )));
         }
-        if !unread.is_empty() {
-            let nodes = listed(unread);
-            lines.push(Line::new(format!(
-                "Unknown for the packages and backups of {nodes}."
-            )));
+        for (log, nodes) in [("package", no_packages), ("task", no_tasks)] {
+            if !nodes.is_empty() {
+                let nodes = listed(nodes);
+                lines.push(Line::new(format!(
+                    "No {log} log of {nodes} reaches back far enough."
+                )));
+            }
         }
         lines
     }
 
-    fn earlier_outage_lines(&self) -> Vec<Line> {
-        let (analysis, outage) = (self.analysis, self.outage);
-        let mut fates = outage.fates();
-        let has_restart = fates.first().is_some_and(|case| case.fate.is_restart());
-        fates.retain(|case| !case.fate.is_planned() && case.fate.is_restart() == has_restart);
-        let nodes = Vec::from_iter(BTreeSet::from_iter(fates.iter().map(|case| &case.node)));
-
-        let mut earlier = Vec::from_iter(&analysis.outages);
-        earlier.retain(|other| {
-            other.at < outage.at
-                && other.has_only_logged_faults() == outage.has_only_logged_faults()
-                && other.has_failure_of(&nodes)
-        });
-
-        let who = listed(&nodes);
-        let known_since = analysis.known_since(&nodes);
-        let since = analysis.format_local_time(known_since, DATE);
-        let answer = if !earlier.is_empty() {
-            let failures = counted(earlier.len(), "earlier failure");
-            format!("{failures} involved {who} since {since}:")
-        } else if known_since >= outage.at {
-            "Unknown: no earlier journal was read.".to_owned()
-        } else {
-            format!("Not to {who} in the journals since {since}.")
-        };
-
-        let mut lines = vec![Line::new(answer)];
-        let left_out = earlier.len().saturating_sub(MAX_EARLIER);
-        for other in earlier.into_iter().skip(left_out) {
-            lines.push(analysis.headline_line(other));
-        }
-        lines
-    }
-
-    fn remedy(&self, cause: &Cause) -> Vec<Line> {
-        let outage = self.outage;
-        let mut steps = Vec::from_iter(cause.remedy());
-
-        if cause.is_network_fault() && self.analysis.timeline.count_links() == 1 {
-            let step = "The journals show only one corosync link. Add one on another switch.";
-            steps.push(step.to_owned());
-        }
+    fn remedy(&self) -> Vec<Line> {
+        let (outage, cause) = (self.outage, self.outage.cause.as_ref());
+        let mut steps = Vec::from_iter(cause.map(words::cause_remedy));
 
         let silent = outage.with_fate(Fate::Ended(Ending::NoTrace));
         if !silent.is_empty() {
@@ -478,15 +364,12 @@ impl Writer<'_> {
             ));
         }
 
-        for node in outage.with_fate(Fate::Unknown) {
-            let past = self.analysis.past.nodes.get(node);
-            if past.is_some_and(|past| past.error.is_some()) {
-                steps.push(format!(
-                    "If {node} is still down, photograph its console before you reset it. Once \
-                     `{}` works, ask again.",
-                    shell!("ssh root@{}", node)
-                ));
-            }
+        let unseen = outage.with_fate(Fate::Unknown);
+        if !unseen.is_empty() {
+            steps.push(format!(
+                "If {} is still down, photograph its console before you reset it. Then ask again.",
+                listed(unseen)
+            ));
         }
 
         if steps.is_empty() {

@@ -1,306 +1,261 @@
-//! Infers the cause of an outage from what failed first and who saw it, and says what to do.
+//! Chooses the cause of an outage: the best candidate that explains all nodes that were affected.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
-use facts::journal::{Ending, FenceCause, Meaning};
+use facts::journal::{Daemon, Ending, FenceCause, SymptomKind};
 use facts::name::NodeName;
-use facts::name_list::listed;
 use facts::past::Past;
-use facts::shell;
 
 use super::clock::{MINUTE, Ms, SECOND};
-use super::outage::{Case, Fate, Outage, was_running};
+use super::fault::Fault;
+use super::outage::{Case, Fate, LEAD, Outage, PAUSE, was_running};
 use super::timeline::{LEAVING, Moment, Timeline, What};
-use super::words;
 
 /// Nodes that went within this time of each other went together.
 const TOGETHER: Ms = 15 * SECOND;
+/// One cause hits all its nodes within this time. Corosync notices a failure in less.
+pub(super) const FIRST_WAVE: Ms = MINUTE;
 
 type Nodes = BTreeSet<NodeName>;
 
-#[derive(Debug)]
-pub(super) enum Cause {
-    /// A node logged this fault before anything else failed.
-    Symptom(Moment),
-    /// Cards of these nodes lost their links first.
-    CarrierLost(Nodes),
-    /// These nodes left on purpose, and the rest had too few votes.
-    TooFewVotes(Nodes),
-    CorosyncStopped(Nodes),
-    /// HA did not feed the watchdog, though nothing shows a loss of quorum.
-    HaStuck(Nodes),
-    /// These nodes ran, but their corosync did not.
-    Stalled(Nodes),
-    /// These nodes ran while a majority could not reach them.
-    CutOff(Nodes),
-    /// Running nodes lost each other, and no majority remained.
-    SharedNetwork,
-    KernelCrash,
-    /// These nodes ended without a trace at the same time.
-    DiedTogether(Nodes),
-    Unknown,
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Cause {
+    pub(super) kind: Kind,
+    /// The nodes on which it happened.
+    pub(super) nodes: Nodes,
 }
 
-/// Returns the first moment of the outage that shows something going wrong.
-pub(super) fn first_failure<'a>(timeline: &'a Timeline, outage: &Outage) -> Option<&'a Moment> {
-    let mut moments = timeline.between(outage.at - 2 * MINUTE, outage.last_case_at());
-    moments.find(|moment| match moment.what {
-        What::CardDown(_) | What::CorosyncPaused | What::LinkDown(_) | What::QdeviceLost => true,
-        What::Symptom(Meaning::CardError, _) => true,
-        What::PowerButton | What::HaLockLost | What::WatchdogRanOut => true,
-        What::Lost | What::Left | What::QuorumLost | What::ShutdownAsked | What::Symptom(..) => {
-            moment.at >= outage.at
-        }
-        _ => false,
-    })
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Kind {
+    Fault(Fault),
+    CarrierLost,
+    /// The nodes left on purpose, and the rest had too few votes.
+    TooFewVotes,
+    CorosyncStopped,
+    /// HA did not feed the watchdog, though nothing shows a loss of quorum.
+    HaStuck,
+    /// The nodes ran, but their corosync did not.
+    Stalled,
+    /// The nodes ran while a majority could not reach them.
+    CutOff,
+    /// Running nodes lost each other, and no majority remained.
+    SharedNetwork,
+    /// The nodes ended without a trace at the same time. With armed watchdogs, that can be a fence.
+    DiedTogether {
+        was_armed: bool,
+    },
 }
 
 impl Cause {
-    /// Infers the most likely cause of an outage from what failed first and how the nodes ended.
-    pub(super) fn of(past: &Past, timeline: &Timeline, outage: &Outage) -> Self {
-        let stopped = fenced_nodes(outage, FenceCause::CorosyncStopped);
-        if !stopped.is_empty() {
-            return Self::CorosyncStopped(stopped);
-        }
-
-        if let Some(first) = first_failure(timeline, outage)
-            && let Some(cause) = Self::of_first_failure(timeline, first)
-        {
-            return cause;
-        }
-        if !outage.with_fate(Fate::Ended(Ending::Crashed)).is_empty() {
-            return Self::KernelCrash;
-        }
-        if let Some(cause) = Self::from_network_split(past, timeline, outage) {
-            return cause;
-        }
-
-        let stuck = fenced_nodes(outage, FenceCause::HaStuck);
-        if !stuck.is_empty() {
-            return Self::HaStuck(stuck);
-        }
-
-        let together = nodes_that_died_together(outage);
-        if together.len() > 1 {
-            return Self::DiedTogether(together);
-        }
-        Self::Unknown
+    fn new(kind: Kind, nodes: Nodes) -> Self {
+        Self { kind, nodes }
     }
+}
 
-    /// Returns the cause that the first failure of an outage points to, if it points to one.
-    fn of_first_failure(timeline: &Timeline, first: &Moment) -> Option<Self> {
-        match &first.what {
-            What::Symptom(Meaning::WatchdogNear | Meaning::HaLoopSlow, _) => {
-                Some(Self::HaStuck(Nodes::from([first.node.clone()])))
-            }
-            What::Symptom(Meaning::PmxcfsRetries, _) => None,
-            What::Symptom(..) => Some(Self::Symptom(first.clone())),
-            What::CorosyncPaused => Some(Self::Stalled(Nodes::from([first.node.clone()]))),
-            What::CardDown(_) => Self::from_carrier_loss(timeline, first.at),
-            What::Left | What::ShutdownAsked | What::PowerButton => {
-                Self::from_planned_stop(timeline, first.at)
-            }
-            _ => None,
+/// The beginning of an outage, which its cause must explain.
+pub(super) struct Onset<'a> {
+    past: &'a Past,
+    timeline: &'a Timeline,
+    outage: &'a Outage,
+    at: Ms,
+    /// The first failure of each node that was hit at once.
+    hit: BTreeMap<&'a NodeName, &'a Case>,
+}
+
+impl<'a> Onset<'a> {
+    pub(super) fn new(past: &'a Past, timeline: &'a Timeline, outage: &'a Outage) -> Self {
+        let hit = outage.first_wave();
+        let at = hit.values().map(|case| case.at).min().unwrap_or(outage.at);
+        Self {
+            past,
+            timeline,
+            outage,
+            at,
+            hit,
         }
     }
 
-    /// Blames the network cards that lost their carrier at about this time, if corosync noticed it.
-    fn from_carrier_loss(timeline: &Timeline, at: Ms) -> Option<Self> {
-        let (mut nodes, mut is_noticed) = (Nodes::new(), false);
-        for moment in timeline.between(at, at + LEAVING) {
-            match moment.what {
-                What::CardDown(_) => {
-                    nodes.insert(moment.node.clone());
-                }
-                What::LinkDown(_) | What::Lost => is_noticed = true,
-                _ => {}
+    /// Returns the cause, unless no candidate explains all nodes.
+    pub(super) fn cause(&self) -> Option<Cause> {
+        let stopped = self.fenced_nodes(FenceCause::CorosyncStopped);
+        let mut candidates = vec![Cause::new(Kind::CorosyncStopped, stopped)];
+        candidates.extend(self.logged_causes());
+        candidates.extend(self.inferred_causes());
+        candidates.into_iter().find(|cause| self.explains(cause))
+    }
+
+    /// Whether every other node only lost the nodes of the cause, and its quorum with them.
+    fn explains(&self, cause: &Cause) -> bool {
+        for (node, case) in &self.hit {
+            if !cause.nodes.contains(*node) && !case.fate.can_follow_from_others() {
+                return false;
             }
         }
-        is_noticed.then_some(Self::CarrierLost(nodes))
+        for (loss, peer) in self.losses() {
+            if !cause.nodes.contains(&loss.node) && !cause.nodes.contains(peer) {
+                return false;
+            }
+        }
+        !cause.nodes.is_empty()
     }
 
-    /// Blames the nodes that left on purpose just before quorum was lost.
-    fn from_planned_stop(timeline: &Timeline, at: Ms) -> Option<Self> {
-        let mut later = timeline.between(at, at + 10 * MINUTE);
-        let loss = later.find(|moment| moment.what == What::QuorumLost)?;
+    /// Returns the candidates that a line names. Those on more nodes come first, then those of the
+    /// network, then the older ones.
+    fn logged_causes(&self) -> Vec<Cause> {
+        let mut found: Vec<Cause> = Vec::new();
+        // A driver reports a hang after a timeout, so corosync can notice it first.
+        for moment in self.timeline.between(Ms::MIN, self.at + LEAVING) {
+            let Some(kind) = self.cause_shown_by(moment) else {
+                continue;
+            };
+            if self.timeline.has_booted_since(moment, self.at) {
+                continue;
+            }
 
-        let nodes: Nodes = timeline
-            .between(loss.at - TOGETHER, loss.at + SECOND)
-            .filter(|moment| moment.what == What::Left)
-            .map(|moment| moment.node.clone())
-            .collect();
-        (!nodes.is_empty()).then_some(Self::TooFewVotes(nodes))
+            match found.iter_mut().find(|cause| cause.kind == kind) {
+                Some(cause) => drop(cause.nodes.insert(moment.node.clone())),
+                None => found.push(Cause::new(kind, Nodes::from([moment.node.clone()]))),
+            }
+        }
+
+        found.sort_by_key(|cause| {
+            // A driver that resets a hung card also takes its link down.
+            let is_hang = matches!(cause.kind, Kind::Fault(Fault::CardHung(_)));
+            (
+                Reverse(cause.nodes.len()),
+                !is_hang,
+                cause.kind != Kind::CarrierLost,
+            )
+        });
+        found
     }
 
-    /// Explains the loss of nodes that kept running.
-    fn from_network_split(past: &Past, timeline: &Timeline, outage: &Outage) -> Option<Self> {
-        let mut moments = timeline.between(outage.at - MINUTE, outage.last_case_at() + MINUTE);
+    /// Returns the cause that a moment stands for, if that fits the way in which its node failed.
+    fn cause_shown_by(&self, moment: &Moment) -> Option<Kind> {
+        let case = self.hit.get(&moment.node)?;
+        let age = self.at - moment.until;
+        let is_cut_off = age <= FIRST_WAVE && case.fate.can_follow_from_others();
+        let fault = match &moment.what {
+            What::CardDown(_) if is_cut_off => return Some(Kind::CarrierLost),
+            What::CardError(_) if is_cut_off => {
+                return Some(Kind::Fault(Fault::Host(SymptomKind::CardErrors)));
+            }
+            what => what.fault()?,
+        };
 
-        let (mut cut_off, mut is_split) = (Nodes::new(), false);
-        for moment in moments.clone() {
-            if moment.what == What::Lost
-                && let Some(peer) = &moment.peer
-                && was_running(past, peer, moment.at)
-            {
-                is_split = true;
-                if timeline.keeps_quorum(&moment.node, moment.at) {
+        let fits = match fault {
+            Fault::CardHung(_) => age <= PAUSE,
+            // A node that sees its peers go is working. Its trouble is in the network.
+            _ if self.has_noticed(&moment.node) => false,
+            Fault::Host(
+                SymptomKind::MachineCheck | SymptomKind::StorageFailure | SymptomKind::KernelFault,
+            ) => age <= LEAD,
+            Fault::Host(SymptomKind::OutOfMemory)
+            | Fault::PmxcfsFailed
+            | Fault::DaemonFailed(
+                Daemon::Corosync | Daemon::Pmxcfs | Daemon::HaLrm | Daemon::WatchdogMux,
+            ) => age <= PAUSE,
+            // Nodes run for weeks with the other faults.
+            _ => false,
+        };
+        fits.then(|| Kind::Fault(fault.clone()))
+    }
+
+    /// Returns the candidates that follow from how the nodes failed, the most specific first.
+    fn inferred_causes(&self) -> [Cause; 7] {
+        let mut left = Nodes::new();
+        for moment in self.timeline.between(self.at - TOGETHER, self.at + SECOND) {
+            if moment.what == What::Left {
+                left.insert(moment.node.clone());
+            }
+        }
+
+        let (mut split, mut cut_off) = (Nodes::new(), Nodes::new());
+        for (loss, peer) in self.losses() {
+            if was_running(self.past, peer, loss.at) {
+                split.insert(peer.clone());
+                if self.timeline.keeps_quorum(&loss.node, loss.at) {
                     cut_off.insert(peer.clone());
                 }
             }
         }
-        if cut_off.is_empty() {
-            return is_split.then_some(Self::SharedNetwork);
-        }
-
-        let has_noticed = moments.any(|moment| {
-            cut_off.contains(&moment.node)
-                && matches!(
-                    moment.what,
-                    What::LinkDown(_) | What::Lost | What::QuorumLost
-                )
+        let mut stalled = split.clone();
+        stalled.retain(|node| {
+            self.has_paused(node) || (cut_off.contains(node) && !self.has_noticed(node))
         });
-        if has_noticed {
-            Some(Self::CutOff(cut_off))
-        } else {
-            Some(Self::Stalled(cut_off))
+        if !cut_off.is_empty() {
+            split.clear();
         }
+
+        let crashed = self.nodes_with(Fate::Ended(Ending::Crashed));
+        [
+            Cause::new(Kind::TooFewVotes, left),
+            Cause::new(Kind::Fault(Fault::Host(SymptomKind::KernelFault)), crashed),
+            Cause::new(Kind::HaStuck, self.fenced_nodes(FenceCause::HaStuck)),
+            Cause::new(Kind::Stalled, stalled),
+            self.died_together(),
+            Cause::new(Kind::CutOff, cut_off),
+            Cause::new(Kind::SharedNetwork, split),
+        ]
     }
 
-    /// Explains the inferred cause in a sentence. `None` if there is nothing to infer.
-    pub(super) fn inference(&self) -> Option<String> {
-        Some(match self {
-            Self::Symptom(first) => format!(
-                "The probable cause is what came first: {}.",
-                words::describe_moment(first)
-            ),
-            Self::CarrierLost(nodes) if nodes.len() == 1 => format!(
-                "Corosync lost contact right after the card's link went down. So the cause is \
-                 probably that card of {}, its cable or its switch port.",
-                listed(nodes)
-            ),
-            Self::CarrierLost(nodes) => format!(
-                "Cards of {} lost their links together, so a switch probably failed or restarted.",
-                listed(nodes)
-            ),
-            Self::TooFewVotes(nodes) => {
-                format!("Without {}, the others had too few votes.", listed(nodes))
-            }
-            Self::CorosyncStopped(nodes) => format!(
-                "Corosync was stopped on {} while HA was armed. Without it, HA cannot feed the \
-                 watchdog.",
-                listed(nodes)
-            ),
-            Self::HaStuck(nodes) => format!(
-                "HA on {} stood still, and nothing points to the network. The usual cause is a \
-                 hung /etc/pve (pmxcfs). A hung HA daemon or a stalled system disk looks the same.",
-                listed(nodes)
-            ),
-            Self::Stalled(nodes) => format!(
-                "Corosync on {} probably did not run for a while: an overloaded or frozen node, \
-                 rather than the network.",
-                listed(nodes)
-            ),
-            Self::CutOff(nodes) => format!(
-                "{0} kept running while cut off, and the others still reached each other. So the \
-                 fault was probably on the way to {0}: a card, a cable or a switch port.",
-                listed(nodes)
-            ),
-            Self::SharedNetwork => "Running nodes lost each other, and no majority remained. So \
-                the network between them probably failed, or was saturated."
-                .to_owned(),
-            Self::DiedTogether(nodes) => format!(
-                "{} went together, so the cause is probably something that they share, such as a \
-                 power feed or a UPS.",
-                listed(nodes)
-            ),
-            Self::KernelCrash | Self::Unknown => return None,
-        })
-    }
-
-    pub(super) fn remedy(&self) -> Option<String> {
-        Some(match self {
-            Self::Symptom(first) => return symptom_remedy(first),
-            Self::CarrierLost(nodes) | Self::CutOff(nodes) => format!(
-                "Check the corosync cable of {}, and the switch's log for that time.",
-                listed(nodes)
-            ),
-            Self::TooFewVotes(_) => "Run `pvecm status` before you take a node down. A cluster of \
-                two nodes needs a QDevice."
-                .to_owned(),
-            Self::CorosyncStopped(_) => {
-                "Stop pve-ha-lrm and pve-ha-crm before you stop corosync.".to_owned()
-            }
-            Self::HaStuck(nodes) => format!(
-                "On {}, check the system disk's health and load. If it happens again, `ls \
-                 /etc/pve` shows whether pmxcfs hangs.",
-                listed(nodes)
-            ),
-            Self::Stalled(nodes) => format!(
-                "Look at the load, the memory and the swap of {} at that time.",
-                listed(nodes)
-            ),
-            Self::SharedNetwork => "Read the log of corosync's switch, and look for heavy traffic \
-                on its network at that time."
-                .to_owned(),
-            Self::KernelCrash => KERNEL_REMEDY.to_owned(),
-            Self::DiedTogether(_) => {
-                "Read the log of the UPS or the power distribution.".to_owned()
-            }
-            Self::Unknown => return None,
-        })
-    }
-
-    pub(super) fn is_network_fault(&self) -> bool {
-        matches!(
-            self,
-            Self::CarrierLost(_) | Self::CutOff(_) | Self::SharedNetwork
-        )
-    }
-}
-
-const KERNEL_REMEDY: &str = "Look for a crash dump in /var/lib/systemd/pstore. Try another kernel \
-    (`proxmox-boot-tool kernel list`), and test the memory.";
-
-fn symptom_remedy(symptom: &Moment) -> Option<String> {
-    let What::Symptom(meaning, subject) = &symptom.what else {
-        return None;
-    };
-    let remedy = match (meaning, subject) {
-        (Meaning::CardHung, Some(card)) => &format!(
-            "Try the card without offloading (`{}`), and update its firmware.",
-            shell!("ethtool -K {} tso off gso off", card)
-        ),
-        (Meaning::CardError, _) => "Check the card's seat, cable and firmware.",
-        (Meaning::DaemonFailed, Some(daemon)) => {
-            &format!("Read the last lines of {daemon}, and look for an update of it.")
+    /// Blames something shared, if several nodes ended without a trace at the same time.
+    fn died_together(&self) -> Cause {
+        let mut silent = Vec::from_iter(self.hit.values().copied());
+        silent.retain(|case| case.fate == Fate::Ended(Ending::NoTrace));
+        silent.sort_by_key(|case| case.at);
+        if silent.len() < 2 || simultaneous_groups(&silent).count() > 1 {
+            silent.clear();
         }
-        (Meaning::KernelFault, _) => KERNEL_REMEDY,
-        (Meaning::MachineCheck, _) => "Read the BMC's event log, and test the memory.",
-        (Meaning::StorageError | Meaning::StorageFailure | Meaning::HungTask, _) => {
-            "Check the disks and their cables (`smartctl -x`, `zpool status`), and any network \
-             storage."
-        }
-        (Meaning::OutOfMemory, _) => "Give the guests or ZFS's cache less memory.",
-        (Meaning::PmxcfsFailed, _) => "Check that the system disk works and has free space.",
-        _ => return None,
-    };
-    Some(format!("On {}: {remedy}", symptom.node))
-}
 
-/// Returns the nodes that were fenced for this cause, certainly or probably.
-fn fenced_nodes(outage: &Outage, cause: FenceCause) -> Nodes {
-    let mut nodes = outage.with_fate(Fate::Ended(Ending::Fenced(cause)));
-    nodes.extend(outage.with_fate(Fate::Ended(Ending::ProbablyFenced(cause))));
-    nodes.into_iter().cloned().collect()
-}
+        let mut ends = silent.iter().filter_map(|case| case.end.as_ref());
+        let was_armed = ends.any(|end| end.was_armed);
+        let nodes = silent.iter().map(|case| case.node.clone()).collect();
+        Cause::new(Kind::DiedTogether { was_armed }, nodes)
+    }
 
-/// Returns the largest group of nodes that ended without a trace at the same time.
-fn nodes_that_died_together(outage: &Outage) -> Nodes {
-    let cases = outage.cases.iter();
-    let silent = Vec::from_iter(cases.filter(|case| case.fate == Fate::Ended(Ending::NoTrace)));
-    let largest = simultaneous_groups(&silent).max_by_key(|group| group.len());
-    let cases = largest.unwrap_or_default().iter();
-    cases.map(|case| case.node.clone()).collect()
+    fn moments(&self) -> std::slice::Iter<'a, Moment> {
+        self.timeline
+            .between(self.at - FIRST_WAVE, self.at + FIRST_WAVE)
+    }
+
+    /// Returns each loss of a peer, with that peer.
+    fn losses(&self) -> impl Iterator<Item = (&'a Moment, &'a NodeName)> {
+        let moments = self
+            .timeline
+            .between(self.outage.at - LEAVING, self.at + FIRST_WAVE);
+        let losses = moments.filter(|moment| moment.what == What::Lost);
+        losses.filter_map(|loss| Some((loss, loss.peer.as_ref()?)))
+    }
+
+    fn has_paused(&self, node: &NodeName) -> bool {
+        let mut moments = self.moments();
+        moments.any(|moment| moment.is(node, &What::CorosyncPaused))
+    }
+
+    /// Whether the node's corosync ran, and saw its peers go.
+    fn has_noticed(&self, node: &NodeName) -> bool {
+        let mut own = self.moments().filter(|moment| moment.node == *node);
+        own.any(|moment| matches!(moment.what, What::LinkDown(_) | What::Lost))
+            && !self.has_paused(node)
+    }
+
+    fn nodes_with(&self, fate: Fate) -> Nodes {
+        let cases = self.hit.values().filter(|case| case.fate == fate);
+        cases.map(|case| case.node.clone()).collect()
+    }
+
+    /// Returns the nodes that were fenced for this cause, certainly or probably.
+    fn fenced_nodes(&self, cause: FenceCause) -> Nodes {
+        let mut nodes = self.outage.with_fate(Fate::Ended(Ending::Fenced(cause)));
+        nodes.extend(
+            self.outage
+                .with_fate(Fate::Ended(Ending::ProbablyFenced(cause))),
+        );
+        nodes.retain(|node| self.hit.contains_key(node));
+        nodes.into_iter().cloned().collect()
+    }
 }
 
 /// Splits cases, oldest first, into those that happened together.

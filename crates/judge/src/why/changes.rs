@@ -1,5 +1,6 @@
 //! What had changed before an outage: packages, the kernel, running tasks and corosync's links.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
@@ -29,9 +30,7 @@ const VITAL_PACKAGES: [&str; 11] = [
     "zfs",
     "systemd",
 ];
-const MAX_NAMED_PACKAGES: usize = 3;
-/// The most runs of dpkg that are shown for a node.
-const MAX_RUNS: usize = 2;
+const MAX_NAMED_PACKAGES: usize = 4;
 
 /// Returns what had changed before the outage, such as packages or the kernel, each with its time,
 /// oldest first.
@@ -72,38 +71,26 @@ pub(super) fn changes_before(
     changes
 }
 
-/// Describes the node's latest runs of dpkg in this period, each with its time.
+/// Names the most important packages that changed in this period, and counts the others.
 fn package_changes(node: &NodePast, from: Ms, to: Ms) -> Vec<(Ms, String)> {
     let mut recent = Vec::from_iter(&node.packages);
     recent.retain(|change| (from..=to).contains(&change.at.as_millisecond()));
-    recent.sort_by_key(|change| change.at);
-
-    let mut found = Vec::new();
-    let runs = recent.chunk_by(|change, next| next.at.duration_since(change.at).as_mins() < 30);
-    for run in runs.rev().take(MAX_RUNS) {
-        let at = run.first().map_or(to, |change| change.at.as_millisecond());
-        found.push((at, describe_dpkg_run(run)));
-    }
-    found
-}
-
-/// Names the most important packages of one run of dpkg, and counts the others.
-fn describe_dpkg_run(run: &[&PackageChange]) -> String {
-    let mut changes = run.to_vec();
-    changes.sort_by_key(|change| {
+    recent.sort_by_key(|change| {
         let mut vital = VITAL_PACKAGES.iter();
         let rank = vital.position(|name| change.package.starts_with(name));
-        rank.unwrap_or(usize::MAX)
+        (rank.unwrap_or(usize::MAX), Reverse(change.at))
     });
 
-    let named = changes.into_iter().take(MAX_NAMED_PACKAGES);
-    let text = Vec::from_iter(named.map(describe_package)).join(", ");
-    if run.len() <= MAX_NAMED_PACKAGES {
-        return text;
+    let mut found = Vec::new();
+    for change in recent.iter().take(MAX_NAMED_PACKAGES) {
+        found.push((change.at.as_millisecond(), describe_package(change)));
     }
-
-    let more = counted(run.len() - MAX_NAMED_PACKAGES, "more package");
-    format!("{text}, and {more}")
+    let others = recent.iter().skip(MAX_NAMED_PACKAGES);
+    if let Some(last) = others.clone().map(|change| change.at).max() {
+        let more = counted(others.count(), "more package");
+        found.push((last.as_millisecond(), format!("{more} had changed")));
+    }
+    found
 }
 
 fn describe_package(change: &PackageChange) -> String {

@@ -31,41 +31,26 @@ struct Offset {
     ahead: Ms,
 }
 
-#[derive(Debug, Default)]
-pub(super) struct Clocks {
-    /// The node whose clock counts.
-    pub(super) reference: Option<NodeName>,
-    offsets: BTreeMap<NodeName, Vec<Offset>>,
-}
+/// Corrects all times in `past`, and returns the largest error of each clock that was wrong.
+pub(super) fn align(past: &mut Past) -> BTreeMap<NodeName, Ms> {
+    let mut errors = BTreeMap::new();
+    let Some((reference_skew, reference)) = reference_clock(past) else {
+        return errors;
+    };
+    let boots = past.nodes.get(&reference).map(|node| &node.boots);
+    let rings = BTreeMap::from_iter(boots.into_iter().flatten().flat_map(memberships));
 
-impl Clocks {
-    /// Corrects all times in `past`.
-    pub(super) fn align(past: &mut Past) -> Self {
-        let Some((reference_skew, reference)) = reference_clock(past) else {
-            return Self::default();
-        };
-        let boots = past.nodes.get(&reference).map(|node| &node.boots);
-        let rings = BTreeMap::from_iter(boots.into_iter().flatten().flat_map(memberships));
-
-        let mut all = BTreeMap::new();
-        for (name, node) in &mut past.nodes {
-            if *name != reference {
-                let offsets = correct_node_times(node, &rings, reference_skew);
-                all.insert(name.clone(), offsets);
-            }
-        }
-        Self {
-            reference: Some(reference),
-            offsets: all,
+    for (name, node) in past
+        .nodes
+        .iter_mut()
+        .filter(|(name, _)| **name != reference)
+    {
+        let offsets = correct_node_times(node, &rings, reference_skew);
+        if let Some(error @ 1..) = offsets.iter().map(|offset| offset.ahead.abs()).max() {
+            errors.insert(name.clone(), error);
         }
     }
-
-    /// Returns how far the node's clock was ahead at this corrected time.
-    pub(super) fn ahead_ms(&self, node: &NodeName, at: Ms) -> Ms {
-        let offsets = self.offsets.get(node).into_iter().flatten();
-        let nearest = offsets.min_by_key(|offset| (offset.at - offset.ahead).abs_diff(at));
-        nearest.map_or(0, |offset| offset.ahead)
-    }
+    errors
 }
 
 /// Corrects all times of a node, and returns its offsets, oldest first. `rings` has the time of each
@@ -102,27 +87,15 @@ fn correct_node_times(
     all
 }
 
-/// Chooses the median of the present clocks, so that a single wrong one does not count. Among equal
-/// ones, the longest journal shares the most memberships.
+/// Chooses the clock that is closest to ours. Among equal ones, the longest journal shares the most
+/// memberships.
 fn reference_clock(past: &Past) -> Option<(Ms, NodeName)> {
     let with_journal = past.nodes.iter().filter(|(_, node)| !node.boots.is_empty());
     let (name, node) = with_journal.min_by_key(|(_, node)| {
-        let distance = distance_to_all_clocks(past, node.skew_ms);
         let begins = node.boots.first().map(|boot| boot.first);
-        (distance, node.skew_ms.abs() / MIN_OFFSET, begins)
+        (node.skew_ms.abs() / MIN_OFFSET, begins)
     })?;
     Some((node.skew_ms, name.clone()))
-}
-
-/// Sums up how far a clock is from those of the nodes with a journal, in steps of [`MIN_OFFSET`].
-fn distance_to_all_clocks(past: &Past, skew: Ms) -> Ms {
-    let mut distance = 0;
-    for node in past.nodes.values() {
-        if !node.boots.is_empty() {
-            distance += (node.skew_ms - skew).abs() / MIN_OFFSET;
-        }
-    }
-    distance
 }
 
 /// Returns the ring id and the time of each membership that a node joined.

@@ -7,7 +7,7 @@ mod account;
 mod cause;
 mod changes;
 mod clock;
-mod errors;
+mod fault;
 mod outage;
 mod report;
 mod timeline;
@@ -17,20 +17,22 @@ mod words;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{NodeName, enumerated};
 use facts::name_list::listed;
-use facts::past::Past;
+use facts::past::{NodePast, Past};
 use facts::text::counted;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
 use crate::text::format_duration;
 use account::Writer;
-use clock::{Clocks, DAY, MINUTE, Ms, timestamp};
-use outage::{Outage, PAUSE};
-use timeline::{BOOTING, Moment, Timeline, What};
+use clock::{DAY, Ms, timestamp};
+use fault::Fault;
+use outage::{LEAD, Outage};
+use timeline::{Moment, Timeline};
+use unusual::Quote;
 
 pub use report::{Account, Line, PostMortem, Section};
 pub use words::ending;
@@ -41,7 +43,12 @@ const MEMORY: Ms = 30 * DAY;
 const MAX_ACCOUNTS: usize = 5;
 /// The most outages that get one line.
 const MAX_BRIEFS: usize = 12;
+/// The most quotes in a section. Each node gets its share, but at least [`MIN_QUOTES`].
+const MAX_QUOTES: usize = 12;
+const MIN_QUOTES: usize = 3;
 const DATE: &str = "%a %d %b %H:%M";
+
+type Faults<'a> = BTreeMap<&'a Fault, Vec<&'a Moment>>;
 
 #[derive(Debug, Clone)]
 pub struct Question {
@@ -60,25 +67,21 @@ impl Question {
         self.since.unwrap_or(day_ago)
     }
 
+    fn is_about(&self, node: &NodeName) -> bool {
+        self.node.as_ref().is_none_or(|asked| asked == node)
+    }
+
     /// The time from which the journals must be read.
     pub fn read_since(&self) -> Timestamp {
         timestamp(self.now.as_millisecond() - MEMORY).min(self.begins())
     }
 }
 
-/// The time around an outage whose lines are needed in full, by one node's clock.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Window {
-    pub from: Timestamp,
-    pub outage: Timestamp,
-    pub to: Timestamp,
-}
-
 #[derive(Debug)]
 pub struct Analysis<'a> {
     question: &'a Question,
     past: Past,
-    clocks: Clocks,
+    clock_errors: BTreeMap<NodeName, Ms>,
     timeline: Timeline,
     outages: Vec<Outage>,
     /// What a collector noticed, each with its time.
@@ -91,33 +94,18 @@ impl<'a> Analysis<'a> {
         mut past: Past,
         recorded: &'a [(Timestamp, String)],
     ) -> Self {
-        let clocks = Clocks::align(&mut past);
+        let clock_errors = clock::align(&mut past);
         let mut timeline = Timeline::new(&past);
         let mut outages = outage::find_outages(&past, &mut timeline);
         outages.retain(|outage| outage.until() >= question.read_since().as_millisecond());
         Self {
             question,
             past,
-            clocks,
+            clock_errors,
             timeline,
             outages,
             recorded,
         }
-    }
-
-    /// Returns the times for which more of this node's journal should be read.
-    pub fn windows(&self, node: &NodeName) -> Vec<Window> {
-        let mut windows = Vec::new();
-        for outage in self.outages_to_explain() {
-            let ahead = self.clocks.ahead_ms(node, outage.at);
-            let end = outage.until().min(outage.last_case_at() + DAY);
-            windows.push(Window {
-                from: timestamp(outage.at + ahead - unusual::LEAD),
-                outage: timestamp(outage.at + ahead),
-                to: timestamp(end + ahead + BOOTING),
-            });
-        }
-        windows
     }
 
     /// Builds the post-mortem. `notes` are added to those about the sources.
@@ -132,34 +120,124 @@ impl<'a> Analysis<'a> {
             accounts.push(writer.account());
         }
 
+        let begins = self.question.begins().as_millisecond();
+        let faults = self.other_faults(|moment| moment.until >= begins);
+        let earlier = self.other_faults(|moment| moment.until < begins);
+        let starts = faults.values().flatten().map(|moment| moment.at);
+        let unusual = self.other_unusual_lines(&explained, starts.min().unwrap_or(begins));
+
+        let mut recorded = Vec::new();
+        for (at, text) in self.recorded {
+            recorded.push(self.dated_line(at.as_millisecond(), text.clone()).foreign());
+        }
+
         PostMortem {
-            summary: self.summary(),
+            summary: self.summary(&explained, faults.len(), !unusual.is_empty()),
             outages: accounts,
             sections: report::sections([
-                (
-                    "What the collector recorded",
-                    self.other_records(&explained),
-                ),
+                ("What the collector recorded", recorded),
+                ("Faults of this period", self.fault_lines(&faults)),
+                ("Unusual lines of this period", unusual),
                 ("Other outages and restarts", self.other_outages(&explained)),
-                ("Errors without an outage", self.other_errors(&explained)),
-                (
-                    "About this report",
-                    [self.notes(&explained), notes].concat(),
-                ),
+                ("Earlier faults", self.fault_lines(&earlier)),
+                ("About this report", [self.notes(), notes].concat()),
             ]),
         }
     }
 
-    /// Returns what the collector recorded outside the explained outages.
-    fn other_records(&self, explained: &[&Outage]) -> Vec<Line> {
-        let mut lines = Vec::new();
-        for (at, text) in self.recorded {
-            let at = at.as_millisecond();
-            if !explained.iter().any(|outage| outage.shows_record_at(at)) {
-                lines.push(self.dated_line(at, text.clone()).foreign());
+    /// Returns the wanted faults that are neither the cause of an outage nor its usual effect.
+    fn other_faults(&self, is_wanted: impl Fn(&Moment) -> bool) -> Faults<'_> {
+        let mut faults = Faults::new();
+        for moment in self.timeline.all().filter(|moment| is_wanted(moment)) {
+            if let Some(fault) = moment.what.fault()
+                && self.question.is_about(&moment.node)
+                && !self
+                    .outages
+                    .iter()
+                    .any(|outage| outage.covers(moment, fault))
+            {
+                faults.entry(fault).or_default().push(moment);
             }
         }
+        faults
+    }
+
+    /// Describes each kind of fault, with its first and its last time, and says what to do.
+    fn fault_lines(&self, faults: &Faults<'_>) -> Vec<Line> {
+        let mut lines = Vec::new();
+        for (fault, moments) in faults {
+            let nodes = listed(BTreeSet::from_iter(
+                moments.iter().map(|moment| &moment.node),
+            ));
+            let at = moments.first().map_or(0, |moment| moment.at);
+            let until = moments.iter().map(|moment| moment.until).max();
+
+            let last = self.format_time_near(until.unwrap_or(at), at);
+            let text = format!(
+                "{}, last logged at {last}",
+                words::describe_fault(fault, &nodes)
+            );
+            lines.push(self.dated_line(at, text));
+            lines.push(Line::new(words::fault_remedy(fault, &nodes)));
+        }
         lines
+    }
+
+    /// Quotes the unusual lines of the period that no account has, and those with which its faults
+    /// began.
+    fn other_unusual_lines(&self, explained: &[&Outage], faults_since: Ms) -> Vec<Line> {
+        let mut quoting = explained.to_vec();
+        quoting.retain(|outage| !outage.is_planned());
+
+        let mut nodes = BTreeSet::from_iter(self.past.nodes.keys());
+        nodes.retain(|name| self.question.is_about(name));
+
+        let from = self.question.begins().as_millisecond();
+        self.quote_lines(&nodes, from, self.question.now.as_millisecond(), |quote| {
+            let mut outages = quoting.iter();
+            (quote.until >= from || (quote.line.is_fault() && quote.until >= faults_since))
+                && !outages.any(|outage| outage.is_near(quote.at, quote.until, LEAD))
+        })
+    }
+
+    /// Quotes the unusual ones of the wanted lines since `from`, and says how many are left out. Nodes
+    /// other than `main` get few lines, and none if the question is about one node.
+    fn quote_lines(
+        &self,
+        main: &BTreeSet<&NodeName>,
+        from: Ms,
+        day: Ms,
+        is_wanted: impl Fn(&Quote<'_>) -> bool,
+    ) -> Vec<Line> {
+        let (mut lines, mut notes) = (Vec::new(), Vec::new());
+        for (name, node) in &self.past.nodes {
+            let limit = match (main.contains(name), &self.question.node) {
+                (true, _) => (MAX_QUOTES / main.len()).max(MIN_QUOTES),
+                (false, None) => MIN_QUOTES,
+                (false, Some(_)) => continue,
+            };
+
+            let quotes = unusual::quotes(node, &self.outages, from, &is_wanted);
+            for quote in quotes.iter().take(limit) {
+                let repeats = match quote.count {
+                    1 => String::new(),
+                    count => format!(
+                        " ({count} times until {})",
+                        self.format_time_near(quote.until, day)
+                    ),
+                };
+                let label = self.format_time_near(quote.at, day);
+                let text = words::quote(name, quote.line, &repeats);
+                lines.push(Line::timed(timestamp(quote.at), label, text).quoted());
+            }
+            if quotes.len() > limit {
+                let more = counted(quotes.len() - limit, "more unusual line");
+                notes.push(Line::new(format!("The journal of {name} has {more}.")));
+            }
+        }
+
+        lines.sort_by_key(|line| line.at);
+        [lines, notes].concat()
     }
 
     /// Returns one line for each outage that is not explained.
@@ -167,7 +245,7 @@ impl<'a> Analysis<'a> {
         let mut lines = Vec::new();
         for outage in self.outages_of_node() {
             if explained.iter().all(|other| other.at != outage.at) {
-                lines.push(self.headline_line(outage));
+                lines.push(self.dated_line(outage.at, words::headline(outage)));
             }
         }
 
@@ -208,31 +286,25 @@ impl<'a> Analysis<'a> {
             return Vec::from_iter(all.rfind(|outage| !outage.is_planned()));
         }
 
-        outages.sort_by_key(|outage| {
-            (
-                outage.is_planned(),
-                outage.has_only_logged_faults(),
-                -outage.at,
-            )
-        });
+        outages.sort_by_key(|outage| (outage.is_planned(), -outage.at));
         outages.truncate(MAX_ACCOUNTS);
         outages.sort_by_key(|outage| outage.at);
         outages
     }
 
-    fn summary(&self) -> String {
-        let mut counts = BTreeMap::new();
-        for outage in self.outages_in_period() {
-            let noun = if outage.is_planned() {
-                "planned stop"
-            } else if outage.has_only_logged_faults() {
-                "fault"
-            } else {
-                "outage"
-            };
-            *counts.entry(noun).or_insert(0_usize) += 1;
+    fn summary(&self, explained: &[&Outage], faults: usize, has_unusual_lines: bool) -> String {
+        let outages = self.outages_in_period();
+        let stops = outages.iter().filter(|outage| outage.is_planned()).count();
+        let mut found = Vec::new();
+        for (count, noun) in [
+            (outages.len() - stops, "outage"),
+            (faults, "fault"),
+            (stops, "orderly stop"),
+        ] {
+            if count > 0 {
+                found.push(counted(count, noun));
+            }
         }
-        let found = Vec::from_iter(counts.iter().map(|(noun, count)| counted(*count, noun)));
 
         let since = self.format_local_time(self.question.begins().as_millisecond(), DATE);
         let period = match &self.question.node {
@@ -240,50 +312,66 @@ impl<'a> Analysis<'a> {
             None => format!(" since {since}"),
         };
 
-        if !found.is_empty() {
+        let mut summary = if !found.is_empty() {
             format!("{}{period}.", enumerated(found))
         } else if !self.recorded.is_empty() {
             format!("The collector recorded this{period}.")
         } else if self.past.nodes.is_empty() {
             format!("The collector recorded nothing{period}.")
-        } else if self.outages_to_explain().is_empty() {
-            format!("The journals show no outage{period}.")
         } else {
-            format!("The journals show no outage{period}. This was the last one.")
+            format!("No restart and no loss of quorum was found{period}.")
+        };
+
+        if outages.is_empty() && !explained.is_empty() {
+            summary += " The last outage before that is explained.";
         }
+        if has_unusual_lines {
+            summary += " There are unusual lines.";
+        }
+        let mut nodes = self.past.nodes.values();
+        if nodes.any(|node| node.error.is_some() || self.gap_before(node).is_some()) {
+            summary += " Some journals are incomplete.";
+        }
+        summary
+    }
+
+    /// Returns when the node's own journal begins, or was cut, if that is within the period.
+    fn gap_before(&self, node: &NodePast) -> Option<Timestamp> {
+        let begins = node.boots.first().map(|boot| boot.first);
+        let known_since = begins.max(node.cut_before)?;
+        (node.is_read && known_since > self.question.begins()).then_some(known_since)
     }
 
     /// Names what limits the report: unread nodes, short journals and clocks that differ.
-    fn notes(&self, explained: &[&Outage]) -> Vec<Line> {
+    fn notes(&self) -> Vec<Line> {
         let mut notes = vec![self.sources_note()];
-
-        let mut short: BTreeMap<String, Vec<&NodeName>> = BTreeMap::new();
         for (name, node) in &self.past.nodes {
             if let Some(error) = &node.error {
                 let all = if node.is_read { "all of " } else { "" };
                 notes.push(Line::new(format!("Cannot read {all}{name}: {error}")).foreign());
             }
 
-            let known_since = self.known_since(&[name]);
-            if node.volatile_since.is_some() {
+            let date = |at: Timestamp| self.format_local_time(at.as_millisecond(), DATE);
+            if let Some(cut) = node.cut_before.map(date) {
+                notes.push(Line::new(format!(
+                    "{name} logged too much. Some of its lines before {cut} were not read."
+                )));
+            } else if node.volatile_since.is_some() {
                 notes.push(Line::new(format!(
                     "The journal of {name} is not persistent, so a reboot erases it. Set \
                      `Storage=persistent` in /etc/systemd/journald.conf."
                 )));
-            } else if node.is_read && known_since > self.question.begins().as_millisecond() {
-                short
-                    .entry(self.format_local_time(known_since, DATE))
-                    .or_default()
-                    .push(name);
+            } else if let Some(begins) = self.gap_before(node).map(date) {
+                notes.push(Line::new(format!(
+                    "Nothing is known of {name} before {begins}."
+                )));
             }
-
-            notes.extend(self.clock_note(name, explained));
         }
 
-        for (since, nodes) in short {
+        for (name, offset) in &self.clock_errors {
+            let offset = format_duration(offset + 500);
             notes.push(Line::new(format!(
-                "Nothing is known of {} before {since}.",
-                listed(nodes)
+                "The clock of {name} was off by up to {offset}. Its times are corrected."
             )));
         }
         notes
@@ -297,72 +385,22 @@ impl<'a> Analysis<'a> {
         if nodes.is_empty() {
             return Line::new(format!("Times are {zone}."));
         }
-        Line::new(format!("Read the journals of {nodes}. Times are {zone}."))
-    }
-
-    /// Names the largest error of the node's clock at any of the explained outages.
-    fn clock_note(&self, name: &NodeName, explained: &[&Outage]) -> Option<Line> {
-        let reference = self.clocks.reference.as_ref()?;
-        let ahead = explained
-            .iter()
-            .map(|outage| self.clocks.ahead_ms(name, outage.at))
-            .max_by_key(|ahead| ahead.abs())?;
-        if ahead == 0 {
-            return None;
-        }
-
-        let side = if ahead > 0 { "ahead of" } else { "behind" };
-        Some(Line::new(format!(
-            "The clock of {name} was {} {side} that of {reference}. Its times are corrected.",
-            format_duration(ahead.abs() + 500)
-        )))
-    }
-
-    /// Returns the time from which the journals of all these nodes were read.
-    fn known_since(&self, nodes: &[&NodeName]) -> Ms {
-        let mut since = self.question.read_since();
-        for name in nodes {
-            // The other nodes would have noticed the loss of one that has no journal.
-            let Some(node) = self.past.nodes.get(*name) else {
-                continue;
-            };
-            if let Some(boot) = node.boots.first() {
-                since = since.max(boot.first);
-            }
-            if let Some(cut) = node.cut_before {
-                since = since.max(cut);
-            }
-        }
-        since.as_millisecond()
-    }
-
-    /// Returns the start of the latest outage that a moment can be part of.
-    fn outage_at(&self, moment: &Moment) -> Option<Ms> {
-        let is_recovery = matches!(
-            moment.what,
-            What::Booted | What::Joined | What::QuorumGained
-        );
-
-        for outage in self.outages.iter().rev() {
-            if moment.at < outage.at - 2 * MINUTE {
-                continue;
-            }
-            if moment.at <= outage.last_case_at() + PAUSE
-                || (is_recovery && outage.has_case_just_ended(moment.at))
-            {
-                return Some(outage.at);
-            }
-        }
-        None
-    }
-
-    /// Returns one line with the date and the headline of an outage.
-    fn headline_line(&self, outage: &Outage) -> Line {
-        self.dated_line(outage.at, words::headline(&self.timeline, outage))
+        Line::new(format!(
+            "Read the journals of {nodes}: the kernel, the cluster's daemons, and the warnings of \
+             root's other programs. Warnings of every day, boot or shutdown are left out. Guests \
+             were not checked. A fault can outlast its lines: `quorate doctor` shows the present \
+             state. Times are {zone}."
+        ))
     }
 
     fn dated_line(&self, at: Ms, text: String) -> Line {
         Line::timed(timestamp(at), self.format_local_time(at, DATE), text)
+    }
+
+    /// Formats a time, without the date if it is that of `day`.
+    fn format_time_near(&self, at: Ms, day: Ms) -> String {
+        let is_same_day = self.format_local_time(at, "%F") == self.format_local_time(day, "%F");
+        self.format_local_time(at, if is_same_day { "%T" } else { "%a %d %b %T" })
     }
 
     fn format_local_time(&self, at: Ms, format: &str) -> String {

@@ -2,18 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::journal::{BootEnd, Ending, FenceCause, JournalEvent, Meaning, boot_end};
+use facts::journal::{BootEnd, Ending, FenceCause, JournalEvent, boot_end};
 use facts::name::NodeName;
 use facts::parse::past::detail;
 use facts::past::{Boot, Detail, NodePast, Past};
 
-use super::clock::{DAY, MINUTE, Ms, SECOND, timestamp};
+use super::cause::{Cause, FIRST_WAVE, Kind, Onset};
+use super::clock::{MINUTE, Ms, SECOND, timestamp};
+use super::fault::Fault;
 use super::timeline::{LEAVING, Moment, Timeline, What};
 
-/// Events with shorter pauses are one outage.
+/// The longest pause between the events of one outage.
 pub(super) const PAUSE: Ms = 5 * MINUTE;
-/// What a node does within this time after a symptom belongs to the same outage.
-const AFTER_A_SYMPTOM: Ms = 30 * MINUTE;
+/// How long before an outage a line can be related to it.
+pub(super) const LEAD: Ms = 30 * MINUTE;
 /// An armed watchdog resets a node within this time after it was cut off.
 const UNTIL_THE_RESET: Ms = 80 * SECOND;
 
@@ -21,7 +23,7 @@ const UNTIL_THE_RESET: Ms = 80 * SECOND;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Fate {
     Ended(Ending),
-    /// The node booted, and has no journal from before.
+    /// The node booted, and its last lines before that were not read.
     Restarted,
     LostQuorum,
     /// The majority lost the node, which kept running.
@@ -30,13 +32,22 @@ pub(super) enum Fate {
     Unknown,
     /// The node stopped corosync in an orderly way.
     Left,
-    /// The node logged a fault, but stayed up and in the cluster.
-    LoggedFault,
 }
 
 impl Fate {
     pub(super) fn is_planned(self) -> bool {
         matches!(self, Self::Ended(Ending::ShutDown) | Self::Left)
+    }
+
+    /// Whether a working node can meet this fate just by losing contact with others.
+    pub(super) fn can_follow_from_others(self) -> bool {
+        match self {
+            Self::Ended(Ending::Fenced(cause) | Ending::ProbablyFenced(cause)) => {
+                cause == FenceCause::NoQuorum
+            }
+            Self::Ended(_) => false,
+            _ => true,
+        }
     }
 
     pub(super) fn is_restart(self) -> bool {
@@ -50,7 +61,7 @@ pub(super) struct Case {
     pub(super) node: NodeName,
     pub(super) fate: Fate,
     pub(super) at: Ms,
-    /// When the node booted or was back in the cluster, or the time of a symptom's last line.
+    /// When the node booted or was back in the cluster.
     pub(super) until: Option<Ms>,
     /// Set if a boot ended.
     pub(super) end: Option<End>,
@@ -77,15 +88,16 @@ impl Case {
         }
     }
 
-    /// Whether the node was still out or unwell at this time.
-    fn lasts_at(&self, at: Ms) -> bool {
-        match (self.fate, self.until) {
-            // A fault that has gone on for days does not explain what happens today.
-            (Fate::LoggedFault, Some(until)) => at <= (until + AFTER_A_SYMPTOM).min(self.at + DAY),
-            (Fate::Left, _) => false,
-            (_, Some(until)) => at <= until + 2 * MINUTE,
-            (_, None) => true,
-        }
+    /// Whether the node was not yet back at this time. After a boot, it still has to join.
+    fn lasts_at(&self, timeline: &Timeline, at: Ms) -> bool {
+        let Some(until) = self.until else {
+            return true;
+        };
+
+        let joined = timeline.return_of(&self.node, until);
+        at <= joined
+            .filter(|joined| joined - until <= PAUSE)
+            .unwrap_or(until)
     }
 
     /// Whether this case is about `node`, and the node was down at this time.
@@ -116,6 +128,8 @@ pub(super) struct Outage {
     pub(super) at: Ms,
     /// Oldest first, and never empty.
     pub(super) cases: Vec<Case>,
+    /// `None` if nothing explains all its nodes.
+    pub(super) cause: Option<Cause>,
 }
 
 impl Outage {
@@ -131,7 +145,7 @@ impl Outage {
         let shutdowns = self.with_fate(Fate::Ended(Ending::ShutDown));
         self.cases.iter().all(|case| match case.fate {
             Fate::LostQuorum => shutdowns.contains(&case.node),
-            fate => fate.is_planned() || fate == Fate::LoggedFault,
+            fate => fate.is_planned(),
         })
     }
 
@@ -141,13 +155,20 @@ impl Outage {
         cases.map(|case| &case.node).collect()
     }
 
-    /// Whether nodes only logged faults, and all of them stayed up and in the cluster.
-    pub(super) fn has_only_logged_faults(&self) -> bool {
-        self.cases.iter().all(|case| case.fate == Fate::LoggedFault)
-    }
-
     pub(super) fn nodes(&self) -> BTreeSet<&NodeName> {
         self.cases.iter().map(|case| &case.node).collect()
+    }
+
+    /// Returns the first failure of each node that was hit at once.
+    pub(super) fn first_wave(&self) -> BTreeMap<&NodeName, &Case> {
+        let mut hit = BTreeMap::new();
+        let mut onset = None;
+        for case in self.cases.iter().filter(|case| !case.fate.is_planned()) {
+            if case.at <= *onset.get_or_insert(case.at) + FIRST_WAVE {
+                hit.entry(&case.node).or_insert(case);
+            }
+        }
+        hit
     }
 
     pub(super) fn last_case_at(&self) -> Ms {
@@ -160,33 +181,43 @@ impl Outage {
         ends.max().unwrap_or(self.at)
     }
 
-    /// Whether one of the cases ended shortly before this time.
-    pub(super) fn has_case_just_ended(&self, at: Ms) -> bool {
-        let mut ends = self.cases.iter().filter_map(|case| case.until);
-        ends.any(|until| (until..until + PAUSE).contains(&at))
+    /// Whether a span of time touches the outage, the `lead` before it, or the return of a node. A
+    /// node can stay away for weeks, and most of that time does not count.
+    pub(super) fn is_near(&self, from: Ms, to: Ms, lead: Ms) -> bool {
+        let touches = |start: Ms, end: Ms| from <= end + PAUSE && to >= start;
+
+        let mut returns = self.cases.iter().filter_map(|case| case.until);
+        touches(self.at - lead, self.last_case_at()) || returns.any(|back| touches(back, back))
     }
 
-    /// Returns the end of a case. The last case of a flapping node shows whether it is back.
-    pub(super) fn final_end_of(&self, case: &Case) -> Option<Ms> {
-        if case.fate.is_restart() {
-            return case.until;
+    /// Whether a fault is the cause of this outage, or comes with every outage.
+    pub(super) fn covers(&self, moment: &Moment, fault: &Fault) -> bool {
+        if matches!(fault, Fault::TokenLost | Fault::WatchdogNear) {
+            return self.is_near(moment.at, moment.at, FIRST_WAVE);
         }
 
-        let mut cases = self.cases.iter();
-        let last = cases.rfind(|other| other.node == case.node && other.fate == case.fate);
-        last.unwrap_or(case).until
+        self.cause.as_ref().is_some_and(|cause| {
+            cause.kind == Kind::Fault(fault.clone())
+                && cause.nodes.contains(&moment.node)
+                && moment.at <= self.last_case_at() + LEAVING
+                && moment.until >= self.at - LEAD
+        })
     }
 
-    /// Whether something unplanned happened to one of these nodes.
-    pub(super) fn has_failure_of(&self, nodes: &[&NodeName]) -> bool {
-        let mut cases = self.fates().into_iter();
-        cases.any(|case| !case.fate.is_planned() && nodes.contains(&&case.node))
-    }
-
-    /// Whether what a collector recorded at this time is shown in the outage's timeline.
-    pub(super) fn shows_record_at(&self, at: Ms) -> bool {
-        let window = self.at - 2 * MINUTE..=self.last_case_at() + PAUSE;
-        !self.is_planned() && window.contains(&at)
+    /// Returns when the last of these cases ended. `None` if one of them has no known end.
+    pub(super) fn end_of(&self, cases: &[&Case]) -> Option<Ms> {
+        let mut latest = None;
+        for &case in cases {
+            // The last case of a flapping node shows whether it is back.
+            let mut all = self.cases.iter();
+            let until = match all.rfind(|other| other.node == case.node && other.fate == case.fate)
+            {
+                Some(last) if !case.fate.is_restart() => last.until?,
+                _ => case.until?,
+            };
+            latest = latest.max(Some(until));
+        }
+        latest
     }
 
     /// Returns all restarts, and the worst other case of each node that did not fail outright. The
@@ -220,34 +251,47 @@ pub(super) fn find_outages(past: &Past, timeline: &mut Timeline) -> Vec<Outage> 
     }
     all.extend(cases);
     all.sort_by_key(|case| case.at);
-    group_into_outages(all)
+
+    let mut outages = group_cases(all, timeline);
+    for outage in &mut outages {
+        outage.cause = Onset::new(past, timeline, outage).cause();
+    }
+    outages
 }
 
-fn group_into_outages(oldest_first: Vec<Case>) -> Vec<Outage> {
+fn group_cases(oldest_first: Vec<Case>, timeline: &Timeline) -> Vec<Outage> {
     let mut outages: Vec<Outage> = Vec::new();
     for case in oldest_first {
         let mut candidates = outages.iter_mut().rev();
-        match candidates.find(|outage| belongs_to(&case, outage)) {
+        match candidates.find(|outage| belongs_to(&case, outage, timeline)) {
             Some(outage) => outage.cases.push(case),
             None => outages.push(Outage {
                 at: case.at,
                 cases: vec![case],
+                cause: None,
             }),
         }
     }
     outages
 }
 
-/// Whether a case is part of the outage: it follows shortly after, or its node was still affected.
-fn belongs_to(case: &Case, outage: &Outage) -> bool {
-    if case.at - outage.last_case_at() <= PAUSE {
+/// Whether a case is part of the outage. An outage ends when all its nodes are back, unless it is
+/// one node that flaps, or a round of planned work.
+fn belongs_to(case: &Case, outage: &Outage, timeline: &Timeline) -> bool {
+    let is_soon = case.at - outage.last_case_at() <= PAUSE;
+    if is_soon && case.fate.is_planned() && outage.is_planned() {
         return true;
     }
 
-    // A restart ends whatever was wrong with the node before.
     for earlier in outage.cases.iter().rev() {
-        if earlier.node == case.node && (earlier.lasts_at(case.at) || earlier.fate.is_restart()) {
-            return earlier.lasts_at(case.at);
+        let is_same_node = earlier.node == case.node;
+        if is_soon && is_same_node && earlier.fate == case.fate && !case.fate.is_restart() {
+            return true;
+        }
+
+        let is_related = is_soon || (is_same_node && earlier.fate != Fate::Left);
+        if is_related && earlier.lasts_at(timeline, case.at) {
+            return true;
         }
     }
     false
@@ -260,6 +304,15 @@ fn find_restarts(name: &NodeName, node: &NodePast, timeline: &Timeline) -> Vec<C
         let next = node.boots.get(index + 1);
         if next.is_some() || !node.is_read {
             cases.extend(end_of_boot(name, boot, next, timeline));
+        }
+    }
+
+    for case in &mut cases {
+        let is_unread = node
+            .cut_before
+            .is_some_and(|cut| case.at < cut.as_millisecond());
+        if is_unread && case.fate == Fate::Ended(Ending::NoTrace) {
+            case.fate = Fate::Restarted;
         }
     }
 
@@ -437,18 +490,12 @@ fn case_opened_by(
     moment: &Moment,
 ) -> Option<Case> {
     let (node, fate) = match (&moment.what, &moment.peer) {
-        // Many errors of a card are harmless, so they count only if an outage follows.
-        (What::Symptom(Meaning::CardError, _), _) => return None,
-        (What::Symptom(..), _) => (&moment.node, Fate::LoggedFault),
         (What::QuorumLost, _) => (&moment.node, Fate::LostQuorum),
         (What::Left, _) => (&moment.node, Fate::Left),
         (What::Lost, Some(peer)) => (peer, fate_of_lost_peer(past, timeline, moment, peer)?),
         _ => return None,
     };
 
-    if fate == Fate::LoggedFault {
-        return Some(Case::new(node, fate, moment.at, Some(moment.until)));
-    }
     if restarts
         .iter()
         .any(|restart| restart.explains_loss(node, moment.at))

@@ -59,6 +59,13 @@ impl Line {
         }
     }
 
+    pub(super) fn quoted(self) -> Self {
+        Self {
+            is_quote: true,
+            ..self.foreign()
+        }
+    }
+
     /// Marks the line as text that can name guests, storages or other machines.
     pub fn foreign(self) -> Self {
         Self {

@@ -1,14 +1,14 @@
 //! A story has one journal line per line: `NODE SECONDS SENDER[/PRIORITY] MESSAGE`. `NODE SECONDS boot`
 //! begins a boot. The node `pve-0N` has the corosync id N.
 
-use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use expect_test::expect_file;
 use facts::journal::JournalEvent;
-use facts::parse::past::{OUTAGE_PHRASES, entries};
-use facts::past::{Boot, NodePast, PackageChange};
+use facts::parse::past::entries;
+use facts::past::{Boot, Fold, PackageChange};
 
+use super::clock::MINUTE;
 use super::*;
 
 /// Real journals of Proxmox VE 9 on three nodes, with HA armed. In this order: pve-03's corosync
@@ -25,7 +25,7 @@ fn second(second: i64) -> Timestamp {
     timestamp(START + second * 1_000)
 }
 
-fn event(boot: &str, at: Ms, text: &str) -> Option<JournalEvent> {
+fn event(boot: &str, booted: Ms, at: Ms, text: &str) -> Option<JournalEvent> {
     let (sender, message) = text.split_once(' ')?;
     let (sender, priority) = sender.split_once('/').unwrap_or((sender, "5"));
     let device = match message.starts_with("usb ") {
@@ -34,7 +34,8 @@ fn event(boot: &str, at: Ms, text: &str) -> Option<JournalEvent> {
     };
     let entry = serde_json::json!({
         "__REALTIME_TIMESTAMP": (at * 1_000).to_string(),
-        "__MONOTONIC_TIMESTAMP": (at * 1_000).to_string(),
+        "__CURSOR": format!("{at} {text}"),
+        "__MONOTONIC_TIMESTAMP": ((at - booted) * 1_000).to_string(),
         "_BOOT_ID": boot,
         "_TRANSPORT": if sender == "kernel" { "kernel" } else { "syslog" },
         "_UID": "0",
@@ -68,7 +69,8 @@ fn past(story: &str) -> Past {
         }
         let boot = node.boots.last_mut().unwrap();
         boot.last = timestamp(at);
-        boot.lines.extend(event(&boot.id, at, text));
+        boot.lines
+            .extend(event(&boot.id, boot.first.as_millisecond(), at, text));
     }
 
     let ids = (1..=3).map(|id| (id, name(&format!("pve-0{id}"))));
@@ -146,7 +148,7 @@ fn lose_last_lines(past: &mut Past, seconds: i64) {
 
 const REAL_HEADLINES: [&str; 4] = [
     "pve-03 was fenced after losing quorum",
-    "pve-02, pve-03 ended without a trace; pve-01 was fenced after losing quorum",
+    "pve-02, pve-03 ended without a trace, and pve-01 was fenced after losing quorum",
     "pve-02 was fenced with no sign of lost quorum",
     "pve-03 was shut down on purpose",
 ];
@@ -156,22 +158,6 @@ fn four_real_events_are_told_apart() {
     let report = report(past(REAL));
     assert_eq!(headlines(&report), REAL_HEADLINES);
     expect_file!["../../testdata/why/four-events.report.txt"].assert_eq(&text(&report));
-}
-
-#[test]
-fn first_round_of_reading_finds_the_real_events() {
-    let mut past = past(REAL);
-    let boots = past.nodes.values_mut().flat_map(|node| &mut node.boots);
-    for boot in boots {
-        boot.lines.retain(|line| {
-            let program = line.identifier.as_deref().unwrap();
-            let mut rows = OUTAGE_PHRASES.iter();
-            let row = rows.find(|(programs, _)| programs.contains(&program));
-            let mut phrases = row.into_iter().flat_map(|(_, phrases)| *phrases);
-            phrases.any(|phrase| format!("{}$", line.message).contains(phrase))
-        });
-    }
-    assert_eq!(headlines(&report(past)), REAL_HEADLINES);
 }
 
 #[test]
@@ -198,14 +184,11 @@ fn wrong_clock_of_that_time_is_corrected() {
         }
     }
 
-    let asked = question();
-    let analysis = Analysis::new(&asked, past.clone(), &[]);
-    let [right, wrong] = ["pve-01", "pve-03"].map(|node| analysis.windows(&name(node))[0]);
-    assert_eq!(
-        wrong.from.duration_since(right.from).as_secs_f64().round(),
-        420.0
+    check(
+        past,
+        &REAL_HEADLINES,
+        &["clock of pve-03 was off by up to 7 min"],
     );
-    check(past, &REAL_HEADLINES, &["clock of pve-03 was 7 min ahead"]);
 }
 
 /// pve-01 and pve-02 lose pve-03 at second 1000, and run on.
@@ -226,7 +209,7 @@ fn node_that_is_still_down_is_unknown() {
 
     let phrases = [
         "No journal shows a return",
-        "What happened on pve-03: no journal",
+        "What happened on pve-03: the lines",
         "Cannot read pve-03: No route to host",
         "pve-01, pve-02 kept running, with quorum",
         "!fenced",
@@ -239,7 +222,7 @@ fn collector_has_the_last_words_of_a_node_that_is_down() {
     let mut past = past(PEERS);
     let down = past.nodes.entry(name("pve-03")).or_default();
     let line = "watchdog-mux client watchdog expired - disable watchdog updates";
-    down.add(event("a", START + 990_000, line));
+    down.add(event("a", START, START + 990_000, line));
 
     let headline = "pve-03 was fenced with no sign of lost quorum";
     check(past, &[headline], &["No journal shows a return"]);
@@ -282,7 +265,7 @@ fn peers_show_a_fence_that_the_own_journal_lacks() {
 }
 
 #[test]
-fn links_that_fail_in_turn_speak_against_a_power_cut() {
+fn links_that_fail_in_turn_are_shown() {
     let story = |first_link_at: u32| {
         past(&format!(
             "pve-01 0 boot
@@ -294,12 +277,15 @@ fn links_that_fail_in_turn_speak_against_a_power_cut() {
         ))
     };
     let headlines = ["pve-03 ended without a trace"];
-    check(story(950), &headlines, &["one after another, 45 s apart"]);
     check(
-        story(994),
+        story(950),
         &headlines,
-        &["!one after another", "!stayed down"],
+        &[
+            "08:15:50 pve-01 lost corosync link 0",
+            "08:16:35 pve-01 lost corosync link 1",
+        ],
     );
+    check(story(994), &headlines, &["!stayed down"]);
     check(
         story(100),
         &headlines,
@@ -319,9 +305,9 @@ fn drop_out_needs_no_reboot() {
         pve-03 30000 cron x"
     );
     let phrases = [
-        "What failed first\n    08:16:34 eno1 of pve-03 lost its link",
+        "08:16:34 eno1 of pve-03 lost its link",
         "Back at 08:17:20, 40 s later",
-        "that card of pve-03, its cable",
+        "A card of pve-03 lost its link",
     ];
     check(past(&story), &["pve-03 lost quorum"], &phrases);
 }
@@ -350,14 +336,14 @@ fn split_of_all_nodes_names_the_network_and_the_backup() {
 
     let phrases = [
         "pve-01..03 lost contact with each other",
-        "the network between them probably failed",
+        "The network between them probably failed",
         "pve-02: a backup of guest 102 began, and was still running",
     ];
     check(backup(2_000), &["pve-01..03 lost quorum"], &phrases);
     check(
         backup(700),
         &["pve-01..03 lost quorum"],
-        &["No backup was running"],
+        &["!a backup", "No task log of pve-01, pve-03 reaches"],
     );
 }
 
@@ -372,26 +358,33 @@ fn hung_card_is_not_hidden_by_the_power_button() {
         pve 9000 systemd-logind System is powering down.
         pve 9100 boot";
 
-    let phrases = ["Unit Hang: (at least 100 times)", "ethtool -K eno1"];
-    let headline = "eno1 of pve hung; pve was shut down on purpose";
-    check(past(&story), &[headline], &phrases);
+    let phrases = [
+        "1 fault and 1 orderly stop",
+        "eno1 of pve hung",
+        "(100 times until 10:28:40): e1000e",
+        "ethtool -K eno1",
+    ];
+    check(past(&story), &["pve was shut down on purpose"], &phrases);
 }
 
 #[test]
 fn single_host_gets_unusual_lines_changes_and_its_record() {
-    let mut past = past(
-        "pve -900000 boot
-        pve -900000 kernel Linux version 6.8.12-9-pve (build@proxmox)
+    let acpi = "kernel/3 ACPI Error: AE_NOT_FOUND, while resolving a named reference";
+    let daily =
+        String::from_iter((-4..=0).map(|day| format!("pve {} {acpi}\n", day * 86_400 - 5_000)));
+    let mut past = past(&format!(
+        "pve -500000 boot
+        pve -500000 kernel Linux version 6.8.12-9-pve (build@proxmox)
         pve -400000 cron x
         pve -399000 boot
         pve -399000 kernel Linux version 6.14.8-2-pve (build@proxmox)
-        pve -5000 kernel/3 ACPI Error: AE_NOT_FOUND, while resolving a named reference
-        pve 900 kernel/3 ACPI Error: AE_NOT_FOUND, while resolving a named reference
+        {daily}
+        pve 900 {acpi}
         pve 950 kernel/2 thermal thermal_zone0: something that nobody has listed
         pve 960 apcupsd/2 Battery power exhausted.
         pve 2000 boot
-        pve 2001 kernel/3 usb 1-4: device descriptor read/64, error -71",
-    );
+        pve 2001 kernel/3 usb 1-4: device descriptor read/64, error -71"
+    ));
     node(&mut past, "pve").packages.push(PackageChange {
         at: second(-3_000),
         package: "zfsutils-linux".to_owned(),
@@ -406,9 +399,9 @@ fn single_host_gets_unusual_lines_changes_and_its_record() {
         "!usb",
         "zfsutils-linux 2.2 -> 2.3",
         "booted kernel 6.14.8-2-pve instead of 6.8.12-9-pve",
-        "1 earlier failure involved pve",
+        "Other outages and restarts\n    Sun 10 Jan 16:53 pve ended without a trace",
         "Why pve went down",
-        "!Inferred",
+        "No line explains what happened to pve",
     ];
     check(past, &["pve ended without a trace"], &phrases);
 }
@@ -423,7 +416,7 @@ fn power_cut_of_all_nodes_is_one_outage() {
         pve-02 3000 cron x
         pve-02 9020 boot";
     let phrases = [
-        "at the same time",
+        "!corosync's switch",
         "something that they share",
         "The exact time",
     ];
@@ -445,7 +438,7 @@ fn reboot_that_takes_the_quorum_is_an_outage() {
         pve-02 0 boot
         pve-02 1000 systemd-logind System is rebooting.
         pve-02 1190 boot";
-    let headline = "pve-02 was shut down on purpose; pve-01 lost quorum";
+    let headline = "pve-02 was shut down on purpose, and pve-01 lost quorum";
     check(
         past(story),
         &[headline],
@@ -461,7 +454,14 @@ fn quiet_journal_has_no_outage() {
         pve-01 9 corosync [TOTEM ] A new membership (1.9) was formed. Members joined: 1 2
         pve-01 9 pmxcfs [status] notice: cpg_send_message retry 10
         pve-01 9 pmxcfs [status] notice: node has quorum";
-    check(past(story), &[], &["The journals show no outage since"]);
+    check(
+        past(story),
+        &[],
+        &[
+            "No restart and no loss of quorum was found since",
+            "!Unusual lines",
+        ],
+    );
 }
 
 #[test]
@@ -470,7 +470,7 @@ fn last_outage_is_explained_after_a_quiet_day() {
     check(
         old.clone(),
         &["pve ended without a trace"],
-        &["the last one"],
+        &["The last outage before that"],
     );
 
     let since = Question {
@@ -488,16 +488,16 @@ fn disk_errors_are_a_fault_unless_a_stick_was_pulled() {
     let story = |before: &str| past(&format!("pve 0 boot\n{before}\n{errors}"));
     check(
         story(""),
-        &["pve logged disk errors"],
-        &["1 fault", "(3 times)"],
+        &[],
+        &["1 fault", "pve logged disk errors", "(3 times until"],
     );
 
     let pulled = "pve 999 kernel/6 usb 2-1: USB disconnect, device number 4";
-    check(story(pulled), &[], &[]);
+    check(story(pulled), &[], &["!1 fault"]);
 }
 
 #[test]
-fn collectors_incidents_join_the_outage_of_their_time() {
+fn collectors_incidents_are_listed_with_their_time() {
     let recorded = [
         (second(1_010), "switch sw-a is down".to_owned()),
         (second(20_000), "storage nas is slow".to_owned()),
@@ -505,9 +505,7 @@ fn collectors_incidents_join_the_outage_of_their_time() {
     let report = Analysis::new(&question(), past(PEERS), &recorded).report(Vec::new());
 
     let text = text(&report);
-    let (outage, rest) = text.split_once("\nAlso").unwrap();
-    assert!(outage.contains("collector: switch sw-a") && !outage.contains("nas"));
-    assert!(rest.contains("storage nas") && !rest.contains("sw-a"));
+    assert!(text.contains("08:16 switch sw-a") && text.contains("13:33 storage nas"));
 }
 
 #[test]
@@ -519,10 +517,224 @@ fn errors_are_quoted_without_an_outage() {
         pve-02 9000 kernel/3 frob 0000:05:00.0: firmware does not answer
         pve-02 9100 kernel/3 ACPI Error: No handler for Region [POWR]";
     let phrases = [
-        "The journals show no outage",
-        "eno1 of pve-01 has driver errors: igc",
-        "the kernel of pve-02 logs errors: frob",
-        "the kernel of pve-02 logs errors: ACPI",
+        "There are unusual lines",
+        "> pve-01 kernel: igc",
+        "> pve-02 kernel: frob",
+        "> pve-02 kernel: ACPI",
     ];
     check(past(story), &[], &phrases);
+}
+
+/// Adds lines to a story, and sorts it by time.
+fn with(story: &str, more: &str) -> Past {
+    let mut lines = Vec::from_iter(story.lines().chain(more.lines()).map(str::trim));
+    lines.retain(|line| !line.is_empty());
+    let seconds = |line: &str| line.split(' ').nth(1).unwrap().parse::<f64>().unwrap();
+    lines.sort_by(|line, other| seconds(line).total_cmp(&seconds(other)));
+    past(&lines.join("\n"))
+}
+
+/// A switch restarts at second 1000, and HA fences all three nodes.
+fn switch_restarts() -> String {
+    let mut story = String::new();
+    for (id, others) in [(1, "2 3"), (2, "1 3"), (3, "1 2")] {
+        story += &format!(
+            "pve-0{id} -90000 boot
+            pve-0{id} -89000 pve-ha-lrm watchdog active
+            pve-0{id} 1000 kernel/6 igb 0000:01:00.0 eno1: igb: eno1 NIC Link is Down
+            pve-0{id} 1008 corosync [TOTEM ] A new membership ({id}.9) was formed. Members left: {others}
+            pve-0{id} 1008 pmxcfs [status] notice: node lost quorum
+            pve-0{id} 1058 watchdog-mux client watchdog expired - disable watchdog updates
+            pve-0{id} 1100 boot
+            pve-0{id} 1125 pmxcfs [status] notice: node has quorum\n"
+        );
+    }
+    story
+}
+
+/// pve-03 is cut off from second 1000 to second 1040, and runs on.
+fn cut_off() -> String {
+    format!(
+        "{PEERS}
+        pve-03 0 boot
+        pve-03 1000 corosync [TOTEM ] A new membership (3.9) was formed. Members left: 1 2
+        pve-03 1000 pmxcfs [status] notice: node lost quorum
+        pve-03 1040 pmxcfs [status] notice: node has quorum
+        pve-03 30000 cron x"
+    )
+}
+
+const ALL_FENCED: [&str; 1] = ["pve-01..03 were fenced after losing quorum"];
+const HANG: &str =
+    "kernel/2 r8169 0000:02:00.0 eno1: NETDEV WATCHDOG: CPU: 0: transmit queue 0 timed out";
+
+#[test]
+fn fault_of_one_node_does_not_explain_three() {
+    for fault in [HANG, "kernel/3 Out of memory: Killed process 7 (kvm)"] {
+        let past = with(&switch_restarts(), &format!("pve-01 990 {fault}"));
+        let phrases = [
+            "A switch probably failed",
+            "!Probably because",
+            "1 outage and 1 fault",
+        ];
+        check(past, &ALL_FENCED, &phrases);
+    }
+}
+
+#[test]
+fn hang_is_the_cause_though_corosync_noticed_first() {
+    let past = with(&cut_off(), &format!("pve-03 1004 {HANG}"));
+    let phrases = [
+        "because eno1 of pve-03 hung",
+        "!corosync cable",
+        "!Faults of",
+    ];
+    check(past, &["pve-03 lost quorum"], &phrases);
+}
+
+#[test]
+fn silent_end_of_armed_nodes_can_be_the_switch() {
+    let mut past = past(&switch_restarts());
+    lose_last_lines(&mut past, 60);
+    let phrases = ["can also be corosync's switch"];
+    check(past, &["pve-01..03 ended without a trace"], &phrases);
+}
+
+#[test]
+fn harmless_lines_never_change_the_cause() {
+    const HARMLESS: [&str; 9] = [
+        "kernel/3 INFO: task zstd:4711 blocked for more than 122 seconds.",
+        "kernel/3 I/O error, dev sdd, sector 2048 op 0x0:(READ)",
+        "kernel/3 Memory cgroup out of memory: Killed process 4711 (java)",
+        "kernel/4 EDAC MC0: 1 CE memory read error on DIMM_A1 page:0x1",
+        "kernel/3 ACPI Error: No handler for Region [SYSI]",
+        "kernel/6 usb 2-1: USB disconnect, device number 4",
+        "kernel/4 vmbr0: received packet on eno1 with own address as source address",
+        "pvestatd/4 storage 'nas' is not online",
+        "systemd/4 pvescheduler.service: Failed with result 'exit-code'.",
+    ];
+    let asked = question();
+    let causes = |past: Past| {
+        let outages = Analysis::new(&asked, past, &[]).outages;
+        Vec::from_iter(outages.into_iter().map(|outage| (outage.at, outage.cause)))
+    };
+
+    let hang = format!("{}\npve-03 1004 {HANG}", cut_off());
+    let power_cut = format!("{PEERS} pve-03 0 boot\npve-03 999 cron x\npve-03 1300 boot");
+    let mut random = fastrand::Rng::with_seed(1);
+    for story in [REAL, &switch_restarts(), &cut_off(), &hang, &power_cut] {
+        let quiet = with(story, "");
+        let expected = causes(quiet.clone());
+
+        for _ in 0..40 {
+            let mut noisy = quiet.clone();
+            for node in noisy.nodes.values_mut() {
+                let boot = node.boots[random.usize(..node.boots.len())].clone();
+                let (first, last) = (boot.first.as_millisecond(), boot.last.as_millisecond());
+                let near = (START + 1_100_000).clamp(first, last);
+                let text = random.choice(HARMLESS).unwrap();
+                for _ in 0..random.usize(..60) {
+                    let from = random
+                        .choice([first, first.max(near - 5 * MINUTE)])
+                        .unwrap();
+                    let to = random.choice([near, last]).unwrap();
+                    node.add(event(&boot.id, first, random.i64(from..=to), text));
+                }
+            }
+            assert_eq!(causes(noisy.clone()), expected, "{}", text(&report(noisy)));
+        }
+    }
+}
+
+#[test]
+fn outage_ends_when_all_nodes_are_back() {
+    let power_cut =
+        "pve-01 1100 corosync [TOTEM ] A new membership (1.b) was formed. Members left: 2
+        pve-03 1100 corosync [TOTEM ] A new membership (1.b) was formed. Members left: 2
+        pve-02 1040 corosync [TOTEM ] A new membership (1.a) was formed. Members joined: 3
+        pve-02 1400 boot";
+    let past = with(&cut_off(), power_cut);
+    let headlines = ["pve-03 lost quorum", "pve-02 ended without a trace"];
+    check(
+        past,
+        &headlines,
+        &["No line explains what happened to pve-02"],
+    );
+}
+
+#[test]
+fn fault_after_a_reboot_is_not_planned() {
+    let story = "
+        pve-01 0 boot
+        pve-01 1000 systemd-logind System is rebooting.
+        pve-01 1100 boot
+        pve-01 1115 pmxcfs/2 [database] crit: found entry with duplicate name 'lxc'
+        pve-01 1115 systemd/4 pve-cluster.service: Failed with result 'exit-code'.";
+    let phrases = [
+        "1 fault and 1 orderly stop",
+        "pmxcfs on pve-01 failed",
+        "duplicate name",
+        "No journal shows that pve-01 joined",
+    ];
+    check(past(story), &["pve-01 was shut down on purpose"], &phrases);
+}
+
+#[test]
+fn network_faults_need_no_restart() {
+    let story = "
+        pve-01 0 boot
+        pve-01 4 kernel/6 bond1: now running without any active interface!
+        pve-01 1000 corosync [TOTEM ] A processor failed, forming new configuration.
+        pve-01 9000 kernel/6 bond0: now running without any active interface!";
+    let phrases = [
+        "2 faults",
+        "lost its token",
+        "10:30 a bond of pve-01",
+        "!bond1",
+    ];
+    check(past(story), &[], &phrases);
+}
+
+#[test]
+fn one_hung_task_is_no_fault_and_hides_no_outage() {
+    let story = "pve -500000 boot\npve -400000 cron x\npve -399000 boot
+        pve 1000 kernel/3 INFO: task zstd:4711 blocked for more than 122 seconds.";
+    let phrases = ["!1 fault", "> pve kernel: INFO: task zstd"];
+    check(past(story), &["pve ended without a trace"], &phrases);
+}
+
+#[test]
+fn daily_warning_is_quoted_only_when_it_multiplies() {
+    let line = "pvestatd/4 storage 'nas' is not online";
+    let daily = (-9..=0).map(|day| format!("pve {} {line}\n", day * 86_400));
+    let mut past = past(&format!("pve -800000 boot\n{}", String::from_iter(daily)));
+    check(past.clone(), &[], &["!nas"]);
+
+    let fold = Fold {
+        count: 360,
+        span_ms: 60 * MINUTE,
+    };
+    node(&mut past, "pve")
+        .folds
+        .insert(format!("{START} {line}"), fold);
+    check(
+        past,
+        &[],
+        &["08:00:00 > pve pvestatd (360 times until 09:00:00): storage"],
+    );
+}
+
+#[test]
+fn unread_lines_are_no_good_news() {
+    let mut past = past("pve -900000 boot\npve 1000 cron x\npve 2000 boot");
+    node(&mut past, "pve").cut_before = Some(second(5_000));
+
+    let phrases = [
+        "Some journals are incomplete",
+        "Some of its lines before Fri 15 Jan 09:23 were not read",
+        "No package log of pve",
+        "No task log of pve",
+        "!No package changed",
+    ];
+    check(past, &["pve restarted for an unknown reason"], &phrases);
 }

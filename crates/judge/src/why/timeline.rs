@@ -1,27 +1,25 @@
 //! Merges the lines of all nodes into one list of typed moments.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use facts::journal::{Daemon, JournalEvent, Meaning};
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, Past};
+use facts::past::{Detail, Past};
 
-use super::clock::{HOUR, MINUTE, Ms, SECOND};
+use super::clock::{MINUTE, Ms, SECOND};
+use super::fault::{Fault, find_faults};
 
 /// A node leaves the membership within this time after it has said so.
 pub(super) const LEAVING: Ms = 30 * SECOND;
-/// Equal symptoms with shorter pauses are one.
-const SYMPTOM_PAUSE: Ms = HOUR;
-/// pmxcfs logs a retry every second. A few are normal while a membership forms.
-const MIN_RETRIES: usize = 10;
-const MIN_DISK_ERRORS: usize = 3;
 /// How long a boot logs its usual warnings, and the hardware errors that ended the last one.
 pub(super) const BOOTING: Ms = 3 * MINUTE;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum What {
     CardDown(IfaceName),
+    /// Many errors of a card are harmless, so they count only if an outage follows.
+    CardError(Option<IfaceName>),
     /// A corosync link to the peer.
     LinkDown(u32),
     LinkUp(u32),
@@ -43,15 +41,24 @@ pub(super) enum What {
     Recovered(String),
     PowerButton,
     ShutdownAsked,
-    /// The first of a series of lines that show a fault, and the card, disk or daemon that they name.
-    Symptom(Meaning, Option<String>),
+    /// The first of a series of lines that show this fault.
+    Fault(Fault),
     Booted,
+}
+
+impl What {
+    pub(super) fn fault(&self) -> Option<&Fault> {
+        match self {
+            Self::Fault(fault) => Some(fault),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Moment {
     pub(super) at: Ms,
-    /// The time of a symptom's last line. Otherwise the same as `at`.
+    /// The time of a fault's last line. Otherwise the same as `at`.
     pub(super) until: Ms,
     pub(super) node: NodeName,
     pub(super) what: What,
@@ -100,7 +107,7 @@ impl Timeline {
                 for line in &boot.lines {
                     moments.extend(moments_of_line(past, node, line));
                 }
-                moments.extend(symptom_series(node, boot));
+                moments.extend(find_faults(node, node_past, boot));
             }
         }
 
@@ -147,15 +154,16 @@ impl Timeline {
         before.last().is_none_or(|(_, is_quorate)| *is_quorate)
     }
 
-    /// Counts the corosync links that were ever logged.
-    pub(super) fn count_links(&self) -> usize {
-        let mut links = BTreeSet::new();
-        for moment in &self.moments {
-            if let What::LinkDown(link) | What::LinkUp(link) = moment.what {
-                links.insert(link);
-            }
-        }
-        links.len()
+    /// Returns when the node was next in the cluster.
+    pub(super) fn return_of(&self, node: &NodeName, from: Ms) -> Option<Ms> {
+        let mut later = self.between(from, Ms::MAX);
+        Some(later.find(|moment| moment.shows_return_of(node))?.at)
+    }
+
+    /// Whether the node of a moment has booted between that moment and this time.
+    pub(super) fn has_booted_since(&self, moment: &Moment, at: Ms) -> bool {
+        let mut later = self.between(moment.until, at - 1);
+        later.any(|later| later.is(&moment.node, &What::Booted))
     }
 
     /// Whether the node stopped corosync in an orderly way shortly before this time.
@@ -163,11 +171,6 @@ impl Timeline {
         let mut near = self.between(at - LEAVING, at + 2 * SECOND);
         near.any(|moment| moment.is(node, &What::Left))
     }
-}
-
-/// Whether the line is part of the timeline, other than as a symptom.
-pub(super) fn is_in_timeline(line: &JournalEvent) -> bool {
-    plain_event(line).is_some()
 }
 
 /// Turns a journal line into moments, one for each peer that it names.
@@ -213,13 +216,14 @@ fn node_name(past: &Past, id: u32) -> Option<NodeName> {
     known.or_else(|| NodeName::new(format!("nodeid-{id}")).ok())
 }
 
-/// Returns the event of a line that names no peer and is no symptom.
+/// Returns the event of a line that names no peer and is no fault.
 fn plain_event(line: &JournalEvent) -> Option<What> {
     Some(match line.meaning.as_ref()? {
         Meaning::CarrierLost => {
             let card = line.card.clone();
             What::CardDown(card.filter(|card| !is_guest_interface(card.as_str()))?)
         }
+        Meaning::CardError => What::CardError(line.card.clone()),
         Meaning::CorosyncPaused => What::CorosyncPaused,
         Meaning::QdeviceLost => What::QdeviceLost,
         Meaning::DaemonStopping if line.daemon == Some(Daemon::Corosync) => What::Left,
@@ -230,84 +234,4 @@ fn plain_event(line: &JournalEvent) -> Option<What> {
         Meaning::PowerButton => What::PowerButton,
         _ => return None,
     })
-}
-
-/// Returns the fault that a journal line shows, such as a hung card or a crashed cluster daemon.
-fn symptom_of_line(line: &JournalEvent) -> Option<What> {
-    let meaning = line.meaning.clone()?;
-    Some(match meaning {
-        Meaning::DaemonCrashed | Meaning::DaemonFailed => {
-            let vital = [
-                Daemon::Corosync,
-                Daemon::Pmxcfs,
-                Daemon::HaLrm,
-                Daemon::WatchdogMux,
-            ];
-            let daemon = line.daemon.filter(|daemon| vital.contains(daemon))?;
-            What::Symptom(Meaning::DaemonFailed, Some(daemon.to_string()))
-        }
-        Meaning::CardHung | Meaning::CardError => {
-            What::Symptom(meaning, line.card.as_ref().map(ToString::to_string))
-        }
-        Meaning::StorageError
-        | Meaning::StorageFailure
-        | Meaning::KernelFault
-        | Meaning::MachineCheck
-        | Meaning::HungTask
-        | Meaning::OutOfMemory
-        | Meaning::PmxcfsFailed
-        | Meaning::PmxcfsRetries
-        | Meaning::HaLoopSlow
-        | Meaning::WatchdogNear => What::Symptom(meaning, None),
-        _ => return None,
-    })
-}
-
-/// Folds the lines that show a fault into one moment for each series.
-fn symptom_series(node: &NodeName, boot: &Boot) -> Vec<Moment> {
-    let mut series: Vec<(Moment, usize)> = Vec::new();
-    for line in &boot.lines {
-        let (Some(what), Some(time)) = (symptom_of_line(line), line.time) else {
-            continue;
-        };
-        let at = time.as_millisecond();
-        let pause = match line.meaning {
-            Some(Meaning::WatchdogNear | Meaning::PmxcfsRetries) => LEAVING,
-            _ => SYMPTOM_PAUSE,
-        };
-
-        match series.iter_mut().rfind(|(moment, _)| moment.what == what) {
-            Some((moment, count)) if at - moment.until < pause => {
-                moment.until = at;
-                *count += 1;
-            }
-            _ => series.push((Moment::new(at, node, what), 1)),
-        }
-    }
-
-    series.retain(|(moment, count)| !is_harmless(boot, moment, *count));
-    series.into_iter().map(|(moment, _)| moment).collect()
-}
-
-/// Whether a series of error lines is one that healthy machines also log: at a boot, while a disk
-/// spins up, or when a USB stick is pulled.
-fn is_harmless(boot: &Boot, series: &Moment, count: usize) -> bool {
-    let is_boot_noise = series.until < boot.first.as_millisecond() + BOOTING;
-    match series.what {
-        What::Symptom(Meaning::PmxcfsRetries, _) => count < MIN_RETRIES,
-        What::Symptom(Meaning::MachineCheck | Meaning::CardError, _) => is_boot_noise,
-        What::Symptom(Meaning::StorageError, _) if count < MIN_DISK_ERRORS || is_boot_noise => true,
-        What::Symptom(Meaning::StorageError | Meaning::StorageFailure, _) => {
-            was_usb_unplugged(boot, series.at)
-        }
-        _ => false,
-    }
-}
-
-fn was_usb_unplugged(boot: &Boot, around: Ms) -> bool {
-    boot.lines
-        .iter()
-        .filter(|line| line.means(&Meaning::UsbRemoved))
-        .filter_map(|line| line.time)
-        .any(|time| (time.as_millisecond() - around).abs() < LEAVING)
 }

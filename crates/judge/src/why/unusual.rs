@@ -3,85 +3,113 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::{JournalEvent, Meaning};
+use facts::name::is_guest_interface;
 use facts::parse::past::detail;
-use facts::past::{Detail, NodePast};
+use facts::past::{Boot, Detail, NodePast};
 
-use super::clock::{DAY, MINUTE, Ms};
-use super::outage::{Outage, PAUSE};
-use super::timeline::{BOOTING, LEAVING, is_in_timeline};
+use super::clock::{DAY, Ms};
+use super::outage::{LEAD, Outage};
+use super::timeline::{BOOTING, LEAVING};
 
-/// How long before an outage a line can be related to it.
-pub(super) const LEAD: Ms = 30 * MINUTE;
 /// syslog's level `warning`.
 const WARNING: u8 = 4;
-
 const CLUSTER_DAEMONS: [&str; 4] = ["corosync", "pmxcfs", "pve-ha-crm", "pve-ha-lrm"];
 /// Further quotes of one kind come last, so that a long fault leaves room for others.
 const MAX_OF_A_KIND: usize = 4;
 
-/// The first of the lines that differ only in their numbers.
-#[derive(Debug)]
+/// Lines that differ only in their numbers.
+#[derive(Debug, Clone, Copy)]
 pub(super) struct Quote<'a> {
-    pub(super) at: Ms,
+    /// The first of them.
     pub(super) line: &'a JournalEvent,
-    pub(super) count: usize,
+    pub(super) at: Ms,
+    pub(super) until: Ms,
+    pub(super) count: u64,
+    is_at_boot: bool,
 }
 
-type Shape<'a> = (Option<&'a str>, Option<&'a str>, Vec<&'a str>);
-
-/// Returns a key that is equal for journal lines which differ only in their numbers.
-fn line_shape(line: &JournalEvent) -> Shape<'_> {
-    let (sender, device) = (line.identifier.as_deref(), line.device.as_deref());
-    (sender, device, line.shape().collect())
+impl Quote<'_> {
+    fn extend(&mut self, later: &Self) {
+        self.until = self.until.max(later.until);
+        self.count += later.count;
+        self.is_at_boot &= later.is_at_boot;
+    }
 }
 
-/// Returns at most `limit` quotes, oldest first. `all` are all outages: a line that comes before
-/// each of them is not ordinary.
+/// Returns the unusual ones of the wanted lines, the most telling first. The lines before `from` show
+/// what is usual.
 pub(super) fn quotes<'a>(
     node: &'a NodePast,
-    outage: &Outage,
-    all: &[Outage],
-    limit: usize,
+    outages: &[Outage],
+    from: Ms,
+    is_wanted: impl Fn(&Quote<'_>) -> bool,
 ) -> Vec<Quote<'a>> {
-    let is_planned = outage.is_planned();
-    let mut ordinary = BTreeSet::new();
-    let mut by_shape = BTreeMap::new();
+    let mut quotes = Vec::new();
+    for all in series_by_shape(node, outages) {
+        let mut wanted = all.iter().filter(|series| is_wanted(series));
+        let Some(mut quote) = wanted.next().copied() else {
+            continue;
+        };
+        for series in wanted {
+            quote.extend(series);
+        }
+
+        if is_serious(quote.line) || !is_usual(node, &quote, &all, from) {
+            quotes.push(quote);
+        }
+    }
+    most_telling_first(quotes)
+}
+
+/// Folds the quotable lines of each shape into series without a long pause.
+fn series_by_shape<'a>(node: &'a NodePast, outages: &[Outage]) -> Vec<Vec<Quote<'a>>> {
+    let mut by_shape: BTreeMap<_, Vec<Quote<'_>>> = BTreeMap::new();
     for boot in &node.boots {
-        let booted = boot.first.as_millisecond();
-        let is_next = (outage.at..=outage.until()).contains(&booted);
-        let faults_until = outage.last_case_at() + MINUTE;
-
-        for line in boot.lines.iter().filter(|line| is_quotable(line)) {
-            let at = line.time.map_or(booted, |time| time.as_millisecond());
-            let is_at_boot = at < booted + BOOTING;
-            let is_after_reboot = is_next && is_at_boot;
-            // A boot's complaints matter only if the node failed right then.
-            let is_boot_noise = is_at_boot && (is_next || booted + BOOTING < outage.at);
-            let is_wanted = if is_serious(line) {
-                is_after_reboot || (outage.at - DAY..=faults_until).contains(&at)
-            } else if is_planned {
-                line.is_from_kernel() && (outage.at - LEAD..outage.at).contains(&at)
-            } else {
-                is_near_outage(outage, at)
-                    && !is_boot_noise
-                    && !is_routine_complaint(line, at, booted, all)
+        // Programs complain while the node takes their files and networks away.
+        let mut is_shutting_down = false;
+        for line in &boot.lines {
+            is_shutting_down |= line.means(&Meaning::ShutdownAsked);
+            let fold = node.fold_of(line);
+            let at = line.time.unwrap_or(boot.first).as_millisecond();
+            let until = at + fold.span_ms;
+            let quote = Quote {
+                line,
+                at,
+                until,
+                count: fold.count,
+                is_at_boot: until < boot.first.as_millisecond() + BOOTING,
             };
+            if !is_serious(line)
+                && (is_shutting_down || !is_warning(line) || is_routine(&quote, boot, outages))
+            {
+                continue;
+            }
 
-            if is_wanted {
-                let first = Quote { at, line, count: 0 };
-                by_shape.entry(line_shape(line)).or_insert(first).count += 1;
-            } else if is_boot_noise || !all.iter().any(|other| is_near_outage(other, at)) {
-                ordinary.insert(line_shape(line));
+            let shape = (&line.identifier, &line.device, Vec::from_iter(line.shape()));
+            let all = by_shape.entry(shape).or_default();
+            match all.last_mut() {
+                Some(series) if at - series.until <= LEAD => series.extend(&quote),
+                _ => all.push(quote),
             }
         }
     }
-
-    by_shape.retain(|shape, quote| is_serious(quote.line) || !ordinary.contains(shape));
-    most_relevant(by_shape.into_values().collect(), outage, limit)
+    by_shape.into_values().collect()
 }
 
-fn is_near_outage(outage: &Outage, at: Ms) -> bool {
-    (outage.at - LEAD..=outage.last_case_at() + MINUTE).contains(&at)
+/// Whether such lines came at an earlier boot too, or on most days before `from` and no less often.
+fn is_usual(node: &NodePast, quote: &Quote<'_>, all: &[Quote<'_>], from: Ms) -> bool {
+    let (mut days, mut count) = (BTreeSet::new(), 0);
+    for series in all.iter().filter(|series| series.at < from) {
+        if series.is_at_boot && quote.is_at_boot {
+            return true;
+        }
+        days.extend((from - series.until).max(0) / DAY..=(from - series.at) / DAY);
+        count += series.count;
+    }
+
+    let oldest = node.lines().find_map(|line| line.time);
+    let known_days = oldest.map_or(0, |oldest| (from - oldest.as_millisecond()) / DAY);
+    count >= quote.count && i64::try_from(2 * days.len()).is_ok_and(|days| days >= known_days)
 }
 
 fn is_serious(line: &JournalEvent) -> bool {
@@ -93,58 +121,64 @@ fn is_serious(line: &JournalEvent) -> bool {
     line.is_fault() || others.iter().any(|meaning| line.means(meaning))
 }
 
-/// Whether a journal line is a fault, or a warning that the timeline does not show already.
-fn is_quotable(line: &JournalEvent) -> bool {
-    if is_serious(line) {
-        return true;
-    }
+/// Whether a line is a warning, by its priority or its meaning.
+fn is_warning(line: &JournalEvent) -> bool {
     if let Some(detail) = detail(line) {
         return detail == Detail::Retransmits;
     }
 
-    let is_warning = line.priority.is_some_and(|level| level <= WARNING);
-    let is_notable = matches!(line.meaning, Some(Meaning::UsbRemoved | Meaning::PortLost));
-    (is_warning || is_notable) && !is_in_timeline(line)
+    match (&line.meaning, &line.card) {
+        (Some(Meaning::CarrierLost), Some(card)) => !is_guest_interface(card.as_str()),
+        (Some(Meaning::UsbRemoved | Meaning::PortLost | Meaning::NoActivePort), _) => true,
+        (Some(Meaning::TokenLost | Meaning::PmxcfsRetries), _) => true,
+        _ => line.priority.is_some_and(|level| level <= WARNING),
+    }
 }
 
-/// Whether the line is one that the cluster's daemons log whenever they start, and throughout every
-/// outage.
-fn is_routine_complaint(line: &JournalEvent, at: Ms, booted: Ms, all: &[Outage]) -> bool {
-    let sender = line.identifier.as_deref().unwrap_or_default();
-    if !CLUSTER_DAEMONS.contains(&sender) || detail(line).is_some() {
-        return false;
+/// Whether the kernel or the cluster's daemons log such lines at every boot, or in every outage. The
+/// last words of a daemon that failed are never routine.
+fn is_routine(quote: &Quote<'_>, boot: &Boot, outages: &[Outage]) -> bool {
+    let sender = quote.line.identifier.as_deref().unwrap_or_default();
+    if !CLUSTER_DAEMONS.contains(&sender) || detail(quote.line).is_some() {
+        return quote.is_at_boot && quote.line.is_from_kernel();
     }
 
-    let is_during_outage = all
-        .iter()
-        .any(|outage| (outage.at - LEAVING..outage.last_case_at() + PAUSE).contains(&at));
-    at < booted + BOOTING || line.meaning.is_some() || is_during_outage
+    let mut outages = outages.iter();
+    let is_in_outage = outages.any(|outage| outage.is_near(quote.at, quote.at, LEAVING));
+    (quote.is_at_boot || is_in_outage) && !has_failed_at(boot, sender, quote.at)
 }
 
-/// Keeps the `limit` most relevant quotes, oldest first: faults, then the kernel's errors, then
-/// those nearest to the outage.
-fn most_relevant<'a>(mut quotes: Vec<Quote<'a>>, outage: &Outage, limit: usize) -> Vec<Quote<'a>> {
-    quotes.sort_by_key(|quote| {
-        let line = quote.line;
-        let distance = (quote.at - outage.at).abs() / PAUSE;
-        let rank = (!is_serious(line), !line.is_from_kernel(), !line.is_error());
-        (rank, distance, quote.at)
-    });
-
-    let (mut chosen, mut surplus) = (Vec::new(), Vec::new());
-    let mut counts = BTreeMap::new();
-    for quote in quotes {
-        let count: &mut usize = counts.entry(&quote.line.meaning).or_default();
-        *count += 1;
-        if *count <= MAX_OF_A_KIND {
-            chosen.push(quote);
-        } else {
-            surplus.push(quote);
+fn has_failed_at(boot: &Boot, sender: &str, at: Ms) -> bool {
+    for line in boot.lines.iter().filter(|line| line.is_daemon_failure()) {
+        if let (Some(daemon), Some(time)) = (line.daemon, line.time)
+            && daemon.name() == sender
+            && (time.as_millisecond() - at).abs() <= LEAVING
+        {
+            return true;
         }
     }
+    false
+}
 
+/// Sorts faults before other known lines, and these before errors and warnings.
+fn most_telling_first(mut quotes: Vec<Quote<'_>>) -> Vec<Quote<'_>> {
+    quotes.sort_by_key(|quote| {
+        let line = quote.line;
+        (
+            !is_serious(line),
+            line.meaning.is_none(),
+            !line.is_error(),
+            -quote.until,
+        )
+    });
+
+    let mut counts = BTreeMap::new();
+    let (mut chosen, surplus): (Vec<_>, Vec<_>) = quotes.into_iter().partition(|quote| {
+        let kind = (&quote.line.meaning, &quote.line.identifier);
+        let count: &mut usize = counts.entry(kind).or_default();
+        *count += 1;
+        *count <= MAX_OF_A_KIND
+    });
     chosen.extend(surplus);
-    chosen.truncate(limit);
-    chosen.sort_by_key(|quote| quote.at);
     chosen
 }

@@ -1,14 +1,17 @@
-//! The sentences for moments and fates.
+//! The sentences for moments, fates and causes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::journal::{Ending, FenceCause, Meaning};
-use facts::name::NodeName;
+use facts::journal::{Ending, FenceCause, JournalEvent, SymptomKind};
+use facts::name::{IfaceName, NodeName};
 use facts::name_list::listed;
+use facts::shell;
 
+use super::cause::{Cause, Kind};
 use super::clock::{Ms, SECOND};
-use super::outage::{Case, Fate, Outage};
-use super::timeline::{Moment, Timeline, What};
+use super::fault::Fault;
+use super::outage::{Fate, Outage};
+use super::timeline::{Moment, What};
 
 /// The same moment on several nodes within this time is one step.
 const SAME_STEP: Ms = 10 * SECOND;
@@ -37,7 +40,6 @@ pub(super) fn describe_fate(nodes: &Nodes<'_>, fate: Fate) -> String {
         Fate::DroppedOut => "dropped out of the cluster",
         Fate::Unknown => "went out of reach",
         Fate::Left => "left the cluster on purpose",
-        Fate::LoggedFault => "logged a fault",
     };
     format!("{} {what}", listed(nodes))
 }
@@ -51,65 +53,24 @@ fn describe_fence_cause(cause: FenceCause) -> &'static str {
     }
 }
 
-/// Names the two worst fates in the order of time. A single one follows the fault that preceded it.
-pub(super) fn headline(timeline: &Timeline, outage: &Outage) -> String {
+/// Names the two worst fates in the order of time.
+pub(super) fn headline(outage: &Outage) -> String {
     let fates = outage.fates();
     let mut groups = Vec::from_iter(fates.chunk_by(|case, next| case.fate == next.fate).take(2));
     groups.sort_by_key(|cases| cases.iter().map(|case| case.at).min());
 
     let mut clauses = Vec::new();
     for cases in groups {
-        let Some(first) = cases.first() else {
-            continue;
-        };
         let nodes = cases.iter().map(|case| &case.node).collect();
-        clauses.push(match logged_fault_of(timeline, first) {
-            Some(symptom) => describe_moment(symptom),
-            None => describe_fate(&nodes, first.fate),
-        });
+        clauses.extend(cases.first().map(|first| describe_fate(&nodes, first.fate)));
     }
-
-    if clauses.len() == 1
-        && !outage.has_only_logged_faults()
-        && let Some(first) = outage.cases.first()
-        && let Some(symptom) = logged_fault_of(timeline, first)
-        && !is_implied_by_fate(symptom)
-    {
-        clauses.insert(0, describe_moment(symptom));
-    }
-    clauses.join("; ")
-}
-
-/// Whether the node's fate already implies this symptom, so that a headline need not name it.
-fn is_implied_by_fate(symptom: &Moment) -> bool {
-    matches!(
-        symptom.what,
-        What::Symptom(
-            Meaning::WatchdogNear | Meaning::KernelFault | Meaning::DaemonFailed,
-            _
-        )
-    )
-}
-
-/// Returns the moment of the fault that a case stands for, if its node only logged a fault and
-/// stayed up.
-fn logged_fault_of<'a>(timeline: &'a Timeline, case: &Case) -> Option<&'a Moment> {
-    if case.fate != Fate::LoggedFault {
-        return None;
-    }
-
-    let mut moments = timeline.between(case.at, case.at);
-    moments.find(|moment| moment.node == case.node && matches!(moment.what, What::Symptom(..)))
-}
-
-pub(super) fn describe_moment(moment: &Moment) -> String {
-    let peers = listed(&moment.peer);
-    event_sentence(&moment.what, moment.node.as_str(), &peers)
+    clauses.join(", and ")
 }
 
 fn event_sentence(what: &What, who: &str, peers: &str) -> String {
     match what {
         What::CardDown(card) => format!("{card} of {who} lost its link"),
+        What::CardError(card) => format!("{} of {who} logged an error", card_name(card.as_ref())),
         What::LinkDown(link) => format!("{who} lost corosync link {link} to {peers}"),
         What::LinkUp(link) => format!("{who} regained corosync link {link} to {peers}"),
         What::CorosyncPaused => format!("corosync on {who} was not scheduled for a while"),
@@ -125,30 +86,148 @@ fn event_sentence(what: &What, who: &str, peers: &str) -> String {
         What::Recovered(services) => format!("HA moved {services} to {peers}"),
         What::PowerButton => format!("the power button of {who} was pressed"),
         What::ShutdownAsked => format!("{who} began to shut down"),
-        What::Symptom(meaning, subject) => symptom_sentence(meaning, subject.as_deref(), who),
+        What::Fault(fault) => describe_fault(fault, who),
         What::Booted => format!("{who} booted"),
     }
 }
 
-fn symptom_sentence(meaning: &Meaning, subject: Option<&str>, who: &str) -> String {
-    match meaning {
-        Meaning::CardHung => format!("{} of {who} hung", subject.unwrap_or("a network card")),
-        Meaning::CardError => format!(
-            "{} of {who} logged errors",
-            subject.unwrap_or("a network card")
-        ),
-        Meaning::DaemonFailed => format!("{} on {who} failed", subject.unwrap_or("a daemon")),
-        Meaning::StorageError => format!("{who} logged disk errors"),
-        Meaning::StorageFailure => format!("a disk or a file system of {who} failed"),
-        Meaning::MachineCheck => format!("{who} logged a hardware error"),
-        Meaning::HungTask => format!("processes hung on {who}"),
-        Meaning::OutOfMemory => format!("{who} ran out of memory"),
-        Meaning::PmxcfsFailed => format!("the database of /etc/pve failed on {who}"),
-        Meaning::PmxcfsRetries => format!("/etc/pve on {who} waited for corosync"),
-        Meaning::HaLoopSlow => format!("HA on {who} stood still for over 30 s"),
-        Meaning::WatchdogNear => format!("the watchdog of {who} was about to run out"),
-        _ => format!("the kernel of {who} reported a fault"),
+/// Quotes the first line of a message. `repeats` follows its sender.
+pub(super) fn quote(node: &NodeName, line: &JournalEvent, repeats: &str) -> String {
+    let sender = line.identifier.as_deref().unwrap_or_default();
+    let text = line.message.lines().next().unwrap_or_default();
+    format!("{node} {sender}{repeats}: {text}")
+}
+
+fn card_name(card: Option<&IfaceName>) -> &str {
+    card.map_or("a network card", IfaceName::as_str)
+}
+
+pub(super) fn describe_fault(fault: &Fault, who: &str) -> String {
+    match fault {
+        Fault::Host(SymptomKind::MachineCheck) => format!("{who} logged a hardware error"),
+        Fault::Host(SymptomKind::StorageFailure) => {
+            format!("a disk or a file system of {who} failed")
+        }
+        Fault::Host(SymptomKind::StorageErrors) => format!("{who} logged disk errors"),
+        Fault::Host(SymptomKind::CorrectedErrors) => format!("{who} corrected hardware errors"),
+        Fault::Host(SymptomKind::OutOfMemory) => format!("{who} ran out of memory"),
+        Fault::Host(SymptomKind::HungTasks) => format!("processes hung on {who}"),
+        Fault::Host(SymptomKind::CardErrors) => format!("a network card of {who} logged errors"),
+        Fault::Host(_) => format!("the kernel of {who} reported a fault"),
+        Fault::CardHung(card) => format!("{} of {who} hung", card_name(card.as_ref())),
+        Fault::BondDown => format!("a bond of {who} lost its last port"),
+        Fault::DaemonFailed(daemon) => format!("{daemon} on {who} failed"),
+        Fault::PmxcfsFailed => format!("the database of /etc/pve failed on {who}"),
+        Fault::HaLoopSlow => format!("HA on {who} stood still for over 30 s"),
+        Fault::WatchdogNear => format!("the watchdog of {who} was about to run out"),
+        Fault::TokenLost => format!("corosync on {who} lost its token"),
     }
+}
+
+pub(super) fn describe_cause(cause: &Cause) -> String {
+    let nodes = listed(&cause.nodes);
+    match &cause.kind {
+        Kind::Fault(fault) => format!("Probably because {}.", describe_fault(fault, &nodes)),
+        Kind::CarrierLost if cause.nodes.len() == 1 => format!(
+            "A card of {nodes} lost its link at that moment. The cause is probably that card, its \
+             cable or its switch port."
+        ),
+        Kind::CarrierLost => format!(
+            "Cards of {nodes} lost their links together. A switch probably failed or restarted."
+        ),
+        Kind::TooFewVotes => format!("Without {nodes}, the others had too few votes."),
+        Kind::CorosyncStopped => format!(
+            "Corosync was stopped on {nodes} while HA was armed. Without it, HA cannot feed the \
+             watchdog."
+        ),
+        Kind::HaStuck => format!(
+            "HA on {nodes} stood still, and nothing points to the network. The usual cause is a \
+             hung /etc/pve (pmxcfs). A hung HA daemon or a stalled system disk looks the same."
+        ),
+        Kind::Stalled => format!(
+            "Corosync on {nodes} probably did not run for a while. That points to an overloaded or \
+             frozen node."
+        ),
+        Kind::CutOff => format!(
+            "{nodes} kept running while cut off, and the others still reached each other. The \
+             cause is probably a card, a cable or a switch port of {nodes}."
+        ),
+        Kind::SharedNetwork => "Running nodes lost each other, and no majority remained. The \
+            network between them probably failed, or was saturated."
+            .to_owned(),
+        Kind::DiedTogether { was_armed: true } => format!(
+            "{nodes} went together, so something that they share probably failed. It can be their \
+             power. HA was armed, so it can also be corosync's switch."
+        ),
+        Kind::DiedTogether { was_armed: false } => format!(
+            "{nodes} went together, so something that they share probably failed, such as a UPS."
+        ),
+    }
+}
+
+pub(super) fn cause_remedy(cause: &Cause) -> String {
+    let nodes = listed(&cause.nodes);
+    let remedy = match &cause.kind {
+        Kind::Fault(fault) => &fault_remedy(fault, &nodes),
+        Kind::CarrierLost if cause.nodes.len() > 1 => "Read the log and the uptime of the switch.",
+        Kind::CarrierLost | Kind::CutOff => {
+            &format!("Check the corosync cable of {nodes}, and the switch's log for that time.")
+        }
+        Kind::TooFewVotes => {
+            "Run `pvecm status` before you take a node down. A cluster of two nodes needs a QDevice."
+        }
+        Kind::CorosyncStopped => "Stop pve-ha-lrm and pve-ha-crm before you stop corosync.",
+        Kind::HaStuck => &fault_remedy(&Fault::HaLoopSlow, &nodes),
+        Kind::Stalled => {
+            &format!("Look at the load, the memory and the swap of {nodes} at that time.")
+        }
+        Kind::SharedNetwork => NETWORK_REMEDY,
+        Kind::DiedTogether { was_armed: true } => {
+            "Read the logs of the UPS and of corosync's switch."
+        }
+        Kind::DiedTogether { was_armed: false } => {
+            "Read the log of the UPS or the power distribution."
+        }
+    };
+    remedy.to_owned()
+}
+
+const NETWORK_REMEDY: &str =
+    "Read the log of corosync's switch, and look for heavy traffic on its network at that time.";
+
+pub(super) fn fault_remedy(fault: &Fault, nodes: &str) -> String {
+    let remedy = match fault {
+        Fault::TokenLost => return NETWORK_REMEDY.to_owned(),
+        Fault::CardHung(Some(card)) => &format!(
+            "try the card without offloading (`{}`), and update its firmware",
+            shell!("ethtool -K {} tso off gso off", card)
+        ),
+        Fault::CardHung(None) | Fault::Host(SymptomKind::CardErrors) => {
+            "check the card's seat, cable and firmware"
+        }
+        Fault::BondDown => "check the cables of the bond, and the logs of their switches",
+        Fault::DaemonFailed(daemon) => {
+            &format!("read `{}`", shell!("journalctl -u {}", daemon.unit()))
+        }
+        Fault::PmxcfsFailed => "check that the system disk works and has free space",
+        Fault::HaLoopSlow | Fault::WatchdogNear => {
+            "check the system disk's health and load. If it happens again, `ls /etc/pve` shows \
+             whether pmxcfs hangs"
+        }
+        Fault::Host(SymptomKind::MachineCheck | SymptomKind::CorrectedErrors) => {
+            "read the BMC's event log, and test the memory"
+        }
+        Fault::Host(SymptomKind::StorageFailure | SymptomKind::StorageErrors) => {
+            "check the quoted disk and its cable (`smartctl -x`, `zpool status`)"
+        }
+        Fault::Host(SymptomKind::HungTasks) => "look for a disk or a file server that was slow",
+        Fault::Host(SymptomKind::OutOfMemory) => "give the guests or ZFS's cache less memory",
+        Fault::Host(_) => {
+            "look for a crash dump in /var/lib/systemd/pstore. Try another kernel \
+             (`proxmox-boot-tool kernel list`), and test the memory"
+        }
+    };
+    format!("On {nodes}, {remedy}.")
 }
 
 /// Describes moments, oldest first. What several nodes saw at once is said once.
@@ -186,7 +265,7 @@ fn is_same_step(first: &Moment, other: &Moment) -> bool {
 /// Returns one sentence for each set of nodes that logged the step about the same peers.
 fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
     let mut peers_by_node: BTreeMap<&NodeName, Nodes<'_>> = BTreeMap::new();
-    let (mut all, mut services) = (Nodes::new(), Vec::new());
+    let (mut all, mut services) = (Nodes::new(), BTreeSet::new());
     for moment in group {
         peers_by_node
             .entry(&moment.node)
@@ -194,7 +273,7 @@ fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
             .extend(&moment.peer);
         all.extend(moment.peer.iter().chain([&moment.node]));
         if let What::Recovered(service) = &moment.what {
-            services.push(service.as_str());
+            services.insert(service.as_str());
         }
     }
 
@@ -204,7 +283,7 @@ fn describe_step(first: &Moment, group: &[&Moment]) -> Vec<String> {
         return vec![event_sentence(&first.what, &listed(all), "each other")];
     }
     if !services.is_empty() {
-        let what = What::Recovered(services.join(", "));
+        let what = What::Recovered(Vec::from_iter(services).join(", "));
         return vec![event_sentence(&what, "", &listed(&first.peer))];
     }
 

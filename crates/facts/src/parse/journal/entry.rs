@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::{kernel, meaning, systemd};
-use crate::journal::{Daemon, JournalEvent, MAX_MESSAGE_CHARS, Meaning};
+use crate::journal::{Daemon, JournalEvent, MAX_MESSAGE_CHARS, Meaning, WARNING};
 
 /// The fields of a systemd journal entry that the parser uses.
 #[derive(Debug, Default)]
@@ -72,16 +72,7 @@ impl JournalFields {
     pub(super) fn into_event(self) -> Option<JournalEvent> {
         let program = self.verified_program()?;
         let text = self.message.as_deref().unwrap_or_default();
-        let priority = self.priority.and_then(|level| level.parse().ok());
-        let mut event = JournalEvent {
-            time: self.time,
-            uptime_ms: self.uptime_ms,
-            boot_id: self.boot_id,
-            cursor: self.cursor,
-            identifier: self.identifier,
-            priority: priority.filter(|level| *level <= 7),
-            ..JournalEvent::default()
-        };
+        let mut event = self.to_plain_event();
 
         match program {
             LogProgram::Kernel => {
@@ -106,8 +97,37 @@ impl JournalFields {
             }
         }
 
-        event.message = truncate_message(text);
         Some(event)
+    }
+
+    /// Converts the entry to an event without a meaning.
+    pub(super) fn to_plain_event(&self) -> JournalEvent {
+        JournalEvent {
+            time: self.time,
+            uptime_ms: self.uptime_ms,
+            boot_id: self.boot_id.clone(),
+            cursor: self.cursor.clone(),
+            identifier: self.identifier.clone(),
+            priority: self.level(),
+            message: truncate_message(self.message.as_deref().unwrap_or_default()),
+            ..JournalEvent::default()
+        }
+    }
+
+    fn level(&self) -> Option<u8> {
+        let level = self.priority.as_ref()?.parse().ok()?;
+        (level <= 7).then_some(level)
+    }
+
+    /// Whether root logged a warning or an error, under a name that is not a stolen one.
+    pub(super) fn is_other_root_warning(&self) -> bool {
+        let Some(name) = &self.identifier else {
+            return false;
+        };
+
+        self.is_from_root()
+            && self.level().is_some_and(|level| level <= WARNING)
+            && (LogProgram::from_identifier(name).is_none() || self.is_from_init())
     }
 
     /// Identifies the sender. Anybody can claim an identifier, so the fields that journald adds must

@@ -56,6 +56,16 @@ pub fn parse_line(line: &str) -> Result<OneOrMany, Unreadable> {
     })
 }
 
+/// Reads one line like [`parse_line`], but also keeps the warnings of root's other programs. These
+/// are not classified, and can only be quoted.
+pub(super) fn parse_event_or_warning(line: &str) -> Option<JournalEvent> {
+    let entry = json::parse_fields(line).ok()?;
+    let warning = entry
+        .is_other_root_warning()
+        .then(|| entry.to_plain_event());
+    entry.into_event().or(warning)
+}
+
 /// Parses the complete output. If there are too many events, the newest are kept.
 pub fn parse(text: &str) -> Result<Parsed<Journal>, Unreadable> {
     let mut journal = Journal::default();
