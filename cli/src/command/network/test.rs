@@ -92,7 +92,7 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
     );
 
     if !results.faults.is_empty() {
-        let faults = counted(results.faults.len(), "fault");
+        let faults = counted(results.faults.len(), "problem");
         (FAILED, BAD, "FAILED", format!("{faults}; {passed}"))
     } else if results.is_unfinished || !results.stops.is_empty() {
         let words = format!("frame tests did not finish; {passed}");
@@ -263,7 +263,7 @@ mod tests {
             remedy: vec!["Add it.".to_owned()],
         });
         expect![[r#"
-            FAILED - 1 fault; 6 echo paths and 0 frame paths passed
+            FAILED - 1 problem; 6 echo paths and 0 frame paths passed
               - sw-b\n port 7 does not carry VLAN 30: a failover would break that traffic
                 What to do: Add it.
 

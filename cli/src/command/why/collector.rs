@@ -205,7 +205,12 @@ fn add_incidents(
 
     for incident in listed.iter().take(MAX_INCIDENTS) {
         let at = Timestamp::from_millisecond(began_unix_ms(incident)).unwrap_or_default();
-        let sentence = format!("{}; {}", incident.onset, describe_outcome(incident));
+        // The cost names the guests, and says what really became of them.
+        let what = match incident.findings.first() {
+            Some(cause) if !incident.cost.is_empty() => &cause.headline,
+            _ => &incident.onset,
+        };
+        let sentence = format!("{what}; {}", describe_outcome(incident));
         records.lines.push((at, sentence));
     }
     records.lines.sort();

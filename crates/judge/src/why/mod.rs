@@ -136,10 +136,10 @@ impl<'a> Analysis<'a> {
             outages: accounts,
             sections: report::sections([
                 ("What the collector recorded", recorded),
-                ("Faults of this period", self.fault_lines(&faults)),
+                ("Other problems of this period", self.fault_lines(&faults)),
                 ("Unusual lines of this period", unusual),
                 ("Other outages and restarts", self.other_outages(&explained)),
-                ("Earlier faults", self.fault_lines(&earlier)),
+                ("Earlier problems", self.fault_lines(&earlier)),
                 ("About this report", [self.notes(), notes].concat()),
             ]),
         }
@@ -298,7 +298,7 @@ impl<'a> Analysis<'a> {
         let mut found = Vec::new();
         for (count, noun) in [
             (outages.len() - stops, "outage"),
-            (faults, "fault"),
+            (faults, "problem"),
             (stops, "orderly stop"),
         ] {
             if count > 0 {

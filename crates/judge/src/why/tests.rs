@@ -359,7 +359,7 @@ fn hung_card_is_not_hidden_by_the_power_button() {
         pve 9100 boot";
 
     let phrases = [
-        "1 fault and 1 orderly stop",
+        "1 problem and 1 orderly stop",
         "eno1 of pve hung",
         "(100 times until 10:28:40): e1000e",
         "ethtool -K eno1",
@@ -489,11 +489,11 @@ fn disk_errors_are_a_fault_unless_a_stick_was_pulled() {
     check(
         story(""),
         &[],
-        &["1 fault", "pve logged disk errors", "(3 times until"],
+        &["1 problem", "pve logged disk errors", "(3 times until"],
     );
 
     let pulled = "pve 999 kernel/6 usb 2-1: USB disconnect, device number 4";
-    check(story(pulled), &[], &["!1 fault"]);
+    check(story(pulled), &[], &["!1 problem"]);
 }
 
 #[test]
@@ -575,7 +575,7 @@ fn fault_of_one_node_does_not_explain_three() {
         let phrases = [
             "A switch probably failed",
             "!Probably because",
-            "1 outage and 1 fault",
+            "1 outage and 1 problem",
         ];
         check(past, &ALL_FENCED, &phrases);
     }
@@ -671,7 +671,7 @@ fn fault_after_a_reboot_is_not_planned() {
         pve-01 1115 pmxcfs/2 [database] crit: found entry with duplicate name 'lxc'
         pve-01 1115 systemd/4 pve-cluster.service: Failed with result 'exit-code'.";
     let phrases = [
-        "1 fault and 1 orderly stop",
+        "1 problem and 1 orderly stop",
         "pmxcfs on pve-01 failed",
         "duplicate name",
         "No journal shows that pve-01 joined",
@@ -687,7 +687,7 @@ fn network_faults_need_no_restart() {
         pve-01 1000 corosync [TOTEM ] A processor failed, forming new configuration.
         pve-01 9000 kernel/6 bond0: now running without any active interface!";
     let phrases = [
-        "2 faults",
+        "2 problems",
         "lost its token",
         "10:30 a bond of pve-01",
         "!bond1",
@@ -699,7 +699,7 @@ fn network_faults_need_no_restart() {
 fn one_hung_task_is_no_fault_and_hides_no_outage() {
     let story = "pve -500000 boot\npve -400000 cron x\npve -399000 boot
         pve 1000 kernel/3 INFO: task zstd:4711 blocked for more than 122 seconds.";
-    let phrases = ["!1 fault", "> pve kernel: INFO: task zstd"];
+    let phrases = ["!1 problem", "> pve kernel: INFO: task zstd"];
     check(past(story), &["pve ended without a trace"], &phrases);
 }
 
