@@ -142,7 +142,7 @@ fn alert_fires_and_resolves_in_alertmanager() {
     assert_eq!(alert["labels"]["alertname"], "bond-degraded");
     assert_eq!(alert["labels"]["cluster"], "test");
     let description = alert["annotations"]["description"].as_str().unwrap();
-    assert!(description.contains("ip link show eno2"), "{alert}");
+    assert!(description.contains("ip -br link"), "{alert}");
     // A reminder does not create a second alert.
     send("reminder");
     alertmanager.wait(&["warning"]);
@@ -489,7 +489,9 @@ fn matrix_message_is_posted_replied_to_and_edited() {
         receipt
     );
 
-    let edited = delivered(&config, None, &["--kind", "over", "--first", receipt]);
+    // Only the end of a warning is an edit.
+    let end = ["--incident", "bond-degraded", "--kind", "over", "--first"];
+    let edited = delivered(&config, None, &[&end[..], &[receipt]].concat());
     assert!(edited.lines().last().unwrap().contains(receipt), "{edited}");
     let first = matrix.get(&format!("event/{receipt}"));
     let now = &first["unsigned"]["m.relations"]["m.replace"]["content"]["m.new_content"]["body"];
@@ -502,7 +504,7 @@ fn matrix_message_is_posted_replied_to_and_edited() {
         &alert_test(
             &config,
             None,
-            &["ops", "--kind", "over", "--first", "$gone"],
+            &["ops", "--kind", "changed", "--first", "$gone"],
         )
         .unwrap(),
     );
