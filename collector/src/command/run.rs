@@ -109,14 +109,9 @@ async fn run_collector(
         Arc::clone(&keepers),
         collector.refusals(),
     );
+    let page_url = Web::reachable_address(page.as_ref());
     let (configs_sender, configs) = mpsc::channel(1);
-    let page_url = page
-        .as_ref()
-        .map(Web::reachable_address)
-        .unwrap_or_default();
-    configs_sender
-        .send(config.delivery_config(&page_url))
-        .await?;
+    configs_sender.try_send(config.delivery_config(&page_url))?;
     let reload_failed = watch::Sender::new(false);
     let identities = collector.identities();
     let member_name = identities.membership().map_or("", |(name, _)| name);

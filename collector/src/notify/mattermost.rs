@@ -195,7 +195,7 @@ mod tests {
         );
         let gone = r#"{"id":"app.post.get.app_error","status_code":404}"#;
         assert_eq!(
-            ask.read(MessageKind::Over, 404, gone),
+            ask.read(MessageKind::Changed, 404, gone),
             DeliveryOutcome::FirstIsGone
         );
         assert!(is_later(&ask.read(MessageKind::Opened, 404, gone)));

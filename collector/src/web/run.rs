@@ -36,11 +36,11 @@ pub(crate) struct Web {
 }
 
 impl Web {
-    /// Returns the URL of the start page. It is empty if only a proxy can reach that.
-    pub(crate) fn reachable_address(&self) -> String {
-        match self.settings.listen.ip().is_loopback() {
-            true => String::new(),
-            false => self.settings.address(),
+    /// Returns the URL of the start page. It is empty without a page, or if only a proxy can reach it.
+    pub(crate) fn reachable_address(page: Option<&Self>) -> String {
+        match page {
+            Some(page) if !page.settings.listen.ip().is_loopback() => page.settings.address(),
+            _ => String::new(),
         }
     }
 

@@ -254,7 +254,7 @@ fn check_dashboard(cluster: &TestCluster) {
     let mut healthy = BTreeMap::from([
         ("Quorum", "1"),
         ("Votes to spare", "1"),
-        ("Critical incidents", "0"),
+        ("Critical problems", "0"),
         ("Agents not reporting", "0"),
         ("Maintenance", "0"),
         ("Elements shown", "1"),
