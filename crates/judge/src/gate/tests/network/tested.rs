@@ -260,7 +260,7 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
         reboot_reasons(&fixture, ReasonKind::NodeUnwell)
     };
 
-    expect!["WARN: pve-02 could drop out of the cluster: the switch at pve-02 nic0 loses packets: about 30 % of the test packets; it carries storage nas, storage pbs, guest network vmbr0 and 4 more"].assert_eq(&with_loss(stock(3), "", 2));
+    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses packets: about 30 % of the test packets; it carries storage nas, storage pbs, guest network vmbr0 and 4 more"].assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
     assert_ne!(
         with_loss(stock(5), "", 2),

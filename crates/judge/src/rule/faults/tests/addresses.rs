@@ -28,7 +28,7 @@ fn duplicate_address_needs_alternating_foreign_answers() {
     };
     assert!(see(&[]).is_empty());
     assert!(see(&[OWN, "02:00:00:00:03:01"]).is_empty());
-    expect!["critical pve-03/vmbr0: another machine uses 10.10.0.3, the address of pve-03: it answers as 52:54:00:12:34:56, so pve-03 loses traffic on vmbr0"].assert_eq(&see(&[OWN, OUTSIDE]));
+    expect!["critical pve-03/vmbr0: another machine uses 10.10.0.3, the address of pve-03: its MAC address is 52:54:00:12:34:56, and pve-03 loses traffic to it on vmbr0"].assert_eq(&see(&[OWN, OUTSIDE]));
 }
 
 #[test]

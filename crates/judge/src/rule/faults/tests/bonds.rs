@@ -295,9 +295,7 @@ fn bond_flaps_until_it_is_stable() {
             })
             .advance_s(10);
     }
-    expect![[
-        r#"warning pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes"#
-    ]]
+    expect!["warning pve-03/bond0: bond0 of pve-03 flaps: its link changed 6 times within 10 minutes; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5"]
     .assert_eq(&sentences(&fixture));
     assert!(faults(fixture.advance_s(700)).is_empty());
 }

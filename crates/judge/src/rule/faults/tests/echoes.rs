@@ -257,7 +257,7 @@ fn second_interface_in_the_subnet_is_blamed_before_the_switch() {
 fn bond_without_lacp_is_blamed_before_a_vlan() {
     let mut fixture = trunk("bond-mode balance-rr");
     set_echoes(&mut fixture, STORAGE, bad_end(2, Lost));
-    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: bond0 of pve-02 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-02/bond0: VM 102 "web-2" lost storage: pve-02 bond0 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn mute_member_of_a_bond_loses_only_some_partners() {
         let is_hashed_there = [(3, 1), (1, 3), (3, SERVER)].contains(&(from, to));
         if is_hashed_there { Lost } else { Passed }
     });
-    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage: the switch at pve-03 bond0 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"critical pve-03/bond0: VM 103 "web-3" lost storage: pve-03 bond0 loses packets: the packets of some nodes; it carries storage nas; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&alarms(&fixture));
 }
 
 #[test]

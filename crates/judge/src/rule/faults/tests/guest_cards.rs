@@ -68,7 +68,7 @@ fn one_guest_is_never_critical() {
 fn blames_the_port_or_the_switch() {
     let mut fixture = site();
     set(&mut fixture, "pve-02", [Missing, Idle]);
-    expect![[r#"warning pve-02/nic3: CT 102 "web-2" on pve-02 gets no answers in guest network vmbr1: the frames are lost on the node, at sw-g port Ethernet2 (pve-02 nic3), or behind it"#]].assert_eq(&alarms(&fixture));
+    expect![[r#"warning pve-02/nic3: CT 102 "web-2" on pve-02 gets no answers in guest network vmbr1: the cause can be a filter on pve-02, sw-g port Ethernet2 (pve-02 nic3), or the network behind it"#]].assert_eq(&alarms(&fixture));
     set(&mut fixture, "pve-03", [Missing, Idle]);
     expect![[r#"critical switch sw-g: 4 guests have no network: guests on pve-02, pve-03 get no answers in guest network vmbr1: the fault is probably at switch sw-g or at the guests' router; affects CT 102 "web-2", CT 103 "web-3", CT 202 "test-2" and 1 more"#]].assert_eq(&alarms(&fixture));
 }

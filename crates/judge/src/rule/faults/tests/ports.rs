@@ -110,9 +110,7 @@ fn reports_flapping_port_with_the_count() {
             value(&mut report.links)[0].carrier = Some(carrier);
         });
     }
-    expect![[
-        r#"warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes"#
-    ]]
+    expect!["warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 6 times within 10 minutes; eno1 is plugged into sw-a port Ethernet3"]
     .assert_eq(&sentences(&fixture));
 }
 
@@ -164,9 +162,7 @@ fn reports_a_short_outage_every_few_minutes() {
         assert!(faults(&fixture).is_empty());
         interrupt(&mut fixture, 3, 330);
     }
-    expect![[
-        r#"warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 8 times within 60 minutes"#
-    ]]
+    expect!["warning pve-03/eno1: eno1 of pve-03 flaps: its link changed 8 times within 60 minutes; eno1 is plugged into sw-a port Ethernet3"]
     .assert_eq(&sentences(&fixture));
 
     fixture.advance_s(601);

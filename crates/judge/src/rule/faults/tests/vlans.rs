@@ -71,8 +71,8 @@ fn guest_vlan_must_reach_the_uplink() {
         fixture.edit("pve-03", |report| change(card(report)));
         alarms(&fixture)
     };
-    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
-    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 20 is missing on vmbr0 of pve-03: bond0.20 takes its frames; no path to guest VLAN 20 on vmbr0; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
+    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&with(|card| card.vlan = Some(vlan(99))));
+    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 20 is missing on vmbr0 of pve-03: bond0.20 takes its frames; no path to guest VLAN 20 on vmbr0"#]].assert_eq(&with(|card| card.vlan = Some(vlan(20))));
     assert_eq!(
         with(|card| (card.vlan, card.is_unplugged) = (Some(vlan(99)), true)),
         ""
@@ -89,7 +89,7 @@ fn trunk_needs_the_vlans_that_it_names() {
     };
 
     let lacking = with(trunk(LACP), &[30..=30, 99..=99]);
-    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" lost a network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3"#]].assert_eq(&alarms(&lacking));
+    expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" lost a network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&alarms(&lacking));
     let grid = crate::network::Overview::new(&lacking.scene()).guest_vlans;
     let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
     assert_eq!(row.state, Some(health::state::State::Broken));
@@ -107,7 +107,7 @@ fn vlan_of_a_trunk_is_compared_between_nodes() {
         let uplink = &mut value(&mut report.bridges)[0].ports[0];
         uplink.vlans.as_mut().unwrap().last_mut().unwrap().last = vlan(30);
     });
-    expect!["warning pve-02/vmbr0: VLAN 31 is missing on vmbr0 of pve-02: a guest that moves there would have no network; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/vmbr0: VLAN 31 is missing on vmbr0 of pve-02: a guest that moves there would have no network"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -121,7 +121,7 @@ fn ha_guest_needs_its_vlan_on_other_nodes() {
         let uplink = &mut value(&mut report.bridges)[0].ports[0];
         uplink.vlans.as_mut().unwrap().last_mut().unwrap().last = vlan(30);
     });
-    expect!["warning pve-02/vmbr0: VLAN 31 is missing on vmbr0 of pve-02: no path to guest VLAN 31 on vmbr0, HA could move guest 101 there; nic0 is plugged into sw-a port Ethernet2; nic1 is plugged into sw-b port Ethernet2"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/vmbr0: VLAN 31 is missing on vmbr0 of pve-02: no path to guest VLAN 31 on vmbr0, HA could move guest 101 there"].assert_eq(&alarms(&fixture));
 }
 
 #[test]
@@ -137,7 +137,7 @@ fn advice_fits_the_kind_of_bridge() {
         bond.unwrap().trunks = vec![20];
     });
     expect![[r#"
-        critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 30 is missing on vmbr0 of pve-03: no path to guest VLAN 30 on vmbr0; nic0 is plugged into sw-a port Ethernet3; nic1 is plugged into sw-b port Ethernet3
+        critical pve-03/vmbr0: VM 103 "web-3" has no network: VLAN 30 is missing on vmbr0 of pve-03: no path to guest VLAN 30 on vmbr0
         Add VLAN 30 to `trunks` in the `ovs_options` of bond0 in /etc/network/interfaces on pve-03, then run `ifreload -a`. `ovs-vsctl list port bond0` shows the running VLANs."#]].assert_eq(&format!("{}\n{}", ovs.sentences(VLAN_MISSING), remedy(&ovs)));
 
     let mut traditional = stock(3);
@@ -179,7 +179,7 @@ fn vlan_of_any_guest_is_missing_if_half_of_the_nodes_have_it() {
     );
 
     let mut fixture = with_short_lists(3, &["pve-03"]);
-    expect!["warning pve-03/vmbr0: VLAN 130 is missing on vmbr0 of pve-03: a guest that moves there would have no network; eno1 is plugged into sw-a port Ethernet3; eno2 is plugged into sw-b port Ethernet5"].assert_eq(&fixture.sentences(VLAN_MISSING));
+    expect!["warning pve-03/vmbr0: VLAN 130 is missing on vmbr0 of pve-03: a guest that moves there would have no network"].assert_eq(&fixture.sentences(VLAN_MISSING));
     let lost = Element::Vlan(name("pve-03"), iface("bond0"), 130);
     assert_eq!(findings(&fixture)[0].shows_at, [lost].into());
 
@@ -242,7 +242,7 @@ fn with_announcement(nodes: u32, vlans: &[u64]) -> ClusterFixture {
 
 #[test]
 fn reports_vlan_that_one_switch_port_does_not_announce() {
-    expect!["warning pve-02/eno1: VLAN 30 is probably missing on sw-a port Ethernet2 (pve-02 eno1): LLDP announces that to 2 of 3 nodes, but not there; eno1 is plugged into sw-a port Ethernet2"].assert_eq(&with_announcement(3, &[1, 40]).sentences(VLAN_MISSING));
+    expect!["warning pve-02/eno1: VLAN 30 is probably missing on sw-a port Ethernet2 (pve-02 eno1): LLDP announces that to 2 of 3 nodes, but not there"].assert_eq(&with_announcement(3, &[1, 40]).sentences(VLAN_MISSING));
 }
 
 #[test]
