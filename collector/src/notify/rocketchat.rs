@@ -26,7 +26,8 @@ use super::{
 
 const HEADLINE_CHARS: usize = 1_000;
 const TITLE_CHARS: usize = 300;
-const LINES_CHARS: usize = 3_000;
+/// With the headline and a link, which is never shortened, that stays below the 5,000 of a message.
+const LINES_CHARS: usize = 2_400;
 
 const MARKUP: Format = Format {
     escape: |c| match c {
