@@ -71,6 +71,8 @@ pub struct NamedItem {
     /// The thing itself, then the elements whose faults also concern it. Empty for an incident.
     pub elements: Vec<Element>,
     aliases: Vec<String>,
+    /// Further words that only a search knows: the addresses of a port, and the switch's name for it.
+    keywords: Vec<String>,
 }
 
 /// How well a name fits a thing, the best first.
@@ -91,6 +93,7 @@ impl NamedItem {
             label: element.to_string(),
             elements: vec![element],
             aliases: Vec::new(),
+            keywords: Vec::new(),
         }
     }
 
@@ -129,6 +132,7 @@ impl NamedItem {
         if self.exact_match(&lowercase.replacen(' ', ":", 1)).is_some()
             || self
                 .names()
+                .chain(&self.keywords)
                 .any(|name| name.eq_ignore_ascii_case(lowercase))
         {
             return Some(Fit::OtherCase);
@@ -204,7 +208,7 @@ impl NameIndex {
         let mut nodes = Vec::from_iter(scene.cluster.nodes.values());
         nodes.sort_by_cached_key(|node| scene.node(&node.name).is_some());
         for node in nodes {
-            index.add_ports(node);
+            index.add_ports(scene, node);
             index.add_storages(node);
             index.add_guests(node);
         }
@@ -353,13 +357,19 @@ impl NameIndex {
         }
     }
 
-    fn add_ports(&mut self, node: &Node) {
+    fn add_ports(&mut self, scene: &Scene<'_>, node: &Node) {
         for link in node.seen.known_links() {
             if is_guest_interface(link.name.as_str()) {
                 continue;
             }
             let port = Element::Iface(node.name.clone(), link.name.clone());
-            self.get_or_add(Kind::Port, &port, port.clone());
+            let item = self.get_or_add(Kind::Port, &port, port.clone());
+            for address in link.addresses.iter().flatten() {
+                item.keywords.push(address.address.to_string());
+            }
+            item.keywords
+                .extend(scene.health().switch_port(&node.name, &link.name));
+
             if let Some(vlan) = link.vlan {
                 self.add_vlan(vlan).elements.push(port);
             }
@@ -540,6 +550,25 @@ mod tests {
             found.retain(|item| !item.id.contains('.'));
             assert_eq!(found.len(), count, "{typed}");
         }
+    }
+
+    #[test]
+    fn search_finds_addresses_and_switch_ports() {
+        let fixture = ClusterFixture::healthy();
+        let index = NameIndex::of(&fixture.scene());
+        let labels =
+            |typed: &str| Vec::from_iter(index.search(typed).into_iter().map(|it| it.label));
+        assert_eq!(labels("ethernet3"), ["pve-02/eno2", "pve-03/eno1"]);
+
+        let links = fixture.cluster.nodes[&name("pve-03")].seen.known_links();
+        let (link, address) = links
+            .iter()
+            .find_map(|link| Some((link, link.addresses.as_ref()?.first()?.address)))
+            .unwrap();
+        assert_eq!(
+            labels(&address.to_string()),
+            [format!("pve-03/{}", link.name)]
+        );
     }
 
     #[test]
