@@ -19,8 +19,8 @@ body:
       description: |
         With a recording we can reproduce the problem without your cluster. Names and addresses in it are replaced.
 
-        - A wrong alert: `quorate export 12`, with the number of the incident.
-        - A wrong answer of `quorate check`: run the `quorate export` command in its last line.
+        - A wrong alert: `quorate export 12`, with the number of the problem.
+        - A wrong answer of `quorate check`: run the `quorate export` command in the last line of `quorate check -v`.
         - A missing alert: `quorate export`, within ten minutes.
 
         For a node that is read incorrectly, run `quorate-agent capture --out DIR` there, and pack DIR as a .tar.gz file. That has the real names.

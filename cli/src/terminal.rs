@@ -4,8 +4,11 @@ use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
 use facts::text::escape_unprintable;
+pub(crate) use judge::text::exact_time;
 use judge::text::numbered;
+use proto::v1;
 pub(crate) use views::text::age;
+use views::text::evidence_lines;
 
 pub(crate) const PLAIN: Style = Style::new();
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
@@ -52,15 +55,6 @@ pub(crate) fn escape(text: &str) -> String {
     escape_unprintable(text)
 }
 
-/// Formats a time in the local zone: `2026-11-21 14:00:03`.
-pub(crate) fn format_local_time(unix_ms: i64) -> String {
-    let Ok(at) = jiff::Timestamp::from_millisecond(unix_ms) else {
-        return "at an unknown time".to_owned();
-    };
-    let at = at.to_zoned(jiff::tz::TimeZone::system());
-    at.strftime("%Y-%m-%d %H:%M:%S").to_string()
-}
-
 /// Wraps a line between words and indents the continuation. Overlong words are split. Style codes
 /// have no width.
 pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
@@ -89,6 +83,24 @@ pub(crate) fn styled(style: Style, line: &str, indent: usize, width: Option<usiz
     format!("{style}{}{style:#}\n", wrapped.trim_end())
 }
 
+/// Formats the lines that belong to a headline, for printing below it.
+pub(crate) fn render_below(lines: &[String], width: Option<usize>) -> String {
+    let mut text = String::new();
+    for line in lines {
+        text += &wrap(&format!("    {}", escape(line)), 6, width);
+    }
+    text
+}
+
+/// Formats evidence, for printing below the headline that it supports.
+pub(crate) fn render_evidence(evidence: &[v1::Evidence], width: Option<usize>) -> String {
+    let lines = evidence_lines(evidence).into_iter();
+    render_below(
+        &Vec::from_iter(lines.map(|line| format!("seen on {line}"))),
+        width,
+    )
+}
+
 /// Formats the steps that fix a problem, for printing below that problem.
 pub(crate) fn render_remedy(remedy: &[String], width: Option<usize>) -> String {
     match remedy_steps(remedy).as_slice() {
@@ -104,16 +116,8 @@ pub(crate) fn render_remedy(remedy: &[String], width: Option<usize>) -> String {
     }
 }
 
-/// Formats the instructions for undoing a fix. Returns an empty string if there is nothing to undo.
-pub(crate) fn render_undo(undo: &str, width: Option<usize>) -> String {
-    match undo {
-        "" => String::new(),
-        words => wrap(&format!("    To undo: {}", escape(words)), 6, width),
-    }
-}
-
 /// The steps of a remedy, a line each.
-pub(crate) fn remedy_steps(remedy: &[String]) -> Vec<String> {
+fn remedy_steps(remedy: &[String]) -> Vec<String> {
     numbered(remedy).iter().map(|step| escape(step)).collect()
 }
 

@@ -1,6 +1,5 @@
 //! The text and the exit code of a verdict.
 
-use facts::name_list::group_by_words;
 use facts::shell;
 use proto::v1;
 use views::convert::HasText;
@@ -59,7 +58,7 @@ fn render_verdict(verdict: &v1::Verdict, is_verbose: bool, width: Option<usize>)
         text += &terminal::wrap(meaning, 4, width);
     }
 
-    text + &render_footer(verdict)
+    text + &render_footer(verdict, is_verbose)
 }
 
 /// Formats the first line: `GO - safe to reboot pve-02`.
@@ -78,8 +77,8 @@ fn render_headline(verdict: &v1::Verdict, width: Option<usize>) -> String {
     styled(style, &line, 2, width)
 }
 
-/// Formats the last line: how long the verdict is valid, and how to report it.
-fn render_footer(verdict: &v1::Verdict) -> String {
+/// Formats the last line: how long the verdict is valid, and with `-v` how to report it.
+fn render_footer(verdict: &v1::Verdict, is_verbose: bool) -> String {
     let mut parts = Vec::new();
     if allows_action(verdict) && verdict.valid_ms > 0 {
         parts.push(format!(
@@ -87,7 +86,7 @@ fn render_footer(verdict: &v1::Verdict) -> String {
             verdict.valid_ms / 1_000
         ));
     }
-    if verdict.id.is_some() {
+    if is_verbose && verdict.id.is_some() {
         let command = shell!("quorate export {}", verdict.id());
         parts.push(format!("to report it: `{command}`"));
     }
@@ -140,16 +139,12 @@ fn render_section_body(
             continue;
         };
 
-        let body = reason.text().body();
-        if !body.is_empty() {
-            text += &styled(PLAIN, &format!("    {body}"), 4, width);
-        }
+        text += &terminal::render_below(&reason.text().body_lines(), width);
         if is_verbose || reason.answer() != v1::Answer::Go {
-            text += &render_evidence(reason, width);
+            text += &terminal::render_evidence(&reason.evidence, width);
         }
         if row.shows_remedy {
             text += &terminal::render_remedy(&reason.remedy, width);
-            text += &terminal::render_undo(&reason.undo, width);
         }
     }
     text
@@ -170,22 +165,6 @@ fn render_row(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String
         text => format!("  {}: {text}", row.word()),
     };
     styled(style, &line, 4, width)
-}
-
-fn render_evidence(reason: &v1::Reason, width: Option<usize>) -> String {
-    let mut text = String::new();
-    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
-        let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
-        let age = terminal::age(oldest_ms.unwrap_or_default());
-
-        let line = if seen.words == reason.detail {
-            format!("    seen on {} ({age} ago)", seen.nodes)
-        } else {
-            format!("    seen on {}: {} ({age} ago)", seen.nodes, seen.words)
-        };
-        text.push_str(&terminal::wrap(&terminal::escape(&line), 6, width));
-    }
-    text
 }
 
 #[cfg(test)]
@@ -218,7 +197,7 @@ mod tests {
             GO - safe to reboot pve-02
               quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
-              guests    1 stays down until its node is back (vm:100)
+              guests    1 stays down until its node is back: VM 100 "guest100"
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
               not checked: whether quorate-collector runs on pve-02
@@ -232,7 +211,7 @@ mod tests {
             GO - safe to reboot pve-02
               quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
-              guests    1 stays down until its node is back (vm:100)
+              guests    1 stays down until its node is back: VM 100 "guest100"
               return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
               not checked: whether quorate-collector runs on pve-02
@@ -242,11 +221,13 @@ mod tests {
               note: some guests have no recent backup
                 no vzdump of 100 was seen in the last 8 days
                 What to do: Add them to a backup job. Quorate does not see backups made by other tools.
-              note: 1 stays down until its node is back (vm:100)
-                seen on pve-02: vm:100 (12 s ago)
+              note: 1 stays down until its node is back
+                VM 100 "guest100"
+                seen on pve-02: VM 100 "guest100" (12 s ago)
                 What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
               note: never checked
-                firmware; guests' block volumes, host features and custom options; services that guests provide to other guests
+                firmware; guests' block volumes, host features and custom options
+                services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render_verbose(&judged(HEALTHY), None)));
     }
@@ -256,7 +237,8 @@ mod tests {
         expect![[r#"
             NO-GO - do not reboot pve-02
               guests    no-go: HA is moving vm:100 from pve-02 to pve-01
-                          wait about a minute; the other nodes contradict pve-02
+                          wait about a minute
+                          the other nodes contradict pve-02
                           seen on pve-02: manager_status (0 s ago)
                           What to do:
                             1. `ha-manager status` shows when it is done.

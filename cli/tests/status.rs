@@ -330,7 +330,7 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
         rule: "collector-receiver".to_owned(),
         severity: v1::Severity::Warning.into(),
         headline: "alerts do not reach receiver ops-slack".to_owned(),
-        detail: "answered 403".to_owned(),
+        details: vec!["answered 403".to_owned()],
         is_found: true,
         ..v1::Incident::default()
     }];
@@ -670,7 +670,8 @@ fn incidents_command_lists_root_causes_and_counts_their_effects() {
         &expect![[r#"
             pve: 1 open problem
               #7 critical: what is wrong in 7
-                since 1970-01-01 00:00:00; background: `quorate explain bond-degraded`
+                since 1970-01-01 00:00:00 UTC
+                background: `quorate explain bond-degraded`
                 with 1 more detail: see quorate status problem:7
                 What to do: Look at the cable.
         "#]],
@@ -690,14 +691,14 @@ fn incident_is_looked_up_by_number() {
     let shown = text(&asked(&["#7"]).stdout);
     expect![[r#"
         #7 critical: what is wrong in 7
-          since 1970-01-01 00:00:00
+          since 1970-01-01 00:00:00 UTC
           background: `quorate explain bond-degraded`
 
         What to do
           Look at the cable.
 
         Also
-          1970-01-01 00:00:00  warning: what follows from it
+          1970-01-01 00:00:00 UTC  warning: what follows from it
     "#]]
     .assert_eq(&shown);
     let answer: Value = serde_json::from_slice(&asked(&["6", "--json"]).stdout).unwrap();
@@ -761,9 +762,9 @@ fn events_command_prints_one_line_or_json_object_per_event() {
     check_answer(
         &["why", "--events"],
         &expect![[r#"
-        1970-01-01 00:00:00  pve-01    kernel     first
-        1970-01-01 00:00:00  pve-01    kernel     second
-    "#]],
+            1970-01-01 00:00:00 UTC  pve-01    kernel     first
+            1970-01-01 00:00:00 UTC  pve-01    kernel     second
+        "#]],
     );
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
@@ -807,7 +808,7 @@ fn following_events_reports_disconnects_and_repeats_no_event() {
         ],
     );
     let shown = text(&output.stdout);
-    let sentences: Vec<&str> = shown.lines().map(|line| &line[42..]).collect();
+    let sentences: Vec<&str> = shown.lines().map(|line| &line[46..]).collect();
     assert_eq!(sentences, ["first", "second"]);
     let printed = text(&output.stderr);
 

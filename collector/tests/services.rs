@@ -314,8 +314,9 @@ async fn an_agent_does_not_rename_its_cluster() {
         loop {
             let status = ask("pve").await.unwrap().into_inner();
             let mut incidents = status.clusters[0].incidents.iter();
-            if incidents.any(|open| open.rule == "agent-problem" && open.detail.contains("\"lab\""))
-            {
+            if incidents.any(|open| {
+                open.rule == "agent-problem" && open.details.concat().contains("\"lab\"")
+            }) {
                 return;
             }
             tokio::time::sleep(std::time::Duration::from_millis(200)).await;

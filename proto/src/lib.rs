@@ -12,7 +12,6 @@ mod failure;
 pub mod hex;
 mod history;
 pub mod json;
-pub mod link_matrix;
 mod overview;
 pub mod redirect;
 pub mod role;

@@ -2,12 +2,9 @@
 
 use std::fmt;
 
-use facts::name_list::listed;
-use jiff::Timestamp;
-
 use crate::v1::{
-    ClusterStatus, GuestOverview, NeedOverview, NetworkPort, NodeOverview, Overview, PendingReset,
-    PortOverview, SwitchOverview, purpose,
+    ClusterStatus, GuestOverview, NeedOverview, NetworkPort, NodeOverview, Overview, PortOverview,
+    SwitchOverview, purpose,
 };
 use crate::words::guest_label;
 
@@ -78,17 +75,5 @@ impl fmt::Display for GuestOverview {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let label = guest_label(self.id, self.is_container, self.name.as_deref());
         f.write_str(&label)
-    }
-}
-
-/// Formats as `HA will reset pve-03 at about 03:13:05 UTC`.
-impl fmt::Display for PendingReset {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "HA will reset {} ", listed(&self.nodes))?;
-
-        match self.due_unix_ms.map(Timestamp::from_millisecond) {
-            Some(Ok(due)) => write!(f, "at about {}", due.strftime("%H:%M:%S UTC")),
-            _ => f.write_str("at any moment"),
-        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use facts::guests::GuestKind;
 use facts::name_list::listed;
 
 use crate::v1::{
@@ -91,10 +92,9 @@ impl HurtGuest {
 
 /// Names a guest: `VM 402 "db"`.
 pub(crate) fn guest_label(id: u32, is_container: bool, name: Option<&str>) -> String {
-    let kind = if is_container { "CT" } else { "VM" };
-    match name {
-        Some(name) => format!("{kind} {id} \"{name}\""),
-        None => format!("{kind} {id}"),
+    match is_container {
+        true => GuestKind::Container.label(id, name),
+        false => GuestKind::Machine.label(id, name),
     }
 }
 

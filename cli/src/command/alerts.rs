@@ -167,7 +167,7 @@ fn receiver_row(receiver: &v1::Receiver) -> [Cell; 4] {
         Cell::plain(
             receiver
                 .last_delivered_unix_ms
-                .map_or("never".to_owned(), terminal::format_local_time),
+                .map_or("never".to_owned(), terminal::exact_time),
         ),
     ]
 }

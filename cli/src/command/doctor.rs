@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anstyle::Style;
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
-use views::convert::DiagnosisEntryExt;
 use views::convert::DiagnosisExt;
+use views::convert::HasText;
 use views::network_layout::{self, Table};
 use views::node_table::NodeTable;
 
@@ -121,7 +121,7 @@ pub(super) fn diagnose_own_node() -> Result<OwnFaults, DirectError> {
     let width = terminal::width();
     let mut text = String::new();
     if let Some(reset) = &diagnosis.pending_reset {
-        text += &indented_line(&reset.to_string(), 0, BAD, width);
+        text += &indented_line(&views::text::coming_reset(reset), 0, BAD, width);
     }
     text += &indented_line(&head, 0, HEAD, width);
     text += &render_entries(&diagnosis.entries, width);
@@ -204,9 +204,12 @@ fn render_entries(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
         text += &render_headline(first, width);
         let effects = first.effects.iter().map(|effect| effect.text().to_string());
         text += &render_first_lines("it causes:", &Vec::from_iter(effects), width);
-        text += &render_first_lines("seen on", &first.evidence_lines(), width);
+        text += &render_first_lines(
+            "seen on",
+            &views::text::evidence_lines(&first.evidence),
+            width,
+        );
         text += &terminal::render_remedy(&first.remedy, width);
-        text += &terminal::render_undo(&first.undo, width);
         if let Some(source) = &first.source {
             // A wrapped address cannot be opened.
             text += &indented_line(&format!("Source: {source}"), 4, PLAIN, None);
@@ -225,12 +228,13 @@ fn shares_remedy(entry: &DiagnosisEntry, next: &DiagnosisEntry) -> bool {
 
 fn render_headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
     let label = match entry.at_unix_ms {
-        Some(at) => terminal::format_local_time(at),
+        Some(at) => terminal::exact_time(at),
         None => severity::word(entry.severity()),
     };
     let rule = entry.rule.as_ref().map(|rule| format!(" ({rule})"));
-    let words = format!("{label}: {}{}", entry.text(), rule.unwrap_or_default());
+    let words = format!("{label}: {}{}", entry.headline, rule.unwrap_or_default());
     indented_line(&words, 2, severity::style(entry.severity()), width)
+        + &terminal::render_below(&entry.details, width)
 }
 
 /// Formats up to `MAX_LINES` lines, each after `label`, and counts the rest.

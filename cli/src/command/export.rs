@@ -21,7 +21,7 @@ use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 #[command(after_help = "\
 Examples:
   quorate export 12              a wrong alert
-  quorate export v1a2c5e40f3a    a wrong verdict; `quorate check` prints its id
+  quorate export v1a2c5e40f3a    a wrong verdict; `quorate check -v` prints its id
   quorate export                 a missing alert: the last minutes
   quorate export --last 3h       the problems and verdicts of three hours
 

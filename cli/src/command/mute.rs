@@ -121,7 +121,7 @@ pub(super) fn describe(mute: &v1::Mute) -> String {
     let accepted = if mute.accepts { " and accepted" } else { "" };
     let line = format!(
         "muted{accepted} until {} by {}",
-        terminal::format_local_time(mute.until_unix_ms),
+        terminal::exact_time(mute.until_unix_ms),
         short_name(&mute.by)
     );
     match mute.reason.as_str() {

@@ -111,7 +111,7 @@ fn mute_is_begun_listed_and_ended() {
     check(
         &["mute"],
         0,
-        "#7 cable\\u{1b}\n  muted until 1970-01-01 00:00:00 by anna\n",
+        "#7 cable\\u{1b}\n  muted until 1970-01-01 00:00:00 UTC by anna\n",
     );
     check(&["mute", "7", "--end"], 0, "DONE - mute 7 is over\n");
 }
@@ -142,7 +142,7 @@ fn status_shows_failing_alert_receiver() {
     let shown = text(&output.stdout);
     let (_, own) = shown.split_once("Quorate itself:").unwrap();
     assert!(
-        own.contains("warning: alerts do not reach receiver ops-slack: answered 403"),
+        own.contains("warning: alerts do not reach receiver ops-slack\n    answered 403"),
         "{shown}"
     );
     assert!(!own.contains('#'), "{shown}");

@@ -176,7 +176,7 @@ impl MembershipTracker {
             tracing::warn!(
                 "{} left the cluster {cluster}: most nodes no longer list it. The collector ignores it now, and \
                  revokes it in a day. If this is a mistake, put it back into /etc/pve/corosync.conf",
-                agreement::join_names(&left)
+                facts::name_list::listed(&left)
             );
         }
     }

@@ -59,7 +59,7 @@ pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Inc
         subject: Some((&fault.subject).into_message()),
         severity: v1::Severity::from_model(fault.said.severity).into(),
         headline: text.title(),
-        detail: text.details(),
+        details: text.detail_lines(),
         opened_unix_ms: fault.since_unix_ms(),
         is_found: found.is_some(),
         remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
@@ -110,9 +110,8 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
         people: views::convert::people(&text),
         headline: text.title(),
-        detail: text.details(),
+        details: text.detail_lines(),
         guests: views::convert::guests(&with_guests),
-        onset: incident.onset(),
         findings: lines
             .iter()
             .map(|line| finding_message(view, line))
@@ -126,7 +125,6 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         recovery,
         evidence: evidence_messages(view, incident, found.as_ref(), now),
         remedy,
-        undo: found.map(|found| found.undo).unwrap_or_default(),
         mute: view
             .alerts
             .mute_of(incident, &view.found, now.unix_ms)
@@ -134,7 +132,7 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
         deliveries: alert_deliveries(&view.alerts, incident),
         periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
-        cost: impact.cost.to_string(),
+        cost: impact.cost.clauses(),
     }
 }
 
@@ -151,7 +149,7 @@ fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
         severity: v1::Severity::from_model(line.severity(&view.found)).into(),
         people: views::convert::people(&text),
         headline: text.title(),
-        detail: text.details(),
+        details: text.detail_lines(),
         since_unix_ms: line.first.since_unix_ms(),
         is_over: !line.first.is_open(),
     }

@@ -55,7 +55,7 @@ fn finding_message(finding: &Finding) -> v1::TestFinding {
     v1::TestFinding {
         subject: Some((&finding.subject).into_message()),
         headline: finding.text.headline.clone(),
-        detail: finding.text.detail(),
+        details: finding.text.clauses.clone(),
         remedy: finding.remedy.clone(),
     }
 }

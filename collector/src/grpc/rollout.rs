@@ -272,6 +272,7 @@ fn guest_message(guest: &PlannedGuest) -> v1::RolloutGuest {
     let nodes = guest.destinations.nodes.iter();
     v1::RolloutGuest {
         id: guest.outcome.id.clone(),
+        label: guest.outcome.guest.to_string(),
         fate: fate.into(),
         fits_on: nodes.map(ToString::to_string).collect(),
         sentence: guest.sentence(),

@@ -13,7 +13,6 @@ use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
-use views::link_measures::LinkMeasures;
 use views::take_down::{TakeDown, TakeDownAnswer};
 
 use super::page_version::PageVersion;
@@ -58,7 +57,6 @@ pub(super) struct VerdictOutlook {
     /// possible.
     pub(super) risks: Result<v1::ListRisksResponse, Status>,
     pub(super) network: v1::GetNetworkResponse,
-    pub(super) measures: LinkMeasures,
 }
 
 impl VerdictOutlook {
@@ -198,7 +196,6 @@ impl OutlookTask {
                 take_downs: preview.take_downs(),
                 risks: risks(&view, &declared, false, now),
                 network: network(&view, &declared, "", now)?,
-                measures: LinkMeasures::of(&view.seen, now),
             })
         });
         outlook.await.unwrap_or_else(VerdictOutlook::unknown)
@@ -213,7 +210,6 @@ impl VerdictOutlook {
             take_downs: Vec::new(),
             risks: Err(why),
             network: v1::GetNetworkResponse::default(),
-            measures: LinkMeasures::default(),
         }
     }
 }

@@ -13,7 +13,6 @@ use views::failure;
 use views::frame::reset_banner;
 use views::history::HistoryPage;
 use views::incident::IncidentPage;
-use views::link_measures::LinkMeasures;
 use views::links::Links;
 use views::maintenance::{BeginForm, MaintenancePage};
 use views::network::NetworkPage;
@@ -241,14 +240,12 @@ impl PageMaker {
         let leases = self.services.gate().list_leases(request).await;
         let leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
 
-        let outlook = self.outlook.as_deref();
         Ok(to_rendered_page(&ClusterPage {
             context: self.context(),
             status: &status,
             collector_incidents: &response.collector_incidents,
             take_downs: &take_downs,
             risks: self.risks().ok(),
-            measures: outlook.map_or(&LinkMeasures::default(), |outlook| &outlook.measures),
             leases: &leases,
             mode,
         }))

@@ -304,6 +304,19 @@ words! {
 }
 
 impl GuestKind {
+    /// Names a guest of this kind for people: `VM 402 "db"`.
+    pub fn label(&self, id: u32, name: Option<&str>) -> String {
+        let kind = match self {
+            Self::Machine => "VM",
+            Self::Container => "CT",
+            Self::Other(_) => "guest",
+        };
+        match name {
+            Some(name) => format!("{kind} {id} \"{name}\""),
+            None => format!("{kind} {id}"),
+        }
+    }
+
     /// Returns the name that HA uses for a guest of this kind.
     pub fn service_id(&self, id: u32) -> String {
         match self {

@@ -186,6 +186,18 @@ pub fn enumerated(names: impl IntoIterator<Item = impl fmt::Display>) -> String 
     }
 }
 
+/// Joins the first `limit` names in the same way, and counts the rest: `VM 101, VM 102 and 29 more`.
+pub fn first_few(names: impl IntoIterator<Item = impl fmt::Display>, limit: usize) -> String {
+    let mut names = names.into_iter();
+    let mut few = Vec::from_iter(names.by_ref().take(limit).map(|name| name.to_string()));
+
+    let more = names.count();
+    if more > 0 {
+        few.push(format!("{more} more"));
+    }
+    enumerated(few)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::guests::GuestKind;
-use facts::name::{NodeName, enumerated};
+use facts::name::{NodeName, first_few};
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
@@ -52,14 +52,9 @@ impl Guest {
         }
     }
 
-    /// Names the first few of `count` guests: `VM 101 "web", VM 102, CT 103 and 29 more`.
-    pub fn name_some(guests: impl IntoIterator<Item = impl fmt::Display>, count: usize) -> String {
-        let first = guests.into_iter().take(MAX_NAMED);
-        let mut names = Vec::from_iter(first.map(|guest| guest.to_string()));
-        if count > names.len() {
-            names.push(format!("{} more", count - names.len()));
-        }
-        enumerated(names)
+    /// Names the first few guests: `VM 101 "web", VM 102, CT 103 and 29 more`.
+    pub fn name_some(guests: impl IntoIterator<Item = impl fmt::Display>) -> String {
+        first_few(guests, MAX_NAMED)
     }
 }
 
@@ -81,17 +76,7 @@ fn sanitized_name(name: &str) -> String {
 /// Formats the guest as `VM 402 "db"`.
 impl fmt::Display for Guest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = match self.kind {
-            GuestKind::Machine => "VM",
-            GuestKind::Container => "CT",
-            GuestKind::Other(_) => "guest",
-        };
-        write!(f, "{kind} {}", self.id)?;
-
-        match &self.name {
-            Some(name) => write!(f, " \"{name}\""),
-            None => Ok(()),
-        }
+        f.write_str(&self.kind.label(self.id, self.name.as_deref()))
     }
 }
 

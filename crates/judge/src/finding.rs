@@ -65,8 +65,6 @@ pub struct Finding {
     pub effects: BTreeSet<Element>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
-    /// Instructions to undo the remedy. Empty if the remedy changes nothing.
-    pub undo: String,
     /// The text for when the problem is over: `switch sw-b is back`.
     pub recovery: String,
     pub delay: Delay,
@@ -114,7 +112,6 @@ impl Finding {
             suspects: BTreeSet::new(),
             effects: BTreeSet::new(),
             remedy: Vec::new(),
-            undo: String::new(),
             recovery: String::new(),
             delay: Delay::CONFIRM,
             troubles_guests: false,

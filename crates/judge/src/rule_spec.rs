@@ -62,8 +62,7 @@ pub enum Urgency {
 /// Planned work is a granted maintenance or an orderly shutdown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InMaintenance {
-    /// The finding describes the planned work itself. Its `impact` field lists the predicted
-    /// effects.
+    /// The finding describes the planned work itself.
     Plan,
     /// The alert is suppressed if the work takes down everything that the finding reports as lost.
     Expected,

@@ -11,7 +11,7 @@ use facts::identity::short_name;
 use health::state::{Guest, Harm, HurtGuest};
 use serde::{Deserialize, Serialize};
 
-pub use health::words::set_time_zone;
+pub use health::words::{exact_time, set_time_zone};
 
 /// The description of a finding, a reason, an incident or a message.
 ///
@@ -59,9 +59,9 @@ impl Text {
         text.and(&detail.into())
     }
 
-    pub fn from_clauses(headline: String, clauses: Vec<String>) -> Self {
+    pub fn from_clauses(headline: impl Into<String>, clauses: Vec<String>) -> Self {
         Self {
-            headline,
+            headline: headline.into(),
             clauses,
             ..Self::default()
         }
@@ -138,7 +138,7 @@ impl Text {
     pub fn detail_lines(&self) -> Vec<String> {
         let mut clauses = self.clauses.clone();
         for (index, group) in self.hurt_guests_by_harm().enumerate() {
-            let names = Guest::name_some(group.iter().map(|hurt| &hurt.guest), group.len());
+            let names = Guest::name_some(group.iter().map(|hurt| &hurt.guest));
             match (index, group.len()) {
                 (0, 1) => {}
                 (0, _) => clauses.push(format!("affects {names}")),
@@ -151,14 +151,10 @@ impl Text {
 
     /// Everything in one line: `title: details; begun by anna (new kernel)`.
     pub fn attributed(&self) -> String {
-        Self::new(self.title(), self.body()).to_string()
+        Self::from_clauses(self.title(), self.body_lines()).to_string()
     }
 
-    /// Formats the details and the people, for views that show the title separately.
-    pub fn body(&self) -> String {
-        self.body_lines().join("; ")
-    }
-
+    /// Returns the details and the people, for views that show the title separately.
     pub fn body_lines(&self) -> Vec<String> {
         let mut lines = self.detail_lines();
         lines.extend(self.people.iter().map(ToString::to_string));
@@ -320,7 +316,7 @@ mod tests {
         assert_eq!(text.attributed(), "a: begun by anna (new kernel)");
         let text = text.and("b").and("").and("c").under("z");
         assert_eq!(text.to_string(), "z: a: b; c");
-        assert_eq!(text.body(), "a: b; c; begun by anna (new kernel)");
+        assert_eq!(text.body_lines(), ["a: b; c", "begun by anna (new kernel)"]);
     }
 
     #[test]

@@ -12,9 +12,8 @@ use proto::v1::{
 
 use crate::convert::HasText;
 use crate::item::Item;
-use crate::link_measures::LinkMeasures;
 use crate::matrix::{self, LinkPicture};
-use crate::node_table::{Clicks, NodeTable, ROWS_ON_SCREEN, Simulation, TableHtml};
+use crate::node_table::{Clicks, NodeTable, Simulation, TableHtml};
 use crate::parts::{self, Symbol};
 use crate::region::{Layout, Page, PageContext, Region, Tab};
 use crate::risks::{self, RiskRow};
@@ -40,7 +39,6 @@ pub struct ClusterPage<'a> {
     pub take_downs: &'a [TakeDown],
     /// The simulated effect of every single failure. `None` if that is not known, or not yet.
     pub risks: Option<&'a ListRisksResponse>,
-    pub measures: &'a LinkMeasures,
     pub leases: &'a [Lease],
     pub mode: Mode<'a>,
 }
@@ -261,10 +259,10 @@ impl ClusterPage<'_> {
         rows
     }
 
-    fn unhealthy_links(&self) -> Vec<LinkPicture<'_>> {
+    fn link_pictures(&self) -> Vec<LinkPicture> {
         if self.is_simulator() {
             return Vec::new();
         }
-        matrix::unhealthy_links(self.status.link_matrix.as_ref())
+        matrix::unexplained_links(self.status.link_matrix.as_ref())
     }
 }

@@ -2,12 +2,13 @@
 
 use askama::Template;
 use askama::filters::Safe;
+use health::words::clock;
 use jiff::Timestamp;
-use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisStatus};
+use proto::v1::{Diagnosis, DiagnosisStatus};
 
 use crate::assets::STYLE;
-use crate::convert::DiagnosisEntryExt;
 use crate::convert::DiagnosisExt;
+use crate::convert::HasText;
 use crate::links::Links;
 use crate::network::NetworkPage;
 use crate::node_table::{Clicks, NodeTable, TableHtml};
@@ -47,16 +48,7 @@ impl Report<'_> {
     }
 
     fn read_at(&self) -> String {
-        format_utc_time(self.diagnosis.read_unix_ms)
-    }
-
-    /// Formats the text of an entry, after its time if it has one.
-    fn entry_html(entry: &DiagnosisEntry) -> Html {
-        let text = entry.text();
-        match entry.at_unix_ms {
-            Some(at) => parts::sentence_html(&format!("{}: {text}", format_utc_time(at))),
-            None => parts::sentence_html(&text.to_string()),
-        }
+        clock(self.diagnosis.read_unix_ms)
     }
 
     /// Renders the tables of the Network page. Their links stay inside the file.
@@ -83,13 +75,10 @@ impl Report<'_> {
     }
 }
 
-fn format_utc_time(unix_ms: i64) -> String {
-    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
-    at.strftime("%Y-%m-%d %H:%M UTC").to_string()
-}
-
 #[cfg(test)]
 mod tests {
+    use proto::v1::DiagnosisEntry;
+
     use super::*;
 
     #[test]

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use askama::Template;
+use facts::name_list::listed;
 use jiff::Timestamp;
 use proto::v1::{
     ClusterStatus, GetTrendsResponse, Incident, SettingChange, TrendMark, TrendMarkKind,
@@ -104,14 +105,14 @@ impl HistoryPage<'_> {
         self.range.choices(&self.context.links.history())
     }
 
-    /// Returns the incidents that were open in the range, the worst last. A weak point is advice,
-    /// and not something that happened.
+    /// Returns the incidents that were open in the range, the worst last. Advice is nothing that
+    /// happened, and a maintenance has its own entry.
     fn incidents(&self) -> Vec<&Incident> {
         let from_unix_ms = self.axis().from_unix_ms;
         let mut incidents = Vec::new();
         for incident in &self.status.incidents {
             let is_recent = incident.closed_unix_ms.is_none_or(|at| at >= from_unix_ms);
-            if is_recent && !causes::is_weak_point(incident) {
+            if is_recent && !causes::is_weak_point(incident) && !causes::is_maintenance(incident) {
                 incidents.push(incident);
             }
         }
@@ -156,7 +157,7 @@ impl HistoryPage<'_> {
 
         let mut changes = Lane::new("Changes");
         for change in self.newest_changes() {
-            let nodes = parts::abbreviate_names(&change.nodes);
+            let nodes = listed(&change.nodes);
             let title = format!("{nodes} {} {}", change.subject, change.setting);
             let bar = axis.bar(change.at_unix_ms, change.at_unix_ms);
             changes.add_bars(bar, "is-change", &title);

@@ -99,7 +99,7 @@ impl IncidentPage<'_> {
     /// Whether the incident's detail says something else than its cause.
     fn has_own_detail(&self) -> bool {
         self.cause()
-            .is_none_or(|cause| cause.detail != self.incident.detail)
+            .is_none_or(|cause| cause.details != self.incident.details)
     }
 
     /// Returns the changes that came just before the incident opened or came back.

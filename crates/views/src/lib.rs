@@ -24,7 +24,6 @@ pub mod diagnosis;
 pub mod failure;
 pub mod form_target;
 pub mod frame;
-pub mod link_measures;
 pub mod links;
 pub mod live;
 pub mod region;

@@ -59,7 +59,8 @@ impl NetworkPage<'_> {
     }
 
     fn measurement_tables(&self) -> Vec<Table> {
-        let mut tables = network_layout::echo_test_tables(self.network);
+        let is_one_node = self.network.nodes.len() == 1;
+        let mut tables = network_layout::echo_test_tables(&self.network.measured, is_one_node);
         tables.extend(network_layout::error_counters(self.network));
         tables
     }

@@ -2,8 +2,8 @@
 
 use crate::verdict_layout::Row;
 use askama::filters::Safe;
-use facts::name_list::group_by_words;
 use jiff::Timestamp;
+use judge::text::numbered;
 pub(crate) use proto::json::word as severity_word;
 use proto::v1::{Answer, Incident, Rank, Reason, Severity, State};
 
@@ -176,9 +176,15 @@ pub(crate) fn sentence_html(sentence: &str) -> Html {
     Safe(html)
 }
 
-/// Renders the steps that fix a problem, one per line.
+/// Renders sentences, one per line.
+pub(crate) fn lines_html(lines: &[String]) -> Html {
+    let lines = Vec::from_iter(lines.iter().map(|line| sentence_html(line).0));
+    Safe(lines.join("<br>"))
+}
+
+/// Renders the steps that fix a problem.
 pub(crate) fn remedy_html(steps: &[String]) -> Html {
-    sentence_html(&judge::text::numbered(steps).join("\n"))
+    lines_html(&numbered(steps))
 }
 
 /// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to
@@ -245,20 +251,4 @@ fn time_element(at: Timestamp, form: &str, words: &str) -> Html {
     Safe(format!(
         "<time datetime=\"{at:.3}\" data-as=\"{form}\">{words}</time>"
     ))
-}
-
-/// Abbreviates a list of names with ranges: `pve-01..08`.
-pub(crate) fn abbreviate_names<S: AsRef<str>>(names: &[S]) -> String {
-    facts::name_list::listed(names.iter().map(S::as_ref))
-}
-
-/// Returns a reason's evidence, with one line for nodes that saw the same.
-pub(crate) fn evidence_lines(reason: &Reason) -> Vec<String> {
-    let mut lines = Vec::new();
-    for seen in group_by_words(&reason.evidence, |seen| (&seen.node, &seen.text)) {
-        let oldest_ms = seen.lines.iter().filter_map(|line| line.age_ms).max();
-        let age = text::format_ago(oldest_ms.unwrap_or_default());
-        lines.push(format!("{}: {} ({age})", seen.nodes, seen.words));
-    }
-    lines
 }

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
 
+use facts::name_list::listed;
 use judge::merge;
 use proto::v1::failure::Part;
 use proto::v1::{Failure, Overview, Rank, Risk};
 
+use crate::failure;
 use crate::links::Links;
 use crate::parts::Symbol;
 use crate::text::count;
-use crate::{failure, parts};
 
 pub(crate) struct RiskRow {
     /// The kind of its first part, such as a switch.
@@ -127,5 +128,5 @@ fn node_names(mut nodes: Vec<&str>, overview: &Overview) -> String {
     }
 
     nodes.sort_unstable();
-    parts::abbreviate_names(&nodes)
+    listed(&nodes)
 }

@@ -3,13 +3,14 @@
 
 use std::cmp::Reverse;
 
+use facts::name_list::listed;
 use proto::v1::purpose::Kind;
 use proto::v1::{
     AgentState, ClusterStatus, Incident, NodeStatus, PartitionVotes, State, Subsystem, subject,
 };
 
 use crate::item::Item;
-use crate::parts::{self, Symbol};
+use crate::parts::Symbol;
 use crate::text::count;
 use crate::{alerting, causes};
 
@@ -129,7 +130,7 @@ impl<'a> Summary<'a> {
         for votes in self.status.votes.iter().take(MAX_PARTITIONS) {
             let mut item = quorum_item(votes);
             if self.status.votes.len() > 1 {
-                item.text += &format!(" ({})", parts::abbreviate_names(&votes.nodes));
+                item.text += &format!(" ({})", listed(&votes.nodes));
             }
             tiles.push(("Quorum", item));
         }
@@ -190,7 +191,7 @@ impl<'a> Summary<'a> {
 
         let agentless = self.nodes_without_agent();
         if !agentless.is_empty() {
-            let names = parts::abbreviate_names(&agentless);
+            let names = listed(&agentless);
             notices.push(format!("No agent on {names}: run `quorate install` again"));
         }
         notices.extend(self.unexplained_silence());
@@ -225,10 +226,7 @@ impl<'a> Summary<'a> {
         match silent.as_slice() {
             [] => None,
             [only] => Some(format!("{only} does not report")),
-            several => Some(format!(
-                "{} do not report",
-                parts::abbreviate_names(several)
-            )),
+            several => Some(format!("{} do not report", listed(several))),
         }
     }
 

@@ -3,8 +3,11 @@
 use std::fmt::{self, Write};
 
 use askama::filters::Escaper;
+use facts::name_list::{group_by_words, listed};
 pub(crate) use facts::text::counted as count;
 use facts::text::is_unprintable;
+use health::words::time_of_day;
+use proto::v1::{Evidence, PendingReset};
 
 /// The escaper of every template (`askama.toml`). It escapes markup and spells out unprintable
 /// characters.
@@ -36,6 +39,31 @@ pub(crate) fn escape(text: &str) -> String {
     // Writing to a String cannot fail.
     let _ = HtmlEscaper.write_escaped_str(&mut escaped, text);
     escaped
+}
+
+/// Announces a reset: `HA will reset pve-03 at about 03:13:05 CET`.
+pub fn coming_reset(reset: &PendingReset) -> String {
+    let nodes = listed(&reset.nodes);
+    match reset.due_unix_ms {
+        Some(due_ms) => format!("HA will reset {nodes} at about {}", time_of_day(due_ms)),
+        None => format!("HA will reset {nodes} at any moment"),
+    }
+}
+
+/// Formats evidence, with one line for the nodes that saw the same, and the age of its oldest
+/// reading: `pve-01..03: eth1: no carrier (2 s ago)`.
+pub fn evidence_lines(evidence: &[Evidence]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for seen in group_by_words(evidence, |seen| (&seen.node, &seen.text)) {
+        let mut line = format!("{}: {}", seen.nodes, seen.words);
+
+        let ages_ms: Option<Vec<u64>> = seen.lines.iter().map(|line| line.age_ms).collect();
+        if let Some(oldest_ms) = ages_ms.into_iter().flatten().max() {
+            line += &format!(" ({} ago)", age(oldest_ms));
+        }
+        lines.push(line);
+    }
+    lines
 }
 
 /// Formats an age in a single unit.

@@ -55,9 +55,8 @@ impl<'a> Row<'a> {
         }
     }
 
-    fn remedy_and_undo(&self) -> Option<(&'a [String], &'a str)> {
-        let reason = self.reason?;
-        Some((&reason.remedy, &reason.undo))
+    fn remedy(&self) -> Option<&'a [String]> {
+        Some(&self.reason?.remedy)
     }
 }
 
@@ -180,10 +179,8 @@ fn show_remedies_once(sections: &mut [Section<'_>]) {
     for section in sections {
         let mut rows = section.rows.iter_mut().peekable();
         while let Some(row) = rows.next() {
-            let remedy = row.remedy_and_undo();
-            let follows = rows
-                .peek()
-                .is_some_and(|next| next.remedy_and_undo() == remedy);
+            let remedy = row.remedy();
+            let follows = rows.peek().is_some_and(|next| next.remedy() == remedy);
             row.shows_remedy = !follows && !shown.contains(&remedy);
             if row.shows_remedy {
                 shown.push(remedy);
@@ -261,10 +258,7 @@ mod tests {
         for section in verdict.sections() {
             for row in &section.rows {
                 let name = section.name.unwrap_or("-");
-                let remedy = row
-                    .remedy_and_undo()
-                    .filter(|_| row.shows_remedy)
-                    .map(|it| it.0);
+                let remedy = row.remedy().filter(|_| row.shows_remedy);
                 text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.text);
             }
         }

@@ -1288,9 +1288,9 @@ pub struct Reason {
     /// The news, in about twelve words at most.
     #[prost(string, tag = "3")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences. In one line it follows the headline after a colon. It can be empty.
-    #[prost(string, tag = "4")]
-    pub detail: ::prost::alloc::string::String,
+    /// Numbers, lists and consequences, a line each.
+    #[prost(string, repeated, tag = "4")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     /// The guests that are hurt now, the worst first; at most 100.
@@ -1299,9 +1299,6 @@ pub struct Reason {
     /// What to do, step by step.
     #[prost(string, repeated, tag = "6")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How to undo the remedy; empty if it changes nothing.
-    #[prost(string, tag = "7")]
-    pub undo: ::prost::alloc::string::String,
     /// The best answer that this reason allows. That of a note is GO.
     #[prost(enumeration = "Answer", tag = "8")]
     #[serde(
@@ -1609,8 +1606,8 @@ pub struct TestFinding {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "2")]
     pub headline: ::prost::alloc::string::String,
-    #[prost(string, tag = "3")]
-    pub detail: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "3")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(string, repeated, tag = "4")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1742,6 +1739,9 @@ pub struct RolloutGuest {
     /// What speaks against that move, in words. It can be empty.
     #[prost(string, tag = "7")]
     pub move_obstacle: ::prost::alloc::string::String,
+    /// For people: `VM 100 "db"`.
+    #[prost(string, tag = "8")]
+    pub label: ::prost::alloc::string::String,
 }
 /// A command for a person to copy. Quorate never runs it.
 #[derive(serde::Serialize)]
@@ -5261,9 +5261,9 @@ pub struct Incident {
     /// The news, in about twelve words at most.
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences. In one line it follows the headline after a colon. It can be empty.
-    #[prost(string, tag = "30")]
-    pub detail: ::prost::alloc::string::String,
+    /// Numbers, lists and consequences, a line each.
+    #[prost(string, repeated, tag = "30")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "31")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     /// The guests that are hurt now, the worst first; at most 100.
@@ -5291,9 +5291,6 @@ pub struct Incident {
     /// What to do, step by step.
     #[prost(string, repeated, tag = "13")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How to undo the remedy; empty where it changes nothing.
-    #[prost(string, tag = "14")]
-    pub undo: ::prost::alloc::string::String,
     /// Set only while a mute holds: the incident is open, and no worse than when it was muted.
     #[prost(message, optional, tag = "15")]
     pub mute: ::core::option::Option<Mute>,
@@ -5312,15 +5309,12 @@ pub struct Incident {
     /// How long the fault lasted in the periods that are over, without any healthy time.
     #[prost(uint64, tag = "43")]
     pub lasted_ms: u64,
-    /// For people: `pve-02 was reset; VM 102 was down for 2 min`. Empty if no damage was observed.
-    #[prost(string, tag = "44")]
-    pub cost: ::prost::alloc::string::String,
+    /// For people: the damage that was observed, a line each, such as `pve-02 was reset`.
+    #[prost(string, repeated, tag = "44")]
+    pub cost: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The cause, followed by its effects and by what began during a fault of the whole cluster.
     #[prost(message, repeated, tag = "45")]
     pub findings: ::prost::alloc::vec::Vec<IncidentFinding>,
-    /// For people: how the incident began. The headline can describe a later stage.
-    #[prost(string, tag = "46")]
-    pub onset: ::prost::alloc::string::String,
     /// The numbers of the incidents that turned out to be part of this one.
     #[prost(uint64, repeated, tag = "47")]
     pub former_numbers: ::prost::alloc::vec::Vec<u64>,
@@ -5344,8 +5338,8 @@ pub struct IncidentFinding {
     pub severity: i32,
     #[prost(string, tag = "4")]
     pub headline: ::prost::alloc::string::String,
-    #[prost(string, tag = "5")]
-    pub detail: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "5")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "6")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     #[prost(int64, tag = "7")]
@@ -7714,17 +7708,14 @@ pub struct DiagnosisEntry {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences. It can be empty.
-    #[prost(string, tag = "6")]
-    pub detail: ::prost::alloc::string::String,
+    /// Numbers, lists and consequences, a line each.
+    #[prost(string, repeated, tag = "6")]
+    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "7")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
     /// What to do, step by step.
     #[prost(string, repeated, tag = "8")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// How to undo the remedy; empty where it changes nothing.
-    #[prost(string, tag = "9")]
-    pub undo: ::prost::alloc::string::String,
     /// The findings that this one explains, the worst first.
     #[prost(message, repeated, tag = "10")]
     pub effects: ::prost::alloc::vec::Vec<DiagnosisEntry>,

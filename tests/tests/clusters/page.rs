@@ -77,7 +77,7 @@ fn open_web_page_updates_without_a_reload() {
         "the page shows a dead switch after {} ms",
         begun.elapsed().as_millis()
     );
-    let links = "[...document.querySelectorAll('#links .bad')].length > 0";
+    let links = "[...document.querySelectorAll('#nodes .bad')].length > 0";
     wait_for(&browser, "the dead link on the page", links);
     assert_eq!(browser.value("window.isTheSame").unwrap(), true);
 
@@ -312,10 +312,10 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
     open(browser, "/");
     let begun = Instant::now();
     cluster.rack.cut_cable("pve-03", DYING).unwrap();
-    let is_shown = "document.getElementById('news').innerText.includes('eth1') && !!document.querySelector('#links .bad, #links .warn')";
+    let is_shown = "document.getElementById('news').innerText.includes('eth1') && !!document.querySelector('#nodes .bad')";
     wait_for(browser, "the cut cable", is_shown);
     eprintln!(
-        "incident and matrix show a cut cable after {} ms",
+        "problem and table show a cut cable after {} ms",
         begun.elapsed().as_millis()
     );
     wait_for(

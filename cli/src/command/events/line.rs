@@ -39,7 +39,7 @@ pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         Some(_) => severity::style(entry.severity()),
         None => PLAIN,
     };
-    let time = terminal::format_local_time(at);
+    let time = terminal::exact_time(at);
     let line = format!("{DIM}{time}{DIM:#}  {style}{line}{style:#}");
     terminal::wrap(&line, INDENT, width)
 }
@@ -67,7 +67,7 @@ mod tests {
     #[track_caller]
     fn check(entry: &v1::HistoryEntry, expect: &str) {
         let text = anstream::adapter::strip_str(&render(entry, None)).to_string();
-        assert_eq!(&text[19..], expect);
+        assert_eq!(&text[text.find("  ").unwrap()..], expect);
     }
 
     #[test]

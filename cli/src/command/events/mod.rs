@@ -249,7 +249,10 @@ mod tests {
         emit(1, "eno1 lost its carrier", 20);
         emit(2, "eno1 lost its carrier", 600);
         let text = anstream::adapter::strip_str(&distinct.render(50, None)).to_string();
-        let lines: Vec<&str> = text.lines().map(|line| &line[21..]).collect();
+        let lines: Vec<&str> = text
+            .lines()
+            .map(|line| line.split_once("  ").unwrap().1)
+            .collect();
         expect![[r#"
             pve-01..04, pve-06..08  corosync   pve-05 left
             pve-01    corosync   eno1 lost its carrier

@@ -2,18 +2,16 @@
 
 use std::fmt::Write as _;
 
-use anstyle::Style;
-use facts::name_list::group_by_words;
 use facts::shell;
 use facts::text::counted;
+use judge::text::numbered;
 use proto::v1;
 use views::causes::is_weak_point;
 use views::convert::HasText;
+use views::text::evidence_lines;
 
 use crate::command::{mute, severity};
 use crate::terminal::{self, DOUBTFUL, GOOD, HEAD, PLAIN};
-
-const INDENT: usize = 6;
 
 pub(super) fn render_incidents(answered: &v1::GetStatusResponse, width: Option<usize>) -> String {
     let mut text = String::new();
@@ -55,12 +53,7 @@ fn render_cluster(status: &v1::ClusterStatus, width: Option<usize>, text: &mut S
 
 /// Formats one incident for the list, where its effects are only counted.
 fn render_list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
-    let explain = shell!("quorate explain {}", incident.rule);
-    let mut lines = vec![format!(
-        "{}; background: `{explain}`",
-        describe_period(incident)
-    )];
-    lines.extend(status_notes(incident));
+    let mut lines = summary_lines(incident);
     if !incident.effects().is_empty() {
         lines.push(format!(
             "with {}: see {}",
@@ -68,17 +61,11 @@ fn render_list_entry(incident: &v1::Incident, width: Option<usize>) -> String {
             shell!("quorate status problem:{}", incident.number)
         ));
     }
-    for line in evidence_lines(incident) {
-        lines.push(format!("seen on {line}"));
-    }
 
-    let first = terminal::wrap(&format_headline(incident, 2), 4, width);
-    let mut text = with_style(&first, incident_style(incident));
-    for line in lines {
-        text += &terminal::wrap(&format!("    {line}"), INDENT, width);
-    }
-    text + &terminal::render_remedy(&incident.remedy, width)
-        + &terminal::render_undo(&incident.undo, width)
+    render_headline(incident, 2, width)
+        + &terminal::render_below(&lines, width)
+        + &terminal::render_evidence(&incident.evidence, width)
+        + &terminal::render_remedy(&incident.remedy, width)
 }
 
 /// Formats one incident in full.
@@ -87,39 +74,24 @@ pub(in crate::command) fn render_incident(
     incident: &v1::Incident,
     width: Option<usize>,
 ) -> String {
-    let mut lines = vec![describe_period(incident)];
-    lines.extend(status_notes(incident));
-    let explain = shell!("quorate explain {}", incident.rule);
-    lines.push(format!("background: `{explain}`"));
-
-    let first = terminal::wrap(&format_headline(incident, 0), 2, width);
-    let mut text = with_style(&first, incident_style(incident));
-    for line in lines {
-        text += &terminal::wrap(&format!("  {line}"), 4, width);
+    let mut text = render_headline(incident, 0, width);
+    for line in summary_lines(incident) {
+        text += &terminal::styled(PLAIN, &format!("  {line}"), 4, width);
     }
     add_unsaved_note(status, width, &mut text);
 
-    let guests = incident
-        .guests
-        .iter()
-        .map(|guest| terminal::escape(&guest.to_string()));
-    let remedy = terminal::remedy_steps(&incident.remedy);
-    let undo = (!incident.undo.is_empty()).then(|| terminal::escape(&incident.undo));
+    let guests = incident.guests.iter().map(ToString::to_string);
+    let evidence = evidence_lines(&incident.evidence);
+    let effects = incident.effects().iter().map(format_effect);
     let history = incident.history.iter().map(|line| {
-        let time = terminal::format_local_time(line.at_unix_ms);
-        format!("{time}  {}", terminal::escape(&line.sentence))
+        let time = terminal::exact_time(line.at_unix_ms);
+        format!("{time}  {}", line.sentence)
     });
 
     add_section("Guests", guests, width, &mut text);
-    add_section("Evidence", evidence_lines(incident), width, &mut text);
-    add_section("What to do", remedy, width, &mut text);
-    add_section("To undo", undo, width, &mut text);
-    add_section(
-        "Also",
-        incident.effects().iter().map(format_effect),
-        width,
-        &mut text,
-    );
+    add_section("Evidence", evidence, width, &mut text);
+    add_section("What to do", numbered(&incident.remedy), width, &mut text);
+    add_section("Also", effects, width, &mut text);
     add_section("What happened", history, width, &mut text);
     text
 }
@@ -135,7 +107,7 @@ fn add_section(
         if number == 0 {
             let _ = writeln!(text, "\n{HEAD}{head}{HEAD:#}");
         }
-        text.push_str(&terminal::wrap(&format!("  {line}"), 4, width));
+        text.push_str(&terminal::styled(PLAIN, &format!("  {line}"), 4, width));
     }
 }
 
@@ -143,7 +115,7 @@ fn add_section(
 fn add_unsaved_note(status: &v1::ClusterStatus, width: Option<usize>, text: &mut String) {
     if status.unsaved_incident_updates > 0 {
         let line = "  newer changes are not shown: the collector has not saved them yet";
-        text.push_str(&with_style(&terminal::wrap(line, 4, width), DOUBTFUL));
+        text.push_str(&terminal::styled(DOUBTFUL, line, 4, width));
     }
 }
 
@@ -156,53 +128,27 @@ fn format_effect(finding: &v1::IncidentFinding) -> String {
     };
     format!(
         "{}  {state}: {}",
-        terminal::format_local_time(finding.since_unix_ms),
-        terminal::escape(&finding.text().attributed())
+        terminal::exact_time(finding.since_unix_ms),
+        finding.text().attributed()
     )
 }
 
 /// Formats an incident's first line: `#7 critical: switch sw-a is gone`.
-fn format_headline(incident: &v1::Incident, indent: usize) -> String {
-    format!(
-        "{}#{} {}: {}",
-        " ".repeat(indent),
-        incident.number,
-        severity::of(incident),
-        terminal::escape(&incident.text().attributed())
-    )
-}
-
-fn incident_style(incident: &v1::Incident) -> Style {
-    match incident.closed_unix_ms {
+fn render_headline(incident: &v1::Incident, indent: usize, width: Option<usize>) -> String {
+    let style = match incident.closed_unix_ms {
         Some(_) => GOOD,
         None => severity::style(incident.severity()),
-    }
-}
-
-/// Formats an incident's evidence as lines like `pve-01..03: eth1: no carrier (2 s ago)`. The age
-/// is that of the oldest reading in the line.
-fn evidence_lines(incident: &v1::Incident) -> Vec<String> {
-    let mut lines = Vec::new();
-    for seen in group_by_words(&incident.evidence, |seen| (&seen.node, &seen.text)) {
-        let ages_ms: Option<Vec<u64>> = seen.lines.iter().map(|line| line.age_ms).collect();
-        let age = match ages_ms.and_then(|ages_ms| ages_ms.into_iter().max()) {
-            Some(oldest_ms) => format!("{} ago", terminal::age(oldest_ms)),
-            None => "age unknown".to_owned(),
-        };
-        let line = format!("{}: {} ({age})", seen.nodes, seen.words);
-        lines.push(terminal::escape(&line));
-    }
-    lines
+    };
+    let (number, word) = (incident.number, severity::of(incident));
+    let line = format!("{:indent$}#{number} {word}: {}", "", incident.headline);
+    terminal::styled(style, &line, indent + 2, width)
 }
 
 /// Formats when an incident was open: `since 2026-11-21 14:00:00, came back 2 times`.
 fn describe_period(incident: &v1::Incident) -> String {
-    let opened = terminal::format_local_time(incident.opened_unix_ms);
+    let opened = terminal::exact_time(incident.opened_unix_ms);
     let mut line = match incident.closed_unix_ms {
-        None => format!(
-            "since {}",
-            terminal::format_local_time(incident.since_unix_ms())
-        ),
+        None => format!("since {}", terminal::exact_time(incident.since_unix_ms())),
         Some(_) => format!(
             "over: began {opened}, lasted {}",
             terminal::age(incident.lasted_ms)
@@ -215,25 +161,20 @@ fn describe_period(incident: &v1::Incident) -> String {
             let _ = write!(line, ", came back {many} times");
         }
     }
-    if !incident.cost.is_empty() {
-        let _ = write!(line, "; {}", terminal::escape(&incident.cost));
-    }
-
     line
 }
 
-/// The notes on an incident: recovering or unconfirmed, and muted.
-fn status_notes(incident: &v1::Incident) -> Vec<String> {
-    let muted = incident.mute.as_ref().map(mute::describe);
-    let lines = [incident.why_not_found(), muted].into_iter().flatten();
-    lines.map(|line| terminal::escape(&line)).collect()
-}
+/// The lines below the headline: the details, the time, the damage, and the state of a repair or mute.
+fn summary_lines(incident: &v1::Incident) -> Vec<String> {
+    let mut lines = incident.text().body_lines();
+    lines.push(describe_period(incident));
+    lines.extend_from_slice(&incident.cost);
+    lines.extend(incident.why_not_found());
+    lines.extend(incident.mute.as_ref().map(mute::describe));
 
-fn with_style(text: &str, style: Style) -> String {
-    if style == PLAIN {
-        return text.to_owned();
-    }
-    format!("{style}{}{style:#}\n", text.trim_end_matches('\n'))
+    let explain = shell!("quorate explain {}", incident.rule);
+    lines.push(format!("background: `{explain}`"));
+    lines
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> St
     let mut text = render_line(&network_layout::summary(network), "", width);
     for node in network.nodes.iter().filter(|node| !node.is_current) {
         let shown = node.last_read_unix_ms.map_or_else(String::new, |at| {
-            format!("; its rows are from {}", terminal::format_local_time(at))
+            format!("; its rows are from {}", terminal::exact_time(at))
         });
         let words = format!("{} does not report its network{shown}", node.node);
         text += &render_line(&Line::new(words, Tone::Unknown), "", width);
@@ -145,7 +145,7 @@ fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> St
         text += "\n* differs from the other nodes\n";
     }
 
-    let mut figures = network_layout::echo_test_tables(network);
+    let mut figures = network_layout::echo_test_tables(&network.measured, network.nodes.len() == 1);
     figures.extend(network_layout::error_counters(network));
     for shown in &figures {
         text += &render_table(shown, width);

@@ -85,11 +85,8 @@ pub(super) fn run_tests(
 
 /// Returns the exit code, and the colour, first word and rest of the first line.
 fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, String) {
-    let passed = format!(
-        "{} and {} passed",
-        counted(results.echo_paths_passed, "echo path"),
-        counted(results.frame_paths_passed, "frame path")
-    );
+    let paths = results.echo_paths_passed + results.frame_paths_passed;
+    let passed = format!("{} passed", counted(paths, "path"));
 
     if !results.faults.is_empty() {
         let faults = counted(results.faults.len(), "problem");
@@ -97,7 +94,7 @@ fn conclusion(results: &v1::TestNetworkResponse) -> (u8, Style, &'static str, St
     } else if results.is_unfinished || !results.stops.is_empty() {
         let words = format!("frame tests did not finish; {passed}");
         (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
-    } else if results.echo_paths_passed == 0 && results.frame_paths_passed == 0 {
+    } else if paths == 0 {
         let words = "no path could be tested".to_owned();
         (exit::UNKNOWN, DOUBTFUL, "UNKNOWN", words)
     } else if !results.unproven.is_empty() {
@@ -113,18 +110,22 @@ fn render_results(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u
     let mut text = wrap(&format!("{style}{word}{style:#} - {words}"), 2, width);
 
     for found in results.faults.iter().chain(&results.stops) {
-        text += &render_bullet(&finding_sentence(found), width);
+        text += &render_bullet(&found.headline, width);
+        text += &terminal::render_below(&found.details, width);
         text += &terminal::render_remedy(&found.remedy, width);
     }
     if results.faults.is_empty() {
         text += &render_section("Not proven", results.unproven.iter().cloned(), width);
     }
 
-    for matrix in network_layout::all_echo_test_tables(&results.measured) {
+    for matrix in network_layout::echo_test_tables(&results.measured, false) {
         text += &render_table(&matrix, Some(terminal::table_width()));
     }
 
-    let unneeded = results.unneeded_faults.iter().map(finding_sentence);
+    let unneeded = results
+        .unneeded_faults
+        .iter()
+        .map(|found| found.headline.clone());
     text += &render_section("Faults in VLANs that only other nodes use", unneeded, width);
     text += &render_section("Not tested", not_tested_lines(results).into_iter(), width);
     (code, text)
@@ -169,13 +170,6 @@ fn explain_port_state(state: FrameTestState) -> &'static str {
         FrameTestState::Settling => "the link has not been up for a minute",
         FrameTestState::Stopped => "frame tests have stopped",
         FrameTestState::Unspecified => "unknown state",
-    }
-}
-
-fn finding_sentence(found: &v1::TestFinding) -> String {
-    match found.detail.as_str() {
-        "" => found.headline.clone(),
-        detail => format!("{}: {detail}", found.headline),
     }
 }
 
@@ -233,21 +227,15 @@ mod tests {
     }
 
     #[test]
-    fn passed_run_has_its_matrix() {
+    fn passed_run_is_summed_up() {
         let mut results = with_port(FrameTestState::Ready);
         results.measured = super::super::tests::measured(3).measured;
         expect_test::expect![[r#"
-            [32mPASSED[0m - 6 echo paths and 0 frame paths passed
+            [32mPASSED[0m - 6 paths passed
 
             [1mEcho tests[0m
               Network                      Worst loss  Round trip     Largest packet
               Storage nas in 10.40.0.0/24  0%          0.12..0.31 ms  9000 B
-
-            [1mStorage nas in 10.40.0.0/24[0m: each path
-              From    pve-01   pve-02   pve-03   10.40.0.200
-              pve-01           0.12 ms  0.12 ms  0.31 ms
-              pve-02  0.12 ms           0.12 ms  0.31 ms
-              pve-03  0.12 ms  0.12 ms           0.31 ms
         "#]]
         .assert_eq(&render_results(&results, None).1);
     }
@@ -259,12 +247,13 @@ mod tests {
         results.faults.push(v1::TestFinding {
             subject: None,
             headline: "sw-b\n port 7 does not carry VLAN 30".to_owned(),
-            detail: "a failover would break that traffic".to_owned(),
+            details: vec!["a failover would break that traffic".to_owned()],
             remedy: vec!["Add it.".to_owned()],
         });
         expect![[r#"
-            FAILED - 1 problem; 6 echo paths and 0 frame paths passed
-              - sw-b\n port 7 does not carry VLAN 30: a failover would break that traffic
+            FAILED - 1 problem; 6 paths passed
+              - sw-b\n port 7 does not carry VLAN 30
+                a failover would break that traffic
                 What to do: Add it.
 
             Not tested

@@ -14,7 +14,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     if rollout.state() == RolloutState::Open {
         let (owner, began) = (
             short_name(&rollout.owner),
-            terminal::format_local_time(rollout.began_unix_ms),
+            terminal::exact_time(rollout.began_unix_ms),
         );
         let started = format!("started by {owner} at {began} ({})", rollout.reason);
         text += &styled(PLAIN, &started, 2, width);
@@ -43,7 +43,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
         text += "\n";
         text += &styled(PLAIN, &heading, 2, width);
         for guest in &next.guests {
-            let line = format!("  {} {}", guest.id, guest.sentence);
+            let line = format!("  {} {}", guest.label, guest.sentence);
             text += &styled(PLAIN, &line, 4, width);
         }
     }

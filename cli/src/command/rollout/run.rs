@@ -694,10 +694,13 @@ fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
     }
 
     for node in nodes {
-        let restarting = guest_ids(node, |fate| fate == GuestFate::Restarts);
+        let restarting = guest_names(node, |fate| fate == GuestFate::Restarts);
         for (ids, what) in [
             (restarting, "stop and start again"),
-            (guest_ids(node, might_stay_off), "stop, and might stay off"),
+            (
+                guest_names(node, might_stay_off),
+                "stop, and might stay off",
+            ),
         ] {
             if !ids.is_empty() {
                 lines.push(format!("Guests of {} that {what}: {ids}", node.name));
@@ -708,9 +711,9 @@ fn describe_run(options: &RunArgs, nodes: &[&v1::RolloutNode]) -> Vec<String> {
 }
 
 /// Lists the node's guests whose fate during the reboot satisfies `has_fate`, separated by commas.
-fn guest_ids(node: &v1::RolloutNode, has_fate: impl Fn(GuestFate) -> bool) -> String {
+fn guest_names(node: &v1::RolloutNode, has_fate: impl Fn(GuestFate) -> bool) -> String {
     let guests = node.guests.iter().filter(|guest| has_fate(guest.fate()));
-    Vec::from_iter(guests.map(|guest| guest.id.as_str())).join(", ")
+    Vec::from_iter(guests.map(|guest| guest.label.as_str())).join(", ")
 }
 
 fn might_stay_off(fate: GuestFate) -> bool {
@@ -720,7 +723,7 @@ fn might_stay_off(fate: GuestFate) -> bool {
 
 /// Asks the operator before rebooting a node with guests that might not start again.
 fn confirm_guests_staying_off(node: &v1::RolloutNode) -> Result<(), Stop> {
-    let (name, ids) = (&node.name, guest_ids(node, might_stay_off));
+    let (name, ids) = (&node.name, guest_names(node, might_stay_off));
     let problem = format!("{ids} on {name} might not start again");
     if ids.is_empty() || terminal::confirm(&format!("{problem}. Go on?")) {
         return Ok(());
@@ -745,6 +748,7 @@ mod tests {
     fn node(name: &str, guests: &[(&str, GuestFate)]) -> v1::RolloutNode {
         let guest = |&(id, fate): &(&str, GuestFate)| v1::RolloutGuest {
             id: id.to_owned(),
+            label: id.to_owned(),
             fate: fate.into(),
             ..v1::RolloutGuest::default()
         };

@@ -1,6 +1,5 @@
 //! `quorate status`: the problems and the node table of a cluster, or the health of one target.
 
-mod links;
 mod names;
 mod store;
 mod table;

@@ -6,10 +6,11 @@ use proto::v1;
 use views::Symbol;
 use views::convert::HasText;
 use views::item::Item;
+use views::matrix;
 use views::node_table::NodeTable;
 use views::summary::Summary;
 
-use super::{links, store};
+use super::store;
 use crate::command::grid::INDENT;
 use crate::command::{node_table, severity};
 use crate::terminal::{self, BAD, DOUBTFUL, HEAD, PLAIN};
@@ -89,7 +90,7 @@ impl StatusText<'_> {
         }
 
         text += &self.render_node_table(status);
-        text += &links::render(status.link_matrix.as_ref(), self.width);
+        text += &self.render_links(status);
 
         if !summary.advice.is_empty() {
             text.push('\n');
@@ -135,10 +136,28 @@ impl StatusText<'_> {
         format!("\n{}", node_table::render_table(&table, self.width))
     }
 
+    /// Draws who hears whom, on the corosync links that need it and fit.
+    fn render_links(&self, status: &v1::ClusterStatus) -> String {
+        let mut text = String::new();
+        for picture in matrix::unexplained_links(status.link_matrix.as_ref()) {
+            let lines = picture.lines.iter().map(|line| format!("  {line}"));
+            let lines = Vec::from_iter(lines);
+            if lines.iter().any(|line| line.chars().count() > self.width) {
+                continue;
+            }
+
+            let heading = format!("  Who hears whom on corosync link {}", picture.link);
+            text += &format!("\n{}", self.styled_line(PLAIN, &heading));
+            text += &terminal::wrap_all(&lines, 0, None);
+            text += &self.styled_line(PLAIN, &format!("  ({})", matrix::LEGEND));
+        }
+        text
+    }
+
     /// Formats an incident, such as `#4 critical: pve-08 left the cluster`, with its remedy below.
     fn render_problem(&self, incident: &v1::Incident) -> String {
         let word = severity::word(incident.severity());
-        let sentence = incident.text().attributed();
+        let sentence = &incident.headline;
         let words = if incident.is_found {
             format!("{word}: {sentence}")
         } else if incident.is_recovering() {
@@ -152,14 +171,18 @@ impl StatusText<'_> {
             number => format!("#{number} "),
         };
         let style = node_table::symbol_style(Some(Symbol::of_incident(incident)));
-        let first = self.styled_line(
+        let mut text = self.styled_line(
             style,
             &format!("  {}{number}{words}", terminal::status_prefix(style)),
         );
 
+        let width = Some(self.width);
+        if !incident.is_recovering() {
+            text += &terminal::render_below(&incident.text().body_lines(), width);
+        }
         match incident.why_not_found() {
-            Some(why) => first + &self.styled_line(PLAIN, &format!("    {why}")),
-            None => first + &terminal::render_remedy(&incident.remedy, Some(self.width)),
+            Some(why) => text + &terminal::render_below(&[why], width),
+            None => text + &terminal::render_remedy(&incident.remedy, width),
         }
     }
 
@@ -178,6 +201,7 @@ pub(super) fn render_pending_resets(answer: &v1::GetStatusResponse, width: usize
     let mut text = String::new();
     for status in &answer.clusters {
         if let Some(reset) = &status.pending_reset {
+            let reset = views::text::coming_reset(reset);
             let line = format!("{}: {reset}", cluster_title(answer, status));
             text += &terminal::styled(BAD, &line, INDENT, Some(width));
         }

@@ -205,13 +205,7 @@ fn add_incidents(
 
     for incident in listed.iter().take(MAX_INCIDENTS) {
         let at = Timestamp::from_millisecond(began_unix_ms(incident)).unwrap_or_default();
-        // The cost names the guests, and says what really became of them.
-        let what = match incident.findings.first() {
-            Some(cause) if !incident.cost.is_empty() => &cause.headline,
-            _ => &incident.onset,
-        };
-        let sentence = format!("{what}; {}", describe_outcome(incident));
-        records.lines.push((at, sentence));
+        records.lines.push((at, describe(incident)));
     }
     records.lines.sort();
 
@@ -266,24 +260,23 @@ fn began_unix_ms(incident: &v1::Incident) -> i64 {
     first_ms.min(incident.opened_unix_ms)
 }
 
-/// Describes how an incident ended: `it lasted 3 min in 2 outages; pve-02 was reset`.
-fn describe_outcome(incident: &v1::Incident) -> String {
+/// Sums up an incident: `pve-02 left the cluster (for 3 min). pve-02 was reset.`
+fn describe(incident: &v1::Incident) -> String {
+    let headline = &incident.headline;
     if incident.closed_unix_ms.is_none() {
-        return format!(
-            "not resolved yet, see `{}`",
-            shell!("quorate status problem:{}", incident.number)
-        );
+        let command = shell!("quorate status problem:{}", incident.number);
+        return format!("{headline}. This is not resolved yet: `{command}`");
     }
 
     let lasted = format_duration(i64::try_from(incident.lasted_ms).unwrap_or(i64::MAX));
-    let lasted = match incident.periods.len() {
-        0 | 1 => format!("it lasted {lasted}"),
-        outages => format!("it lasted {lasted} in {outages} outages"),
+    let mut text = match incident.periods.len() {
+        0 | 1 => format!("{headline} (for {lasted})."),
+        outages => format!("{headline} (for {lasted} in {outages} outages)."),
     };
-    match incident.cost.as_str() {
-        "" => lasted,
-        cost => format!("{lasted}; {cost}"),
+    for damage in &incident.cost {
+        text += &format!(" {damage}.");
     }
+    text
 }
 
 #[cfg(test)]
@@ -292,15 +285,14 @@ mod tests {
 
     #[test]
     fn incidents_are_selected_by_lookup_not_by_wording() {
-        let incidents =
-            [(1, "link 1 is down"), (2, "pve-01 is slower than pve-02")].map(|(number, onset)| {
-                v1::Incident {
-                    number,
-                    onset: onset.to_owned(),
-                    severity: v1::Severity::Warning.into(),
-                    ..v1::Incident::default()
-                }
-            });
+        let incidents = [(1, "link 1 is down"), (2, "pve-01 is slower than pve-02")].map(
+            |(number, headline)| v1::Incident {
+                number,
+                headline: headline.to_owned(),
+                severity: v1::Severity::Warning.into(),
+                ..v1::Incident::default()
+            },
+        );
         let target = v1::Thing {
             id: "pve-02".to_owned(),
             incidents: vec![1],

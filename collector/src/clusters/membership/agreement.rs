@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
@@ -45,14 +46,14 @@ impl fmt::Display for MinorityNodelist {
             voters,
         } = self;
         let changes = match (missing.is_empty(), new.is_empty()) {
-            (false, true) => format!("has no {}", join_names(missing)),
-            (true, _) => format!("has {}, too", join_names(new)),
-            (false, false) => format!("has no {}, but {}", join_names(missing), join_names(new)),
+            (false, true) => format!("has no {}", listed(missing)),
+            (true, _) => format!("has {}, too", listed(new)),
+            (false, false) => format!("has no {}, but {}", listed(missing), listed(new)),
         };
         write!(
             f,
             "the nodelist of {} {changes}: only {} of {voters} enrolled nodes report this list, {} needed",
-            join_names(supporters),
+            listed(supporters),
             supporters.len(),
             voters / 2 + 1
         )?;
@@ -66,11 +67,6 @@ impl fmt::Display for MinorityNodelist {
             None => write!(f, ". Check the agents of the other nodes"),
         }
     }
-}
-
-pub(super) fn join_names(names: &[NodeName]) -> String {
-    let names: Vec<&str> = names.iter().map(NodeName::as_str).collect();
-    names.join(", ")
 }
 
 /// Finds the nodelist that a majority of the enrolled nodes report, or else the changed list with

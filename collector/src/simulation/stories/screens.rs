@@ -12,7 +12,6 @@ use quorate_tests::Browser;
 use serde_json::json;
 use views::cluster::{ClusterPage, Mode};
 use views::frame::Frame;
-use views::link_measures::LinkMeasures;
 use views::links::Links;
 use views::summary::Summary;
 use views::{PageContext, Symbol, assets};
@@ -141,7 +140,6 @@ impl Screen {
             collector_incidents: &[],
             take_downs: &[],
             risks: None,
-            measures: &LinkMeasures::default(),
             leases: &[],
             mode: Mode::Live,
         });

@@ -90,7 +90,7 @@ impl Transcript {
         };
         let mut text = format!("        #{} {state}: {}", incident.number, incident.text());
 
-        let notes = [Some(incident.cost.clone()), incident.why_not_found()];
+        let notes = [Some(incident.cost.join("; ")), incident.why_not_found()];
         for note in notes.into_iter().flatten().filter(|note| !note.is_empty()) {
             write!(text, "{INDENT}({note})").unwrap();
         }

@@ -4,7 +4,6 @@
 //! reports it as running. A collector that restarts meanwhile claims nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -27,7 +26,7 @@ const RESET_AFTER_MS: std::ops::Range<u64> = 40_000..90_000;
 /// The limit of guests recorded for one node.
 const MAX_GUESTS: usize = 1_000;
 
-/// The damage of an outage. `Display` gives `pve-02 was reset; VM 102 was down for 2 min`.
+/// The damage of an outage.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cost {
     pub nodes: BTreeMap<NodeName, NodeRestart>,
@@ -108,6 +107,17 @@ impl Cost {
         }
     }
 
+    /// Describes the damage: `pve-02 was reset`, `VM 102 was down for 2 min`.
+    pub fn clauses(&self) -> Vec<String> {
+        let clauses = [
+            self.node_clause(NodeRestart::Reset),
+            self.node_clause(NodeRestart::Unexplained),
+            self.downtime_clause(),
+            self.still_down_clause(),
+        ];
+        clauses.into_iter().flatten().collect()
+    }
+
     /// Describes the nodes that restarted in this way: `pve-02 was reset`.
     fn node_clause(&self, restart: NodeRestart) -> Option<String> {
         let mut nodes = Vec::new();
@@ -176,22 +186,7 @@ fn names_with_verb(guests: &[&String], singular: &str, plural: &str) -> Option<S
     match guests {
         [] => None,
         [guest] => Some(format!("{guest} {singular}")),
-        _ => Some(format!(
-            "{} {plural}",
-            state::Guest::name_some(guests, guests.len())
-        )),
-    }
-}
-
-impl fmt::Display for Cost {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let clauses = [
-            self.node_clause(NodeRestart::Reset),
-            self.node_clause(NodeRestart::Unexplained),
-            self.downtime_clause(),
-            self.still_down_clause(),
-        ];
-        f.write_str(&Vec::from_iter(clauses.into_iter().flatten()).join("; "))
+        _ => Some(format!("{} {plural}", state::Guest::name_some(guests))),
     }
 }
 
@@ -466,7 +461,8 @@ mod tests {
             let node = name("pve-02");
             self.watch
                 .restart_cost_since(&BTreeSet::from([&node]), 0)
-                .to_string()
+                .clauses()
+                .join("; ")
         }
     }
 

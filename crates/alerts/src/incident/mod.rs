@@ -247,7 +247,7 @@ impl Impact {
     /// `after 2 min: pve-02 was reset`, following the words for the end.
     pub fn describe(&self, end: &str) -> Text {
         let headline = format!("{end} after {}", format_duration(self.lasted_ms));
-        Text::new(headline, self.cost.to_string()).and(&self.remains)
+        Text::from_clauses(headline, self.cost.clauses()).and(&self.remains)
     }
 }
 
@@ -282,7 +282,7 @@ impl CloseReason {
             Self::NodeGone => "over, because its node is not part of the cluster any more",
             Self::AllTold => "complete, as all late events have arrived",
         };
-        Text::new(headline, impact.cost.to_string()).and(&impact.remains)
+        Text::from_clauses(headline, impact.cost.clauses()).and(&impact.remains)
     }
 }
 

@@ -241,7 +241,7 @@ impl<'a> Incident<'a> {
         for fault in self.open_faults() {
             resets.add_resets(&fault.resets);
         }
-        text = text.and(&resets.to_string());
+        text.clauses.extend(resets.clauses());
 
         let cause = self.incidents.root_of(lead);
         if cause.id != lead.id {
@@ -276,19 +276,6 @@ impl<'a> Incident<'a> {
         changes.dedup();
         changes.truncate(MAX_CHANGES);
         changes
-    }
-
-    /// Describes how the incident began. Later texts can describe its recovery.
-    pub fn onset(&self) -> String {
-        if self.lead.is_history() {
-            return self.lead.said.text.to_string();
-        }
-
-        let lead = self.line_of(self.lead).onset();
-        if self.cause.id == self.lead.id {
-            return lead;
-        }
-        format!("{lead}; cause: {}", self.line_of(self.cause).onset())
     }
 
     /// Returns how long the line of `lead` or its critical effects lasted in their outages since the
@@ -344,12 +331,6 @@ impl Line<'_> {
     /// The text for the end: `switch sw-b is back`.
     pub fn recovery(&self) -> String {
         self.other_nodes().after(&self.first.said.recovery)
-    }
-
-    /// Returns the text that the line opened with.
-    fn onset(&self) -> String {
-        let opening = self.first.lines.front().map_or("", |line| &line.sentence);
-        self.other_nodes().after(opening)
     }
 
     fn other_nodes(&self) -> OtherNodes<'_> {

@@ -152,7 +152,7 @@ impl WhatIf {
     /// Names the first few guests of a group, and counts the rest.
     pub fn guest_names(&self, group: &LossGroup<'_>) -> String {
         let names = group.guests.iter().map(|id| self.guest_name(*id, group));
-        Guest::name_some(names, group.guests.len())
+        Guest::name_some(names)
     }
 
     /// Names a guest as one of the group's nodes reports it, or else by its id alone.

@@ -35,7 +35,6 @@ pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
                     "Fix this before you reboot {node}: `ifquery -a -c` and `ifreload -a -s` check the network \
                      configuration, `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
                 ))
-                .undo("`rm /etc/network/interfaces.new` discards pending network changes; keep a copy of /etc/network/interfaces.")
         }
         BootFault::Setup {
             outlook, problems, ..
@@ -128,10 +127,6 @@ pub(super) fn describe_start(node: &Element, fault: &StartFault) -> Words {
         return Words::default();
     };
 
-    let who = match fault.guests.len() {
-        1 => first.to_string(),
-        count => format!("{count} guests"),
-    };
     let cause = match error {
         Some(error) => format!("the task for {} says \"{error}\"", first.id),
         None => "no task has tried it; see `systemctl status pve-guests`".to_owned(),
@@ -141,7 +136,10 @@ pub(super) fn describe_start(node: &Element, fault: &StartFault) -> Words {
         _ => shell!("qm start {}", first.id),
     };
 
-    let mut words = Words::new(format!("{who} did not start when {node} booted"), cause);
+    let mut words = Words::new(
+        format!("{node} has booted, but \"Start at boot\" failed"),
+        cause,
+    );
     for (guest, error) in fault.guests.iter().take(MAX_NAMED) {
         words = words.seen(format!(
             "{guest}: {}",

@@ -1,6 +1,7 @@
 //! The words for Ceph.
 
 use facts::name::enumerated;
+use facts::name::first_few;
 use facts::name_list::listed;
 use facts::text::counted;
 
@@ -87,25 +88,17 @@ fn complaints(checks: &[Complaint], is_error: bool) -> Words {
     } else {
         "HEALTH_WARN"
     };
-    let mut names = Vec::from_iter(
-        checks
-            .iter()
-            .take(MAX_CHECKS)
-            .map(|check| check.name.clone()),
-    );
-    if checks.len() > MAX_CHECKS {
-        names.push(format!("{} more", checks.len() - MAX_CHECKS));
-    }
-    let summary = match names.join(", ").as_str() {
-        "" => format!("{status} without a reason"),
-        names => format!("{status} ({names})"),
+    let names = first_few(checks.iter().map(|check| &check.name), MAX_CHECKS);
+    let summary = match checks.is_empty() {
+        true => format!("{status} without a reason"),
+        false => format!("{status} ({names})"),
     };
 
     let mut words = match checks.iter().find(|check| check.stops_writes) {
         Some(check) if check.name == "OSD_FULL" => Words::new("Ceph is full, and accepts no writes", "").fix(
             "`ceph osd df` shows the full OSDs. Add disks or delete data. To get room for that, run \
-             `ceph osd set-full-ratio 0.96`.",
-        ).undo("`ceph osd set-full-ratio 0.95`"),
+             `ceph osd set-full-ratio 0.96`, and set it back to 0.95 afterwards.",
+        ),
         Some(_) => Words::new("a flag stops all writes to Ceph", "").fix("`ceph osd dump` shows the flags. `ceph osd unset pause` ends a pause."),
         None => Words::new(format!("Ceph says {status}"), "").in_short(&summary).fix("`ceph health detail` explains each check."),
     };

@@ -20,8 +20,7 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
         HaFault::Disarmed => Words::new("HA is disarmed", "no guest is recovered when a node fails")
             .in_short("disarmed")
             .seen("manager_status: disarm")
-            .fix("`ha-manager crm-command arm-ha`")
-            .undo("`ha-manager crm-command disarm-ha freeze`"),
+            .fix("`ha-manager crm-command arm-ha`"),
         HaFault::SeenStalled { has_lost_lock } => {
             let what = if *has_lost_lock { "has lost its lock" } else { "has stopped, or its clock is wrong" };
             Words::new(format!("the HA manager on {at} {what}"), "")
@@ -30,11 +29,9 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
         }
         HaFault::LongMaintenance { minutes } => {
             let disable = shell!("ha-manager crm-command node-maintenance disable {}", at);
-            let enable = shell!("ha-manager crm-command node-maintenance enable {}", at);
             Words::new(format!("{at} has been in HA maintenance for {minutes} min"), "it takes no HA services")
                 .seen(format!("manager_status: {at} maintenance"))
                 .fix(format!("When the work is done, run `{disable}`. A reboot does not end it."))
-                .undo(format!("`{enable}`"))
         }
         HaFault::Migration(fault) => describe_migration(fault).unwrap_or_default(),
         HaFault::Service { state: Stuck::InError, node } => {
@@ -47,7 +44,6 @@ pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
                      `{disable}` and `{}`.",
                     shell!("ha-manager set {} --state started", at)
                 ))
-                .undo(format!("`{disable}` leaves it stopped."))
         }
         HaFault::Service { state, .. } => Words::new(format!("{at} is {state}"), ""),
         HaFault::PmxcfsFailed { line } => Words::new(format!("{at} has failed, and accepts no changes"), line)
@@ -68,7 +64,7 @@ fn describe_migration(fault: &MigrationFault) -> Option<Words> {
         } => {
             let (first, error) = guests.first()?;
             let node = &first.node;
-            let names = Guest::name_some(guests.iter().map(|(guest, _)| guest), guests.len());
+            let names = Guest::name_some(guests.iter().map(|(guest, _)| guest));
 
             let mut words = Words::new(format!("{names} cannot migrate from {node}"), error);
             if guests.iter().any(|(_, other)| other != error) {
@@ -88,7 +84,7 @@ fn describe_migration(fault: &MigrationFault) -> Option<Words> {
         MigrationFault::NotStarted(guests) => {
             let first = guests.first()?;
             let node = &first.node;
-            let names = Guest::name_some(guests, guests.len());
+            let names = Guest::name_some(guests);
 
             Words::new(
                 format!("{names} cannot migrate from {node}"),

@@ -68,10 +68,9 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
                 .seen("/etc/corosync/corosync.conf")
                 .fix(format!(
                     "On {node}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
-                     reload failed. Write the right content to a copy, with a config_version above both. Test it with \
+                     reload failed. Keep a copy of both files. Write the right content to a third, with a config_version above both. Test it with \
                      `corosync -t -c COPY`, and copy it to /etc/pve/corosync.conf. Do not restart corosync."
                 ))
-                .undo("Keep a copy of both files before (`cp -a FILE FILE.before`), and put it back.")
         }
         HostFault::Unreliable(entries) => describe_record(node, entries),
         HostFault::Overloaded(shortage) => describe_overload(node, shortage),
@@ -132,8 +131,9 @@ fn describe_record(node: &str, entries: &[RecordEntry]) -> Words {
             "{node} failed {} times in {RECORD_DAYS} days",
             entries.len()
         ),
-        format!("{}; last on {last}", parts.join(", ")),
-    );
+        parts.join(", "),
+    )
+    .and(&format!("last on {last}"));
     for entry in entries.iter().rev().take(MAX_QUOTED) {
         let time = format_entry_time(entry);
         words = match entry.quote.as_str() {

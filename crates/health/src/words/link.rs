@@ -36,7 +36,6 @@ pub(super) fn describe(at: &Element, kind: &LinkFault) -> Words {
     .in_short(clause)
     .seen(reading)
     .fix(fix(node, name, kind))
-    .undo(undo(node, name, kind))
 }
 
 fn port_outage(node: &NodeName, name: &IfaceName, is_disabled: bool, outage: &PortOutage) -> Words {
@@ -207,26 +206,6 @@ fn fix(node: &NodeName, name: &IfaceName, kind: &LinkFault) -> String {
             "On the switch, put all ports of {name} into one LACP group with one key; a static group \
              does not answer."
         ),
-    }
-}
-
-/// Returns how to take the [`fix`] back. Empty if that changes no setting.
-fn undo(node: &NodeName, name: &IfaceName, kind: &LinkFault) -> String {
-    let enable = shell!("ip link set {} up", name);
-    match kind {
-        LinkFault::Hung(_) => format!(
-            "`{}`; `{enable}`.",
-            shell!("ethtool -K {} tso on gso on", name)
-        ),
-        LinkFault::Flaps { ports, .. } if ports.is_empty() => format!("`{enable}` on {node}."),
-        LinkFault::HalfDuplex | LinkFault::Slow { .. } | LinkFault::Errors(_) => {
-            "Put the old cable back, or restore the switch port's settings.".into()
-        }
-        LinkFault::Unmonitored => "Remove the line.".into(),
-        LinkFault::PortUnanswered(_)
-        | LinkFault::BondUnanswered { .. }
-        | LinkFault::LacpSplit { .. } => "Put the switch ports back into their old groups.".into(),
-        _ => String::new(),
     }
 }
 

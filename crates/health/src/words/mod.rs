@@ -55,8 +55,6 @@ pub struct Words {
     pub readings: Vec<(NodeName, Family, String)>,
     /// The steps of the fix.
     pub fix: Vec<String>,
-    /// How to take the fix back. Empty if that changes no setting.
-    pub undo: String,
     /// The headline for its end, if that of its name is too general.
     pub recovery: String,
     /// If the headline announces a reset: the headline and the details for when its time has passed.
@@ -177,12 +175,5 @@ impl Words {
     fn fix(mut self, step: impl Into<String>) -> Self {
         self.fix.push(step.into());
         self
-    }
-
-    fn undo(self, how: impl Into<String>) -> Self {
-        Self {
-            undo: how.into(),
-            ..self
-        }
     }
 }

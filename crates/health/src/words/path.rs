@@ -9,7 +9,6 @@ use facts::shell;
 use super::{VlanSet, Words};
 use crate::element::Element;
 use crate::fault::{LoopFault, LoopSign, PathFault, Trouble};
-use crate::guest::Guest;
 use crate::purpose;
 use crate::topology::PortId;
 use crate::topology::tested::Detour;
@@ -352,7 +351,7 @@ fn traffic(place: &Place) -> (String, usize) {
 /// Returns `pve-01 eno2, pve-02 eno2 and 4 more`.
 pub(super) fn list_ports(ports: &BTreeSet<PortId>) -> String {
     let names = ports.iter().map(|(node, port)| format!("{node} {port}"));
-    Guest::name_some(names, ports.len())
+    facts::name::first_few(names, MAX_NAMED)
 }
 
 pub(super) fn describe_loop(at: &Element, fault: &LoopFault) -> Words {

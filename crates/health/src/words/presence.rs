@@ -130,7 +130,6 @@ fn with_shutdown_steps(words: Words, name: &str, state: PowerState) -> Words {
     words
         .seen(state.to_string())
         .fix(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
-        .undo("`shutdown -c` cancels a scheduled shutdown.")
 }
 
 /// Returns `7 of 8 votes left, can lose 2 more`.

@@ -38,8 +38,7 @@ pub(super) fn describe(kind: &QuorumFault) -> Words {
         .fix(format!(
             "Run `{}` on a node once the others are back. Earlier, it can cost quorum.",
             shell!("pvecm expected {}", listed)
-        ))
-        .undo(format!("`{}`", shell!("pvecm expected {}", expected))),
+        )),
         QuorumFault::Stuck(stuck) => {
             let names = listed(stuck.iter().map(|(name, _)| name));
             let mut words = Words::new(

@@ -51,7 +51,7 @@ pub(super) fn describe(fault: &RejoinFault) -> Words {
             words = words.fix(problem.remedy());
         }
     }
-    words.undo("Keep a copy of each file before you change it.")
+    words
 }
 
 impl fmt::Display for RejoinProblem {

@@ -43,7 +43,6 @@ pub(super) fn describe(at: &Element, kind: &SettingFault) -> Words {
             )
             .seen(format!("{peers} by {name}"))
             .fix(format!("`ip route get PEER` on {node} shows the route. Remove it or the overlapping address, or give the VPN another network."))
-            .undo("Add the address or route again (`ip address add`, `ip route add`).")
         }
         SettingFault::Contradicted(conflicts) => contradiction(at, conflicts),
         SettingFault::ShutByTest => {
@@ -86,7 +85,6 @@ fn lacked_ports(node: &str, bridge: &str, ports: &LackedPorts) -> Words {
              /etc/network/interfaces, or pin the name with `pve-network-interface-pinning`; check with `ifreload -a \
              -s`."
         ))
-        .undo("Restore the old `bridge-ports` line.")
 }
 
 fn contradiction(switch: &Element, conflicts: &[Contradiction]) -> Words {
@@ -104,15 +102,11 @@ fn contradiction(switch: &Element, conflicts: &[Contradiction]) -> Words {
         "Follow the cable of the port that sees a different switch than the others. If it is where it belongs, \
          correct [[switch]] in collector.toml, and restart the collector."
     };
-    words
-        .seen("LLDP shows another chassis")
-        .fix(fix)
-        .undo("Put the former [[switch]] back.")
+    words.seen("LLDP shows another chassis").fix(fix)
 }
 
 fn with_test_fix(words: Words, node: &str) -> Words {
     words
         .fix("Check the switch's log for port security, and bring the port up there.")
         .fix(format!("To test again, allow the test address on the switch, and run `quorate-agent frame-tests enable` on {node}."))
-        .undo("`quorate-agent frame-tests disable`")
 }

@@ -43,7 +43,7 @@ pub(super) fn describe_replication(node: &Element, fault: &ReplicationFault) -> 
     };
 
     let guests = BTreeSet::from_iter(fault.jobs.iter().map(|(guest, _)| guest));
-    let guests = Guest::name_some(&guests, guests.len());
+    let guests = Guest::name_some(&guests);
     let targets = listed(fault.targets());
     let trouble = match fault.keeps_failing() {
         true => "keeps failing",

@@ -35,7 +35,7 @@ pub(crate) fn clauses(guests: &[GuestForecast]) -> Vec<String> {
 
     let mut clauses = Vec::new();
     for group in groups.iter().take(MAX_CLAUSES) {
-        let names = Guest::name_some(group.iter().map(|forecast| &forecast.guest), group.len());
+        let names = Guest::name_some(group.iter().map(|forecast| &forecast.guest));
         clauses.extend(describe_shared_fate(&names, group));
     }
 

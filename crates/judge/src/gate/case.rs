@@ -255,7 +255,6 @@ impl<'a> Case<'a> {
         Reason {
             incident: cause.incident,
             remedy,
-            undo: cause.undo.clone(),
             ..reason
         }
     }
@@ -297,7 +296,6 @@ impl<'a> Case<'a> {
             .found_by(found)
             .seen(seen)
             .remedy_in_steps(found.remedy.clone())
-            .undo(found.undo.clone())
     }
 
     /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.

@@ -14,11 +14,12 @@ use crate::placement::{
 use crate::request::Action;
 use crate::text::Text;
 use facts::guests::Guest;
-use facts::name::NodeName;
+use facts::name::{NodeName, first_few};
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
+use health::state;
 
 /// The maximum number of guests that a headline names.
 const MAX_IN_HEADLINE: usize = 3;
@@ -63,9 +64,8 @@ fn unknown_ha_settings_warning(case: &Case<'_>, witness: &FreshNode<'_>) -> Opti
     }
 
     let services = BTreeSet::from_iter(settings.values().flatten().copied());
-    let services = join_at_most(services.into_iter(), MAX_IN_HEADLINE);
-    let quotes = Vec::from_iter(settings.keys().map(ToString::to_string));
-    let quotes = join_at_most(quotes.iter().map(String::as_str), MAX_LISTED);
+    let services = first_few(services, MAX_IN_HEADLINE);
+    let quotes = first_few(settings.keys(), MAX_LISTED);
 
     let text = Text::new(
         format!("HA might treat {services} differently"),
@@ -77,16 +77,6 @@ fn unknown_ha_settings_warning(case: &Case<'_>, witness: &FreshNode<'_>) -> Opti
             "Check what the setting does, or move these guests first. A newer Quorate may know it.",
         );
     Some(reason)
-}
-
-/// Joins up to `max` ids with commas, and counts the rest: `a, b and 3 more`.
-fn join_at_most<'a>(ids: impl ExactSizeIterator<Item = &'a str>, max: usize) -> String {
-    let more = ids.len().saturating_sub(max);
-    let list = Vec::from_iter(ids.take(max)).join(", ");
-    match more {
-        0 => list,
-        more => format!("{list} and {more} more"),
-    }
 }
 
 /// Returns the kind of a fate's note, and its words for one guest and for several.
@@ -130,7 +120,7 @@ fn fate_wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str,
 
 /// Returns a note for each fate, which counts the guests that nothing stands in the way of.
 fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&str>>> = BTreeMap::new();
+    let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&state::Guest>>> = BTreeMap::new();
     for outcome in outcomes.iter().filter(|outcome| outcome.obstacle.is_none()) {
         let Some(words) = fate_wording(outcome.fate, case.request.action) else {
             continue;
@@ -139,7 +129,7 @@ fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
         by_node
             .entry(outcome.destination.as_ref())
             .or_default()
-            .push(&outcome.id);
+            .push(&outcome.guest);
     }
 
     groups
@@ -152,14 +142,14 @@ fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
 fn fate_note(
     case: &Case<'_>,
     (kind, singular, plural): (ReasonKind, &str, &str),
-    by_node: &BTreeMap<Option<&NodeName>, Vec<&str>>,
+    by_node: &BTreeMap<Option<&NodeName>, Vec<&state::Guest>>,
 ) -> Reason {
     let mut lists = Vec::new();
-    for (destination, ids) in by_node {
-        let ids = join_at_most(ids.iter().copied(), MAX_LISTED);
+    for (destination, guests) in by_node {
+        let names = first_few(guests, MAX_LISTED);
         lists.push(match destination {
-            Some(to) => format!("{ids} to {to}"),
-            None => ids,
+            Some(to) => format!("{names} to {to}"),
+            None => names,
         });
     }
     let lists = lists.join("; ");
@@ -170,12 +160,8 @@ fn fate_note(
     let text: Text = match kind {
         ReasonKind::GuestsMove => what.into(),
         // Somebody has to start each of these.
-        ReasonKind::GuestsStop if all.len() > MAX_IN_HEADLINE => Text::new(what, lists.as_str()),
-        _ => format!(
-            "{what} ({})",
-            join_at_most(all.into_iter(), MAX_IN_HEADLINE)
-        )
-        .into(),
+        ReasonKind::GuestsStop => Text::new(what, lists.as_str()),
+        _ => Text::new(what, first_few(all, MAX_IN_HEADLINE)),
     };
 
     let seen = case
@@ -201,17 +187,17 @@ fn unmovable_guests_note(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Rea
     for from in case.targets() {
         for guest in placement.unmanaged(from) {
             if let Some(obstacle) = obstacle_on_all_others(case, placement, from, guest) {
-                tied.push((guest.service_id(), obstacle));
+                tied.push((state::Guest::new(from.name(), guest).to_string(), obstacle));
             }
         }
     }
-    let ((id, obstacle), others) = tied.split_first()?;
+    let ((name, obstacle), others) = tied.split_first()?;
 
     let text = Text::new(
         format!("{} cannot migrate to any other node", tied.len()),
-        format!("{id}, because {obstacle}"),
+        format!("{name}, because {obstacle}"),
     );
-    let text = append_other_guests(text, others.iter().map(|(id, _)| id.as_str()));
+    let text = append_other_guests(text, others.iter().map(|(name, _)| name.as_str()));
     Some(Reason::note(ReasonKind::GuestsTied, case.subject(), text))
 }
 
@@ -236,7 +222,7 @@ fn obstacle_on_all_others(
 fn append_other_guests<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
     match others.len() {
         0 => text,
-        _ => text.and(&format!("likewise {}", join_at_most(others, MAX_LISTED))),
+        _ => text.and(&format!("likewise {}", first_few(others, MAX_LISTED))),
     }
 }
 
@@ -334,13 +320,8 @@ fn obstacle_reason(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle)
     }
 
     let stop = format!(
-        "Or stop the guest meanwhile: `{}`.",
+        "Or stop the guest meanwhile: `{}`. Start it afterwards with `--state started`.",
         shell!("ha-manager set {} --state stopped", id)
     );
-    reason
-        .remedy_in_steps([obstacle.remedy(guest), stop])
-        .undo(format!(
-            "`{}`",
-            shell!("ha-manager set {} --state started", id)
-        ))
+    reason.remedy_in_steps([obstacle.remedy(guest), stop])
 }

@@ -211,8 +211,7 @@ fn unmoved_service_reason(
         return Some(
             Reason::warning(ReasonKind::ServiceMoves, subject, text)
                 .seen(case.evidence(witness, Family::Ha, "manager_status: disarm"))
-                .remedy("`ha-manager crm-command arm-ha`")
-                .undo("`ha-manager crm-command disarm-ha freeze`"),
+                .remedy("`ha-manager crm-command arm-ha`"),
         );
     }
 
@@ -343,12 +342,8 @@ fn armed_watchdog_warning(
         Reason::warning(ReasonKind::WatchdogArmed, Element::Node(name.clone()), text)
             .seen(case.evidence(witness, Family::Ha, "lrm_status"))
             .remedy(format!(
-                "`{}` moves its services away first.",
+                "`{}` moves its services away first. Run it with `disable` afterwards.",
                 shell!("ha-manager crm-command node-maintenance enable {}", name)
-            ))
-            .undo(format!(
-                "`{}`",
-                shell!("ha-manager crm-command node-maintenance disable {}", name)
             )),
     )
 }

@@ -155,7 +155,7 @@ fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Re
     }
 
     let headline = format!("{} cannot be checked fully", node.name());
-    let text = Text::new(headline, clauses.join("; "));
+    let text = Text::from_clauses(headline, clauses);
     Some(unread_fact_reason(
         node,
         answer,

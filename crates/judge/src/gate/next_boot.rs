@@ -122,10 +122,10 @@ fn stopped_firewall_warning(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Rea
     let reason = Reason::warning(ReasonKind::BootRisk, Element::Node(name.clone()), text)
         .seen(case.evidence(node, Family::Boot, format!("{unit} does not run")))
         .remedy(format!(
-            "Check the firewall's rules. Then try them with a console at hand: `{}` on {name}.",
-            shell!("systemctl start {}", unit)
-        ))
-        .undo(format!("`{}`", shell!("systemctl stop {}", unit)));
+            "Check the firewall's rules. Then try them with a console at hand: `{}` on {name}. `{}` takes them out again.",
+            shell!("systemctl start {}", unit),
+            shell!("systemctl stop {}", unit)
+        ));
     Some(reason)
 }
 
@@ -147,9 +147,9 @@ fn premature_reload_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reas
         return None;
     }
 
-    let text = Text::new(
+    let text = Text::from_clauses(
         format!("the cards of {name} get their new names only at a boot"),
-        harms.join("; "),
+        harms,
     );
     let subject = Element::Node(name.clone());
     let reason = Reason::new(answer, ReasonKind::NetworkWaits, subject, text);
@@ -168,16 +168,20 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
     let is_pending = files.pending.is_some();
     let is_edited = files.current.as_ref().is_some_and(Configuration::is_edited);
     let is_reload = case.request.action == Action::Network;
-    let (answer, detail) = match change {
+    let (answer, details) = match change {
         Some(change) => match describe_change_risks(change, is_pending) {
             Some(risks) if is_reload && change.cuts_off_running_guests() => (Answer::NoGo, risks),
             Some(risks) => (Answer::Warn, risks),
-            None if is_pending => (Answer::Go, "no path that is in use changes".to_owned()),
+            None if is_pending => (
+                Answer::Go,
+                vec!["no path that is in use changes".to_owned()],
+            ),
             None => return None,
         },
-        None if is_pending || is_edited => {
-            (Answer::Warn, "their effect cannot be predicted".to_owned())
-        }
+        None if is_pending || is_edited => (
+            Answer::Warn,
+            vec!["their effect cannot be predicted".to_owned()],
+        ),
         None => return None,
     };
 
@@ -185,7 +189,7 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
         true => ("the pending network changes", "interfaces.new"),
         false => ("the edits to /etc/network/interfaces", "interfaces"),
     };
-    let text = Text::new(format!("this applies {what} on {name}"), detail);
+    let text = Text::from_clauses(format!("this applies {what} on {name}"), details);
     let subject = Element::Node(name.clone());
     let reason = Reason::new(answer, ReasonKind::NetworkWaits, subject, text).seen(case.evidence(
         node,
@@ -201,7 +205,7 @@ fn network_change_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason
 }
 
 /// Describes the harms that are not fatal, and the options whose effect is in doubt.
-fn describe_change_risks(change: &Change, is_pending: bool) -> Option<String> {
+fn describe_change_risks(change: &Change, is_pending: bool) -> Option<Vec<String>> {
     let mut risks = change.describe(false);
     if is_pending {
         for (owner, port) in &change.missing_ports {
@@ -216,7 +220,7 @@ fn describe_change_risks(change: &Change, is_pending: bool) -> Option<String> {
         risks.push(format!("likewise {more}"));
     }
 
-    (!risks.is_empty()).then(|| risks.join("; "))
+    (!risks.is_empty()).then_some(risks)
 }
 
 /// Points to the way back from a network change. A refused change needs it most, if it is overridden.

@@ -65,7 +65,7 @@ pub(super) fn evaluate(
             reasons.push(Reason::note(
                 kind,
                 Element::Cluster,
-                Text::new(title, lines.join("; ")),
+                Text::from_clauses(title, Vec::from_iter(lines.iter().cloned())),
             ));
         }
     }
@@ -543,7 +543,6 @@ fn untested_standby_warning(
              check guests and storage: `ip link set BOND type bond active_slave PORT`, or `ovs-appctl \
              bond/set-active-member BOND PORT`.",
         )
-        .undo("The same command with the former port.")
 }
 
 fn untested_bond_member_warning(

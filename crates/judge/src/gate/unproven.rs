@@ -7,7 +7,7 @@ use super::verdict::Reason;
 use crate::kind::ReasonKind;
 use crate::placement::{GuestOutcome, Unproven};
 use crate::text::Text;
-use facts::name::{IfaceName, NodeName, enumerated};
+use facts::name::{IfaceName, NodeName, first_few};
 use facts::name_list::listed;
 use facts::report::Facts as _;
 use facts::shell;
@@ -141,12 +141,7 @@ fn other_guests_clause(guests: BTreeSet<&Guest>) -> String {
         return String::new();
     }
 
-    let more = guests.len().saturating_sub(MAX_NAMED);
-    let mut names = Vec::from_iter(guests.into_iter().take(MAX_NAMED).map(Guest::to_string));
-    if more > 0 {
-        names.push(format!("{more} more"));
-    }
-    format!("likewise {}", enumerated(names))
+    format!("likewise {}", first_few(guests, MAX_NAMED))
 }
 
 /// Returns the step after which the path is either proven or known to be broken.

@@ -42,8 +42,6 @@ pub struct Reason {
     pub evidence: Vec<ReasonEvidence>,
     /// The steps that fix the problem. Empty if nothing needs to be done.
     pub remedy: Vec<String>,
-    /// Instructions to undo the remedy. Empty if it changes nothing.
-    pub undo: String,
     /// Set when the verdict is built, because it depends on the other reasons.
     pub visibility: Visibility,
 }
@@ -64,7 +62,6 @@ impl Reason {
             text: text.into(),
             evidence: Vec::new(),
             remedy: Vec::new(),
-            undo: String::new(),
             visibility: Visibility::Shown,
         }
     }
@@ -125,11 +122,6 @@ impl Reason {
         self.remedy(format!(
             "`quorate-agent snapshot` on {node} shows what the agent cannot read, and why."
         ))
-    }
-
-    pub(super) fn undo(mut self, how: impl Into<String>) -> Self {
-        self.undo = how.into();
-        self
     }
 
     pub(super) fn found_by(mut self, finding: &Finding) -> Self {
@@ -272,7 +264,7 @@ impl Verdict {
         if let Some(always) = &claims.unknowable {
             let mut text = Text::new("never checked", always);
             for note in reasons.extract_if(.., |reason| reason.kind == ReasonKind::NeverChecked) {
-                text = text.and(&note.text.detail());
+                text.clauses.extend(note.text.clauses);
             }
             reasons.push(Reason::note(
                 ReasonKind::NeverChecked,

@@ -435,6 +435,6 @@ fn slow_regrouping_warning(outcome: &Outcome) -> Option<Reason> {
         Reason::warning(ReasonKind::Reforming, Element::Cluster, text).remedy(
             "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
              itself).",
-        ).undo("Remove the line, and raise config_version."),
+        ),
     )
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use facts::ceph::{DaemonKind, OkToStop};
-use facts::name::{NodeName, enumerated};
+use facts::name::{NodeName, first_few};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of ids listed in a sentence.
@@ -49,20 +49,12 @@ impl fmt::Display for CephQuestion {
             CephDaemons::Mds => ("MDS", "MDS"),
         };
 
-        let mut names = sorted_ids(&self.ids);
-        let more = names.len().saturating_sub(FEW);
-        names.truncate(FEW);
-        let mut names: Vec<String> = names.into_iter().map(str::to_owned).collect();
-        if more > 0 {
-            names.push(format!("{more} more"));
-        }
-
         let word = if self.ids.len() == 1 {
             singular
         } else {
             plural
         };
-        write!(f, "{word} {}", enumerated(names))
+        write!(f, "{word} {}", first_few(sorted_ids(&self.ids), FEW))
     }
 }
 

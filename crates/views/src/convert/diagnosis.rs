@@ -6,7 +6,6 @@ use judge::finding::{Finding, Severity};
 use judge::merge;
 use judge::rule::RuleId;
 use judge::scene::Scene;
-use judge::text::Text;
 
 use super::FromModel;
 use proto::fact::family_to_wire;
@@ -50,7 +49,7 @@ pub trait DiagnosisExt {
 impl DiagnosisExt for v1::Diagnosis {
     fn sentence(&self) -> String {
         let word = proto::json::word(self.status()).to_uppercase();
-        match &self.pending_reset {
+        match self.pending_reset.as_ref().map(crate::text::coming_reset) {
             Some(reset) => format!("{word} - {reset}; {}", self.summary),
             None => format!("{word} - {}", self.summary),
         }
@@ -62,28 +61,6 @@ impl DiagnosisExt for v1::Diagnosis {
             .chunk_by(|entry, next| entry.section == next.section);
         chunks
             .filter_map(|entries| Some((section_title(entries.first()?.section()), entries)))
-            .collect()
-    }
-}
-
-pub trait DiagnosisEntryExt {
-    fn text(&self) -> Text;
-
-    /// Formats the evidence as lines like `pve-01..03: eth1: no link`.
-    fn evidence_lines(&self) -> Vec<String>;
-}
-
-impl DiagnosisEntryExt for v1::DiagnosisEntry {
-    fn text(&self) -> Text {
-        Text::new(&self.headline, &self.detail)
-    }
-
-    fn evidence_lines(&self) -> Vec<String> {
-        let groups =
-            facts::name_list::group_by_words(&self.evidence, |seen| (&seen.node, &seen.text));
-        groups
-            .into_iter()
-            .map(|group| format!("{}: {}", group.nodes, group.words))
             .collect()
     }
 }
@@ -162,12 +139,11 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
         rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
         subject: Some((&found.subject).into_message()),
         headline: found.text.title(),
-        detail: found.text.details(),
+        details: found.text.detail_lines(),
         guests: super::text::guests(&found.text),
         other_subjects: Vec::new(),
         evidence: evidence.collect(),
         remedy: found.remedy.clone(),
-        undo: found.undo.clone(),
         effects: Vec::new(),
         at_unix_ms: None,
         source: None,

@@ -13,7 +13,7 @@ mod text;
 mod verdict;
 mod what_if;
 
-pub use diagnosis::{DiagnosisEntryExt, DiagnosisExt, diagnosis};
+pub use diagnosis::{DiagnosisExt, diagnosis};
 pub use failure::{BadFailure, describe_failure, failure_part, parse_failure, parse_part};
 pub use forecast::risks;
 pub use network::add_missed_frames;

@@ -6,12 +6,14 @@ use super::IntoMessage as _;
 use facts::guests::GuestKind;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
+use health::cluster::FreshNode;
 use health::element::Element;
 use health::purpose::Purpose;
 use health::state::{Guest, Harm, Problem, State};
 use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
+use health::world::knet;
 use judge::network::{Port, Survey};
 use judge::prediction::Prediction;
 use judge::scene::Scene;
@@ -19,7 +21,6 @@ use proto::v1;
 
 use super::network::{self, state_to_proto};
 use super::text;
-use crate::link_measures;
 
 /// Describes all nodes and switches.
 pub fn overview(scene: &Scene<'_>) -> v1::Overview {
@@ -126,7 +127,7 @@ impl<'a> Builder<'a> {
 
         message.is_current = traced.is_current;
         if let Some(fresh) = self.scene.node(name) {
-            message.latency_us = link_measures::median_latency_us(&fresh);
+            message.latency_us = median_latency_us(&fresh);
         }
         for port in traced.ports.keys() {
             message.ports.extend(self.port_overview(node, traced, port));
@@ -268,4 +269,14 @@ fn uplink_name(node: &Reporter<'_>, stack: &Stack, port: &IfaceName) -> Option<S
     let mut links = node.known_links().iter();
     let link = links.find(|link| link.name == *port)?;
     link.master.as_ref().map(ToString::to_string)
+}
+
+/// Returns the median round-trip time to the node's peers.
+fn median_latency_us(node: &FreshNode<'_>) -> Option<u64> {
+    // knet reports 0 for the node itself, and for a link that never worked.
+    let statistics = knet::statistics(node, facts::cmap::RECENT_LATENCY);
+    let mut all = Vec::from_iter(statistics.map(|(.., us)| us).filter(|us| *us > 0));
+
+    all.sort_unstable();
+    all.get(all.len() / 2).copied()
 }

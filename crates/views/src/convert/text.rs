@@ -15,19 +15,25 @@ pub trait HasText {
 
 impl HasText for v1::Incident {
     fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.details, &self.people)
     }
 }
 
 impl HasText for v1::IncidentFinding {
     fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.details, &self.people)
     }
 }
 
 impl HasText for v1::Reason {
     fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.detail, &self.people)
+        text_from_fields(&self.headline, &self.details, &self.people)
+    }
+}
+
+impl HasText for v1::DiagnosisEntry {
+    fn text(&self) -> Text {
+        text_from_fields(&self.headline, &self.details, &[])
     }
 }
 
@@ -76,8 +82,9 @@ pub(super) fn harm_to_proto(harm: Harm) -> v1::Harm {
 }
 
 /// Builds a `Text` from message fields. Omits any person whose action this version does not know.
-fn text_from_fields(headline: &str, detail: &str, people: &[v1::Attribution]) -> Text {
-    Text::new(headline, detail).by(people.iter().filter_map(attribution_from_message))
+fn text_from_fields(headline: &str, details: &[String], people: &[v1::Attribution]) -> Text {
+    let text = Text::from_clauses(headline, details.to_vec());
+    text.by(people.iter().filter_map(attribution_from_message))
 }
 
 fn attribution_from_message(person: &v1::Attribution) -> Option<Attribution> {

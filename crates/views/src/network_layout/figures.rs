@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use facts::name_list::listed;
 use facts::text::counted;
-use proto::v1::{EchoPath, EchoResult, GetNetworkResponse, MeasuredNetwork};
+use proto::v1::{EchoPath, EchoResult, MeasuredNetwork};
 
 use super::table::{Line, Row, Table, Tone, capitalized, group_by_key};
 
@@ -12,20 +12,9 @@ use super::table::{Line, Row, Table, Tone, capitalized, group_by_key};
 /// would be empty, because a node tests only its next two.
 const MAX_NODE_COLUMNS: usize = 4;
 
-/// Returns a summary of the echo tests, and the matrix of each network with a fault. A response
-/// about one node gets all matrices.
-pub fn echo_test_tables(response: &GetNetworkResponse) -> Vec<Table> {
-    summary_and_matrices(&response.measured, response.nodes.len() == 1)
-}
-
-/// Returns a summary of the echo tests, and the matrix of every network.
-pub fn all_echo_test_tables(networks: &[MeasuredNetwork]) -> Vec<Table> {
-    summary_and_matrices(networks, true)
-}
-
 /// Returns the summary table, followed by the matrices of all networks or only of those with a
 /// fault.
-fn summary_and_matrices(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
+pub fn echo_test_tables(networks: &[MeasuredNetwork], shows_all: bool) -> Vec<Table> {
     if networks.is_empty() {
         return Vec::new();
     }

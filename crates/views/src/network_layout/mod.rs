@@ -10,7 +10,7 @@ mod table;
 mod tests;
 
 pub use counters::error_counters;
-pub use figures::{all_echo_test_tables, echo_test_tables};
+pub use figures::echo_test_tables;
 pub use grid::guest_vlans;
 pub use hops::path_tables;
 pub use networks::{networks, summary, unused_ports};

@@ -24,7 +24,7 @@ pub(crate) use simulation::{Simulation, forecast_item};
 /// With more switches or bonds than this, all ports share one column.
 const MAX_PORT_COLUMNS: usize = 4;
 /// In a longer table, the nodes with trouble come first.
-pub(crate) const ROWS_ON_SCREEN: usize = 12;
+const ROWS_ON_SCREEN: usize = 12;
 
 #[derive(Debug)]
 pub struct NodeTable {

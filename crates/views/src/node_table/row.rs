@@ -8,7 +8,6 @@ use proto::v1::{NeedOverview, NetworkPort, NodeOverview, PortOverview, State};
 
 use super::{Cell, PortGroup, Row, Simulation};
 use crate::item::{self, Item};
-use crate::link_measures;
 use crate::network_layout::{far_end_with_port, format_speed};
 use crate::parts::Symbol;
 
@@ -83,7 +82,7 @@ impl RowBuilder<'_> {
             _ => Item::plain(
                 self.node
                     .latency_us
-                    .map(link_measures::format_us_as_ms)
+                    .map(|us| format!("{}.{} ms", us / 1_000, us % 1_000 / 100))
                     .unwrap_or_default(),
             ),
         }

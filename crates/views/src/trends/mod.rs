@@ -6,6 +6,7 @@ mod plot;
 use std::ops::Range;
 
 use askama::Template;
+use facts::name_list::listed;
 use proto::v1::{GetTrendsResponse, SettingChange, TrendMarkKind};
 
 use crate::parts;
@@ -194,7 +195,7 @@ fn omission_notes(trends: &GetTrendsResponse, zero: &[String], unknown: &[String
         notes.push("The empty start of this period is left out.".to_owned());
     }
     if !trends.truncated_nodes.is_empty() {
-        let nodes = parts::abbreviate_names(&trends.truncated_nodes);
+        let nodes = listed(&trends.truncated_nodes);
         notes.push(format!("Incomplete, because a limit was reached: {nodes}."));
     }
     if trends.marks_cut_unix_ms.is_some() {

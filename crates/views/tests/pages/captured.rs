@@ -15,7 +15,6 @@ use judge::rule;
 use judge::scene::Scene;
 use proto::v1;
 use views::convert::{IntoMessage, cluster_health};
-use views::link_measures::LinkMeasures;
 use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::sample::{self, Sample};
@@ -44,7 +43,6 @@ fn captured(state: &'static str) -> Sample {
     sample.status.link_matrix = status.link_matrix;
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
     sample.status.overview = Some(views::convert::overview(&scene));
-    sample.measures = LinkMeasures::of(cluster, now);
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
@@ -69,7 +67,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
         subject: Some((&finding.subject).into_message()),
         severity: severity.into(),
         headline: finding.text.headline.clone(),
-        detail: finding.text.detail(),
+        details: finding.text.clauses.clone(),
         remedy: finding.remedy.clone(),
         opened_unix_ms: sample::ago(120),
         is_found: true,

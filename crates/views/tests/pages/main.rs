@@ -255,7 +255,6 @@ fn first_screen<'a>(
         collector_incidents: &sample.collector_incidents,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
-        measures: &sample.measures,
         leases: &sample.leases.leases,
         mode,
     }

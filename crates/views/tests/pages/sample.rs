@@ -7,7 +7,6 @@ use jiff::Timestamp;
 use proto::v1;
 use proto::v1::failure::Part;
 use views::convert::IntoMessage as _;
-use views::link_measures::{LinkMeasures, PairMeasure};
 use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
@@ -21,7 +20,6 @@ pub(crate) struct Sample {
     pub(crate) leases: v1::ListLeasesResponse,
     pub(crate) history: Vec<v1::HistoryEntry>,
     pub(crate) played: v1::WhatIfResponse,
-    pub(crate) measures: LinkMeasures,
 }
 
 pub(crate) fn now() -> Timestamp {
@@ -138,17 +136,18 @@ fn verdict(answer: v1::Answer, headline: &str, reasons: Vec<v1::Reason>) -> Take
 }
 
 /// Splits a sample text of the form `headline: detail` into its two parts.
-fn parts(sample: &str) -> (String, String) {
+fn parts(sample: &str) -> (String, Vec<String>) {
     let (headline, detail) = sample.split_once(": ").unwrap_or((sample, ""));
-    (headline.to_owned(), detail.to_owned())
+    let details = detail.split_terminator("; ").map(str::to_owned);
+    (headline.to_owned(), details.collect())
 }
 
 fn reason(answer: v1::Answer, sentence: &str, remedy: &str) -> v1::Reason {
-    let (headline, detail) = parts(sentence);
+    let (headline, details) = parts(sentence);
     v1::Reason {
         kind: "redundancy".to_owned(),
         headline,
-        detail,
+        details,
         remedy: remedy.lines().map(str::to_owned).collect(),
         answer: answer.into(),
         ..v1::Reason::default()
@@ -281,7 +280,6 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
         risks: risks(nodes, switches),
         leases: past_leases(nodes),
         history: Vec::new(),
-        measures: measures(nodes),
         played: v1::WhatIfResponse {
             sentence: format!("Now quorum is there: {count} of {count} votes, {needed} needed."),
             rank: v1::Rank::Nothing.into(),
@@ -394,37 +392,17 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     }
 }
 
-/// Builds sample measurements, in which the third node is the worst.
-fn measures(nodes: &[String]) -> LinkMeasures {
-    let mut measures = LinkMeasures::default();
-    for (node, place) in nodes.iter().zip(1..) {
-        measures.latencies.push(PairMeasure {
-            node: node.clone(),
-            peer: nodes[0].clone(),
-            link: 0,
-            value: if place == 3 { 3_100 } else { 400 },
-        });
-        measures.losses.push(PairMeasure {
-            node: node.clone(),
-            peer: nodes[place % nodes.len()].clone(),
-            link: 1,
-            value: if place == 3 { 4 } else { 1 },
-        });
-    }
-    measures
-}
-
 fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
     let mut all = Vec::new();
     let mut add = |rule: &str, sentence: String| {
-        let (headline, detail) = parts(&sentence);
+        let (headline, details) = parts(&sentence);
         all.push(v1::Incident {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
             subject: Some((&Element::Cluster).into_message()),
             severity: v1::Severity::Info.into(),
             headline,
-            detail,
+            details,
             opened_unix_ms: ago(900_000),
             is_found: true,
             ..v1::Incident::default()
@@ -460,7 +438,7 @@ pub(crate) fn rollout(sample: &Sample) -> v1::Rollout {
         detail: "12 updates".to_owned(),
         obstacles: vec![reason(v1::Answer::Warn, "vm:100 has no recent backup", "")],
         guests: vec![v1::RolloutGuest {
-            id: "vm:100".to_owned(),
+            label: "VM 100".to_owned(),
             sentence: "stops and starts again at boot".to_owned(),
             ..v1::RolloutGuest::default()
         }],
@@ -527,14 +505,14 @@ fn incident(
     severity: v1::Severity,
     sentence: &str,
 ) -> v1::Incident {
-    let (headline, detail) = parts(sentence);
+    let (headline, details) = parts(sentence);
     v1::Incident {
         number,
         rule: rule.to_owned(),
         subject: Some(subject.into_message()),
         severity: severity.into(),
         headline,
-        detail,
+        details,
         opened_unix_ms: ago(389),
         is_found: true,
         ..v1::Incident::default()
@@ -636,7 +614,7 @@ fn findings_of_switch(cause: &v1::Incident, nodes: &[String]) -> Vec<v1::Inciden
                 .map(|name| (&bond_thing(name)).into_message())
                 .collect(),
             headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
-            detail: "eno2 is down".to_owned(),
+            details: vec!["eno2 is down".to_owned()],
             ..v1::IncidentFinding::default()
         },
     ]
@@ -670,7 +648,6 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
             delivery("oncall", v1::AlertKind::More, None),
         ],
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
-        undo: "Undo the last change of its configuration.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
         findings: findings_of_switch(&cause, nodes),
         ..cause
@@ -894,7 +871,6 @@ fn empty() -> Sample {
         risks: v1::ListRisksResponse::default(),
         leases: v1::ListLeasesResponse::default(),
         history: Vec::new(),
-        measures: LinkMeasures::default(),
         played: v1::WhatIfResponse {
             sentence: "Now nothing is known.".to_owned(),
             ..v1::WhatIfResponse::default()
@@ -934,7 +910,6 @@ fn foreign() -> Sample {
     let sentence = format!("switch {evil} is down: all 5 ports lost link {MARKUP}");
     sample.status.incidents.push(v1::Incident {
         remedy: vec![MARKUP.to_owned()],
-        undo: MARKUP.to_owned(),
         evidence: vec![v1::Evidence {
             node: MARKUP.to_owned(),
             text: MARKUP.to_owned(),

@@ -35,7 +35,6 @@ fn cluster() -> v1::ClusterStatus {
         severity: v1::Severity::Critical.into(),
         recurrences: 2,
         remedy: vec!["Look at the switch: its power, its management page.".to_owned()],
-        undo: "Put the old cable back.".to_owned(),
         evidence: vec![seen("pve-01", Some(3_000)), seen("pve-02", None)],
         history: vec![v1::IncidentUpdate {
             at_unix_ms: 0,
@@ -68,7 +67,7 @@ fn check(text: &str, expected: Expect) {
         text.lines().all(|line| line.chars().count() <= 60),
         "{text}"
     );
-    let epoch = terminal::format_local_time(0);
+    let epoch = terminal::exact_time(0);
     expected.assert_eq(&text.replace(&epoch, "THEN"));
 }
 
@@ -84,17 +83,14 @@ fn one_incident_is_shown_in_full() {
               background: `quorate explain bond-degraded`
 
             Evidence
-              pve-01, pve-02: eno2: MII status down (age unknown)
+              pve-01, pve-02: eno2: MII status down
 
             What to do
               Look at the switch: its power, its management page.
 
-            To undo
-              Put the old cable back.
-
             Also
-              THEN  warning: bond0 of pve-01, pve-02 runs
-                on 1 of 2 ports
+              THEN  warning: bond0 of pve-01, pve-02
+                runs on 1 of 2 ports
               THEN  over: corosync link 1 is down
 
             What happened
@@ -121,14 +117,12 @@ fn mute_is_shown() {
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
               since THEN, came back 2 times
-              muted until THEN by ben: new\u{1b}cables
+              muted until THEN by ben:
+                new\u{1b}cables
               background: `quorate explain bond-degraded`
 
             What to do
               Look at the switch: its power, its management page.
-
-            To undo
-              Put the old cable back.
         "#]],
     );
 }
@@ -146,14 +140,12 @@ fn incident_list_shows_each_root_cause_once() {
             : 1 open problem
               #7 critical: switch sw-a is gone: 2 nodes have no carrier
                 on their ports to it
-                since THEN, came back 2 times;
-                  background: `quorate explain bond-degraded`
+                since THEN, came back 2 times
+                background: `quorate explain bond-degraded`
                 with 2 more details: see quorate status problem:7
-                seen on pve-01, pve-02: eno2: MII status down (age
-                  unknown)
+                seen on pve-01, pve-02: eno2: MII status down
                 What to do: Look at the switch: its power, its
                   management page.
-                To undo: Put the old cable back.
         "#]],
     );
 }

@@ -217,14 +217,14 @@ impl Runner<'_> {
         print_lines(&Vec::from_iter(
             guests.iter().copied().map(describe_staying_guest),
         ));
-        let ids = Vec::from_iter(guests.iter().map(|guest| guest.id.clone()));
-        let problem = format!("{} would go down with {node}", ids.join(", "));
+        let names = facts::name::enumerated(guests.iter().map(|guest| &guest.label));
+        let problem = format!("{names} would go down with {node}");
         if !terminal::confirm(&format!("{problem}. Go on?")) {
             let why = format!("{problem}; move or stop such guests");
             return Err(Stop::new(DECLINED, why));
         }
 
-        agreed.extend(ids);
+        agreed.extend(guests.iter().map(|guest| guest.id.clone()));
         Ok(())
     }
 
@@ -377,15 +377,15 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
 }
 
 fn describe_guest_move(guest: &v1::RolloutGuest) -> String {
-    let id = &guest.id;
+    let name = &guest.label;
     let to = match (guest.has_ha, guest.fits_on.first()) {
         (false, Some(node)) => node.as_str(),
         _ => "a node that HA chooses",
     };
 
-    match (guest.can_move, GuestId::parse(id)) {
-        (true, Some(GuestId::Vm(_))) => format!("{id} migrates to {to}, and back"),
-        (true, _) => format!("{id} RESTARTS on {to}, and again on its return"),
+    match (guest.can_move, GuestId::parse(&guest.id)) {
+        (true, Some(GuestId::Vm(_))) => format!("{name} migrates to {to}, and back"),
+        (true, _) => format!("{name} RESTARTS on {to}, and again on its return"),
         (false, _) if guest.has_ha => {
             format!("{}; the run stops there", describe_move_obstacle(guest))
         }
@@ -394,7 +394,7 @@ fn describe_guest_move(guest: &v1::RolloutGuest) -> String {
 }
 
 fn describe_staying_guest(guest: &v1::RolloutGuest) -> String {
-    format!("{} STAYS: it {}", guest.id, guest.sentence)
+    format!("{} STAYS: it {}", guest.label, guest.sentence)
 }
 
 fn describe_move_obstacle(guest: &v1::RolloutGuest) -> String {
@@ -402,7 +402,7 @@ fn describe_move_obstacle(guest: &v1::RolloutGuest) -> String {
         "" => "see `ha-manager status`",
         obstacle => obstacle,
     };
-    format!("HA cannot safely move {}: {why}", guest.id)
+    format!("HA cannot safely move {}: {why}", guest.label)
 }
 
 #[cfg(test)]
@@ -414,6 +414,7 @@ mod tests {
     fn guest(id: &str, has_ha: bool, can_move: bool) -> v1::RolloutGuest {
         v1::RolloutGuest {
             id: id.to_owned(),
+            label: id.to_owned(),
             fits_on: vec!["b".to_owned(), "c".to_owned()],
             sentence: "stops and starts again at boot".to_owned(),
             has_ha,

@@ -127,18 +127,17 @@ fn faults_mark_their_nodes() {
           ? pve-08              no data                                     UNKNOWN
           (+ working, ! degraded, ? unknown, x broken)
 
-                  LINK 1
-          NODE    12345678
-          pve-01  .+++++++
-          pve-02  +.+>++++
-          pve-03  ++.+++++
-          pve-04  +<+.++++
-          pve-05  ????.???
-          pve-06  +++++.++
-          pve-07  ++++++.+
-          pve-08  ???????.
+          Who hears whom on corosync link 1
+                     12345678
+           1 pve-01  .+++++++
+           2 pve-02  +.+>++++
+           3 pve-03  ++.+++++
+           4 pve-04  +<+.++++
+           5 pve-05  ????.???
+           6 pve-06  +++++.++
+           7 pve-07  ++++++.+
+           8 pve-08  ???????.
           (+ connected, - not connected, < only receives, > only sends, ? unknown)
-          corosync link 1: pve-04 hears pve-02, but not the other way round
     "#]]
     .assert_eq(&show(troubled(8)));
 }
@@ -209,7 +208,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
             Not confirmed now: the fault is changing. Look again in a minute.
           #3 recovering: switch sw-c is back
             The fault is no longer seen. Wait: the incident closes once that is stable,
-            usually after 30 s.
+              usually after 30 s.
           #2 muted: switch sw-d is down
           Details: `quorate status problem:5`. To mute: `quorate mute 5 --for 2h`.
 

@@ -142,12 +142,10 @@ fn changed_cards(node: &str, cards: &[ChangedCard], emptied: Option<&IfaceName>)
             .fix(fix);
     }
 
-    words
-        .fix(format!(
-            "Check with `ifreload -a -s` on {node}, then run `ifreload -a`. \
+    words.fix(format!(
+        "Check with `ifreload -a -s` on {node}, then run `ifreload -a`. \
              `pve-network-interface-pinning` keeps names from changing again."
-        ))
-        .undo("Restore the old names in /etc/network/interfaces.")
+    ))
 }
 
 fn left_lacp(
@@ -168,8 +166,7 @@ fn left_lacp(
     .fix(format!(
         "On the console of {node}, set `bond-mode 802.3ad` for {bond} in /etc/network/interfaces and run \
          `ifreload -a`. Or make the switch ports suit {mode}."
-    ))
-    .undo(format!("Set `bond-mode {mode}` again."));
+    ));
 
     match link {
         Some(link) => words.seen_on(node, Family::Corosync, format!("link {link}: disconnected")),

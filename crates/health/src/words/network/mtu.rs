@@ -60,7 +60,6 @@ fn describe_one(mismatch: &MtuMismatch) -> Words {
                      Without jumbo frames on the switch: {bytes} on both."
                 ))
                 .fix(APPLY)
-                .undo("Restore the old `mtu` lines.")
         }
         MtuMismatch::Guest { mtu, wanted_bytes, guest, is_arriving, purpose } => {
             let aside = if *is_arriving { ", which HA could move there," } else { "" };
@@ -86,8 +85,7 @@ fn describe_one(mismatch: &MtuMismatch) -> Words {
         .fix(format!(
             "Test with `{}` to a peer.",
             shell!("ping -M do -s {} ADDRESS", usual_bytes.saturating_sub(PING_HEADERS_BYTES))
-        ))
-        .undo(format!("Restore `mtu {}`.", mtu.bytes)),
+        )),
         MtuMismatch::Tie(segment) => tie(segment),
     }
 }
@@ -116,5 +114,4 @@ fn tie(segment: &Segment) -> Words {
         .fix("Find out which MTU the switch passes, and set it as `mtu` in /etc/network/interfaces of all these nodes.")
         .fix(APPLY)
         .fix("Test with `ping -M do -s SIZE ADDRESS` (SIZE is the MTU minus 28).")
-        .undo("Restore the old `mtu` lines.")
 }

@@ -66,11 +66,9 @@ fn symptom(switch: &Element, fault: &SwitchFault) -> Words {
         }
         SwitchSymptom::MostLinksLost { with_link } => Words::new(
             format!("{switch} seems to be down"),
-            format!(
-                "{ports} lost link; only {} reports one",
-                list_ports(with_link)
-            ),
-        ),
+            format!("{ports} lost link"),
+        )
+        .and(&format!("only {} reports one", list_ports(with_link))),
         SwitchSymptom::LacpUnanswered => Words::new(
             format!("{switch} passes no traffic, though its links are up"),
             format!("it stopped answering LACP ({ports})"),
@@ -90,8 +88,9 @@ fn symptom(switch: &Element, fault: &SwitchFault) -> Words {
         ),
         SwitchSymptom::Unidentified => Words::new(
             format!("{} lost link together", counted(count, "port")),
-            format!("{ports}; their switch is unknown"),
-        ),
+            ports,
+        )
+        .and("their switch is unknown"),
     }
 }
 

@@ -6,9 +6,6 @@ use facts::shell;
 use crate::fault::{BridgeKind, MissingVlans, VlanEvidence};
 use crate::words::{VlanSet, Words};
 
-const UNDO_ON_NODE: &str = "Restore the old lines of /etc/network/interfaces.";
-const UNDO_ON_SWITCH: &str = "Take the VLAN off the switch port again.";
-
 pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
     let port = &missing.interface;
     let vlans = VlanSet::from_iter(missing.lacked.iter().filter_map(|(_, vlan)| *vlan));
@@ -22,7 +19,6 @@ pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
             Words::new(format!("{vlans_are} missing on {bridge} of {node}"), "")
                 .seen(format!("{port}: no {vlans}"))
                 .fix(bridge_fix(node, bridge, port, *kind, &vlans))
-                .undo(UNDO_ON_NODE)
         }
         VlanEvidence::Taken { bridge, by } => Words::new(
             format!("{vlans_are} missing on {bridge} of {node}"),
@@ -31,8 +27,7 @@ pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
         .seen(format!("{port}: no {vlans}"))
         .fix(format!(
             "On {node}, replace {by} with a VLAN interface on {bridge}."
-        ))
-        .undo(UNDO_ON_NODE),
+        )),
         VlanEvidence::NotAnnounced {
             announced,
             nodes,
@@ -54,7 +49,6 @@ pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
                  announced.",
                 shell!("lldpcli show neighbors ports {} details", port)
             ))
-            .undo(UNDO_ON_SWITCH)
         }
     }
 }

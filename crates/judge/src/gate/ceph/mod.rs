@@ -232,14 +232,13 @@ fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
     match interpret_answer(case.scene, answer) {
         AnswerState::None(why) => no_answer_reason(case, question, why),
         AnswerState::No(reply) => {
-            let sentence = Text::new(
+            let sentence = Text::from_clauses(
                 format!("Ceph says that {daemons} cannot stop now"),
                 describe_refusal(reply),
             );
-            let (remedy, undo) = remedy_for_refusal(question.what);
             let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), sentence);
             let reason = reason.seen([answer_evidence(case, answer, "not ok to stop")]);
-            reason.remedy(remedy).undo(undo)
+            reason.remedy(remedy_for_refusal(question.what))
         }
         AnswerState::Yes => {
             let sentence = match question.what {
@@ -266,7 +265,7 @@ fn answer_evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonE
 }
 
 /// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
-fn describe_refusal(reply: &OkToStop) -> String {
+fn describe_refusal(reply: &OkToStop) -> Vec<String> {
     let mut clauses = Vec::new();
     if !reply.text.trim().is_empty() {
         clauses.push(reply.text.trim().to_owned());
@@ -275,21 +274,14 @@ fn describe_refusal(reply: &OkToStop) -> String {
     // A group can be listed twice: as inactive now, and as becoming inactive.
     let groups: BTreeSet<&str> = reply.inactive_pgs.iter().map(String::as_str).collect();
     if !groups.is_empty() {
-        let few: Vec<&str> = groups.iter().copied().take(FEW_PGS).collect();
-        let more = match groups.len() - few.len() {
-            0 => String::new(),
-            more => format!(" and {more} more"),
-        };
-        clauses.push(format!(
-            "placement groups that would block I/O: {}{more}",
-            few.join(", ")
-        ));
+        let groups = facts::name::first_few(groups, FEW_PGS);
+        clauses.push(format!("placement groups that would block I/O: {groups}"));
     }
 
     if clauses.is_empty() {
-        return "it does not say why".to_owned();
+        clauses.push("it does not say why".to_owned());
     }
-    clauses.join("; ")
+    clauses
 }
 
 /// Returns advice with the read-only command that lets the operator ask Ceph the same question.
@@ -306,23 +298,18 @@ fn remedy_ask_by_hand(question: &CephQuestion) -> String {
     )
 }
 
-/// Returns what the operator can do when Ceph refuses to stop these daemons, and how to undo it.
-fn remedy_for_refusal(what: CephDaemons) -> (&'static str, &'static str) {
+/// Returns what the operator can do when Ceph refuses to stop these daemons.
+fn remedy_for_refusal(what: CephDaemons) -> &'static str {
     match what {
-        CephDaemons::Mon => (
-            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`.",
-            "`pveceph mon destroy NODE` removes the one that was created.",
-        ),
-        CephDaemons::Osd => (
+        CephDaemons::Mon => {
+            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`."
+        }
+        CephDaemons::Osd => {
             "Check `ceph -s`. Start the OSDs that are down, and wait until all placement groups are active+clean. \
              `noout` does not help. A pool whose size equals its min_size cannot lose any OSD (`ceph osd pool ls \
-             detail`).",
-            "",
-        ),
-        CephDaemons::Mds => (
-            "Start a standby on another node, or create one: `pveceph mds create`.",
-            "`pveceph mds destroy NAME` removes the one that was created.",
-        ),
+             detail`)."
+        }
+        CephDaemons::Mds => "Start a standby on another node, or create one: `pveceph mds create`.",
     }
 }
 
@@ -338,9 +325,5 @@ fn last_manager_warning(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Rea
         "without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
     );
     let reason = Reason::warning(ReasonKind::CephManager, case.subject(), sentence);
-    Some(
-        reason
-            .remedy("Run `pveceph mgr create` on another node.")
-            .undo("`pveceph mgr destroy NODE` removes it."),
-    )
+    Some(reason.remedy("Run `pveceph mgr create` on another node."))
 }

@@ -149,7 +149,7 @@ fn ceph_refusal_gives_no_go_with_its_explanation() {
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
     expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
     let blocker = verdict.reasons_for(Answer::NoGo).next().unwrap();
-    assert!(!blocker.remedy.is_empty() && blocker.undo.is_empty());
+    assert!(!blocker.remedy.is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // Ceph's refusal counts even if it names no daemons.
     no.ids.clear();

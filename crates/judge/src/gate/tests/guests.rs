@@ -131,7 +131,7 @@ fn verdict_counts_the_guests_by_their_fate() {
     fixture.edit("pve-01", |report| {
         value(&mut report.guests).here.last_mut().unwrap().running = Some(false);
     });
-    expect!["GO 2 move by HA | 1 restarts on another node (ct:200) | 2 stop and start again at boot (ct:204, vm:110) | 1 stops and will not start again by itself (vm:111)"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["GO 2 move by HA | 1 restarts on another node: CT 200 | 2 stop and start again at boot: CT 204 and VM 110 | 1 stops and will not start again by itself: VM 111"].assert_eq(&told(&fixture, Action::Reboot));
     assert_eq!(told(&fixture, Action::Network).trim(), "WARN");
 }
 
@@ -244,17 +244,17 @@ fn container_moves_with_its_volumes_but_not_with_bind_mounts() {
     ];
     expect![[r#"
         rootfs: lvm:vm-200-disk-0 / cores: 64
-          GO 1 moves by HA | 1 restarts on another node (ct:200)
+          GO 1 moves by HA | 1 restarts on another node: CT 200
         mp0: /srv/media,mp=/media
           NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: its mp0 is a device or directory of the host | 1 moves by HA
         mp0: /mnt/pve/nas,mp=/media,shared=1
-          GO 1 moves by HA | 1 restarts on another node (ct:200)
+          GO 1 moves by HA | 1 restarts on another node: CT 200
         dev0: /dev/dri/renderD128
           WARN CT 200 might not work on pve-02: it uses dev0 of the host | 1 moves by HA
         [before] / rootfs: lvm:vm-200-disk-0
           NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: a snapshot has its rootfs on local storage | 1 moves by HA
         [before] / rootfs: zfs:subvol-200-disk-0
-          GO 1 moves by HA | 1 restarts on another node (ct:200)
+          GO 1 moves by HA | 1 restarts on another node: CT 200
         net0: name=eth0,bridge=vmbr7
           NO-GO HA would move CT 200 to pve-02: pve-02 does not have guest network vmbr7 | 1 moves by HA
     "#]].assert_eq(&table(
@@ -279,7 +279,7 @@ fn recovery_copies_nothing() {
     ];
     expect![[r#"
         scsi0: nas:vm-101-disk-0 / unused0: own:vm-101-disk-1
-          GO 1 restarts on another node (vm:101)
+          GO 1 restarts on another node: VM 101
         scsi0: lvm:vm-101-disk-0
           NO-GO VM 101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
         ide2: local:iso/debian.iso,media=cdrom
@@ -287,7 +287,7 @@ fn recovery_copies_nothing() {
         hostpci0: 0000:01:00
           WARN VM 101 might not work on pve-02: it uses hostpci0 of the host
         hostpci0: mapping=gpu
-          GO 1 restarts on another node (vm:101)
+          GO 1 restarts on another node: VM 101
         hostpci0: mapping=rare
           NO-GO VM 101 would not start on pve-02: mapping rare has no entry for pve-02
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Shutdown, &lines));
@@ -330,7 +330,7 @@ fn replica_must_be_current_and_on_the_node_that_ha_chooses() {
         judge("migrate", "pve-03", Some(false), true),
     ];
     expect![[r#"
-        GO 1 restarts on another node (vm:101)
+        GO 1 restarts on another node: VM 101
         NO-GO VM 101 would not start on pve-02: its disk scsi0 is local, and not replicated to pve-02
         WARN VM 101 might not work on pve-03: its disk scsi0 is local, and not replicated to pve-03
         WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue
@@ -383,17 +383,17 @@ fn affinity_rules_decide_the_destination() {
         nodes("vm:101,vm:102", "pve-01,pve-02", 0) + &rule("negative", "vm:101,vm:102"),
     ];
     expect![[r#"
-        vm:101 to pve-02; vm:105 to pve-03
+        VM 101 "web-1" to pve-02; VM 105 to pve-03
         NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA
-        vm:101 to pve-02; vm:105 to pve-03
-        vm:105 to pve-02; vm:101 to pve-03
-        vm:101 to pve-02; vm:105 to pve-03
-        vm:101, vm:105 to pve-02
-        vm:101, vm:105 to pve-03
-        vm:101, vm:105 to pve-03
+        VM 101 "web-1" to pve-02; VM 105 to pve-03
+        VM 105 to pve-02; VM 101 "web-1" to pve-03
+        VM 101 "web-1" to pve-02; VM 105 to pve-03
+        VM 101 "web-1" and VM 105 to pve-02
+        VM 101 "web-1" and VM 105 to pve-03
+        VM 101 "web-1" and VM 105 to pve-03
         NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: its HA rule or group allows no other available node | 1 moves by HA
-        vm:101 to pve-02; vm:105 to pve-03
-        vm:105 to pve-02; vm:101 to pve-03
+        VM 101 "web-1" to pve-02; VM 105 to pve-03
+        VM 105 to pve-02; VM 101 "web-1" to pve-03
         NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA"#]].assert_eq(&rows.map(|text| placed(&fixture, &text)).join("\n"));
 }
 
@@ -402,7 +402,7 @@ fn stopped_guest_does_not_keep_others_away() {
     let mut fixture = migrating(stock(3));
     edit_service(&mut fixture, "vm:103", &ServiceState::Stopped);
     let apart = "resource-affinity: a\n\taffinity negative\n\tresources vm:101,vm:102,vm:103\n";
-    assert_eq!(placed(&fixture, apart), "vm:101 to pve-03");
+    assert_eq!(placed(&fixture, apart), r#"VM 101 "web-1" to pve-03"#);
 }
 
 #[test]

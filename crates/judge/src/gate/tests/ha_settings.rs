@@ -132,7 +132,7 @@ fn negative_node_affinity_allows_the_other_nodes() {
     let moves = notes
         .find(|note| note.kind == ReasonKind::GuestsMove)
         .unwrap();
-    assert_eq!(moves.evidence[0].words, "vm:101 to pve-03");
+    assert_eq!(moves.evidence[0].words, r#"VM 101 "web-1" to pve-03"#);
 }
 
 #[test]

@@ -57,7 +57,7 @@ fn healthy_go_has_only_the_four_lines() {
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Go: no other node depends on pve-02
-        Guests Go: 1 stops and starts again at boot (vm:102)
+        Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
         not checked: whether quorate-collector runs on pve-02"#]]
     .assert_eq(&lines(&reboot(&stock(3), "pve-02")));
@@ -144,7 +144,7 @@ fn reason_without_a_promise_stays_visible() {
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Go: no other node depends on pve-02
-        Guests Go: 1 stops and starts again at boot (vm:102)
+        Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           NoGo None: this collector runs on pve-02
         not checked: "#]]
@@ -158,7 +158,7 @@ fn warning_does_not_repeat_the_votes() {
     expect![[r#"
         Quorum Warn: if another node fails meanwhile, quorum is lost
         Network Go: no other node depends on pve-01, pve-02 and pve-03
-        Guests Go: 3 stop and start again at boot (vm:101, vm:102, vm:103)
+        Guests Go: 3 stop and start again at boot: VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Warn Some(Quorum): if another node fails meanwhile, quorum is lost
         not checked: whether quorate-collector runs on pve-01, pve-02 and pve-03"#]]
@@ -200,7 +200,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
     expect![[r#"
         Quorum Unknown: pve-03/nic0 is unreachable, and the agent on pve-03 does not report
         Network NotChecked: the paths of some nodes are not known
-        Guests Go: 1 stops and starts again at boot (vm:101)
+        Guests Go: 1 stops and starts again at boot: VM 101 "web-1"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
           Unknown Some(Quorum): pve-03/nic0 is unreachable, and the agent on pve-03 does not report
           Warn Some(Quorum): quorum would depend on pve-03

@@ -154,7 +154,6 @@ fn finding(problem: Problem<'_>) -> Finding {
         .identified_by(extent(&fault.kind))
         .delay(fault.delay());
     found.remedy = words.fix;
-    found.undo = words.undo;
     found.prediction = prediction;
     found.last_event_ms = fault.last_event_ms;
     found.is_settling = matches!(

@@ -57,7 +57,7 @@ pub(super) fn add_forecasts(scene: &Scene<'_>, found: &mut [Finding]) {
     for found in absences {
         let name = found.subject.node();
         let own = Vec::from_iter(guests.extract_if(.., |own| Some(&own.guest.node) == name));
-        found.text = found.text.clone().and(&clauses(&own).join("; "));
+        found.text.clauses.extend(clauses(&own));
 
         let mut obstacles = own.iter().filter_map(|guest| guest.effect.obstacle());
         if let Some(full) =

@@ -18,9 +18,9 @@ fn shutdown_hands_containers_with_local_disks_to_another_node() {
         let disk = format!("rootfs: lvm:vm-{id}-disk-0");
         ha_guest(&mut fixture, "pve-01", &format!("ct:{id}"), &disk);
     }
-    expect!["NO-GO CT 200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise CT 201 | 1 restarts on another node (vm:101)"].assert_eq(&told(&fixture, Action::Shutdown));
+    expect![[r#"NO-GO CT 200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise CT 201 | 1 restarts on another node: VM 101 "web-1""#]].assert_eq(&told(&fixture, Action::Shutdown));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate");
-    expect!["GO 1 moves by HA | 2 restart on other nodes (ct:200, ct:201)"]
+    expect!["GO 1 moves by HA | 2 restart on other nodes: CT 200 and CT 201"]
         .assert_eq(&told(&fixture, Action::Shutdown));
 }
 
@@ -64,7 +64,7 @@ fn vms_are_on_a_bridge_that_only_their_node_has() {
         "vm:110",
         "net0: virtio,bridge=vmbr1",
     );
-    expect!["GO 1 moves by HA | 1 stops and will not start again by itself (vm:110) | 1 cannot migrate to any other node: vm:110, because pve-02 does not have guest network vmbr1"].assert_eq(&told(&fixture, Action::Shutdown));
+    expect!["GO 1 moves by HA | 1 stops and will not start again by itself: VM 110 | 1 cannot migrate to any other node: VM 110, because pve-02 does not have guest network vmbr1"].assert_eq(&told(&fixture, Action::Shutdown));
     ha_guest(
         &mut fixture,
         "pve-01",
@@ -122,7 +122,7 @@ fn reboot_without_evacuation_freezes_the_ha_guests() {
         "ct:200",
         "rootfs: nas:vm-200-disk-0",
     );
-    expect!["GO 2 stay down until their node is back (ct:200, vm:101)"]
+    expect![[r#"GO 2 stay down until their node is back: CT 200 and VM 101 "web-1""#]]
         .assert_eq(&told(&fixture, Action::Reboot));
     let reasons = reboot(&fixture, "pve-01").reasons;
     let frozen = reasons

@@ -101,7 +101,7 @@ fn guest_that_ran_must_run_again() {
 #[test]
 fn failed_guest_still_needs_its_storage() {
     let mut fixture = play("boot fails up");
-    expect![[r#"critical pve-01: VM 101 "web-1" is stopped: VM 101 "web-1" did not start when pve-01 booted: the task for 101 says "unable to activate storage 'ssd'""#]].assert_eq(&sentences(&fixture));
+    expect![[r#"critical pve-01: VM 101 "web-1" is stopped: pve-01 has booted, but "Start at boot" failed: the task for 101 says "unable to activate storage 'ssd'""#]].assert_eq(&sentences(&fixture));
 
     set_inactive(&mut fixture, NODE, "nas");
     assert_eq!(faults(&fixture).len(), 2);
