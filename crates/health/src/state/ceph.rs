@@ -44,7 +44,7 @@ impl Health<'_> {
     fn newest_ceph_report(&self, read: impl Fn(&Ceph) -> Status) -> Status {
         let worst = witness::of_ceph(&self.world.nodes, |ceph| ceph.health.is_some())
             .into_iter()
-            .filter_map(|node| Some(read(node.ceph()?).read_from(node.name(), Family::Ceph)))
+            .filter_map(|node| node.ceph().map(&read))
             .max_by_key(|status| (!status.is_absent, status.state));
         if let Some(worst) = worst {
             return worst;

@@ -152,7 +152,7 @@ impl Health<'_> {
             Some(false) => (State::Broken, "is stopped"),
             None => (State::Unknown, "may be stopped"),
         };
-        let mut status = Status::seen(state, node, Family::Guests, format!("{guest} {words}"));
+        let mut status = Status::new(state, format!("{guest} {words}"));
 
         if node.links().is_none() {
             status.include(Status::unread(node, Family::Links));

@@ -27,16 +27,9 @@ pub(super) fn pmxcfs_status(node: &FreshNode<'_>) -> Status {
 
     if lacks_quorum(node) {
         let words = format!("/etc/pve on {name} is read-only without quorum");
-        return Status::seen(State::Degraded, node, Family::Corosync, words)
-            .since(node.node.past.lost_quorum_ms);
+        return Status::new(State::Degraded, words);
     }
-    Status::seen(
-        State::Working,
-        node,
-        Family::Members,
-        format!("pmxcfs on {name} answers"),
-    )
-    .since(node.node.past.regained_pmxcfs_ms)
+    Status::new(State::Working, format!("pmxcfs on {name} answers"))
 }
 
 /// Judges the node's local resource manager by the status that it writes.
@@ -63,19 +56,14 @@ pub(super) fn lrm_status(node: &FreshNode<'_>) -> Status {
         None => return Status::absent(),
     };
 
-    Status::seen(
-        state,
-        node,
-        Family::Ha,
-        format!("pve-ha-lrm on {} {words}", node.name()),
-    )
+    Status::new(state, format!("pve-ha-lrm on {} {words}", node.name()))
 }
 
 impl Health<'_> {
     /// Judges HA as a whole by its services, its master and its nodes, as most quorate nodes report
     /// them.
     pub(super) fn ha_status(&self) -> Status {
-        let Some((witness, ha)) = majority_view(&self.world.nodes) else {
+        let Some((_, ha)) = majority_view(&self.world.nodes) else {
             return self.unreported_ha_status();
         };
         if !ha.has_services() {
@@ -121,7 +109,7 @@ impl Health<'_> {
             status.add(state, format!("{} {words}", listed(names)));
         }
 
-        status.read_from(witness, Family::Ha)
+        status
     }
 
     /// Returns HA's status when no quorate node reports it: absent if the nodes' last reports show
@@ -143,18 +131,17 @@ impl Health<'_> {
     }
 
     pub(super) fn service_status(&self, id: &str) -> Status {
-        let Some((witness, ha)) = majority_view(&self.world.nodes) else {
+        let Some((_, ha)) = majority_view(&self.world.nodes) else {
             return self.unreported_ha_status();
         };
         let Some(service) = ha.service(id) else {
             return Status::absent();
         };
 
-        let status = match is_understood(service) {
+        match is_understood(service) {
             true => Status::new(State::Working, format!("{id} is managed by HA")),
             false => Status::new(State::Unknown, format!("{id} is in an unknown state")),
-        };
-        status.read_from(witness, Family::Ha)
+        }
     }
 }
 

@@ -18,13 +18,13 @@ pub(super) fn clock_status(node: &FreshNode<'_>) -> Status {
         Some(false) => return Status::without_evidence(),
         None => (State::Unknown, "no time service reports on it"),
     };
-    Status::seen(state, node, Family::Time, words)
+    Status::new(state, words)
 }
 
 /// Returns `Unknown` if the jobs or their state can be among the files that the node could not read.
 pub(super) fn replication_status(node: &FreshNode<'_>) -> Status {
     match Gap::of(node, Family::Storage) {
-        Some(gap) => Status::seen(State::Unknown, node, Family::Storage, gap.to_string()),
+        Some(gap) => Status::new(State::Unknown, gap.to_string()),
         None => Status::without_evidence(),
     }
 }

@@ -50,7 +50,7 @@ impl Health<'_> {
             if status.state.is_usable()
                 && let Some(proof) = self.standby_proof(node, name)
             {
-                status.include(proof.status(node));
+                status.include(proof.status());
             }
             return status;
         }
@@ -81,14 +81,14 @@ impl Health<'_> {
     /// Judges the part of a path that lies inside the node.
     pub(super) fn stack_status(&self, node: &FreshNode<'_>, stack: &Stack) -> Status {
         if let Some(defect) = &stack.defect {
-            return Status::seen(State::Broken, node, Family::Links, defect.to_string());
+            return Status::new(State::Broken, defect.to_string());
         }
         if stack.is_internal {
-            return Status::seen(State::Working, node, Family::Links, "stays inside the node");
+            return Status::new(State::Working, "stays inside the node");
         }
         if stack.ports.is_empty() {
             let words = "the path cannot be traced to a port";
-            return Status::seen(State::Unknown, node, Family::Links, words);
+            return Status::new(State::Unknown, words);
         }
 
         // A further port of a bridge can lead to anything, such as a PC that is switched off.
@@ -121,7 +121,7 @@ impl Health<'_> {
             return Status::unread(node, Family::Links);
         };
 
-        let mut status = Status::seen(State::Working, node, Family::Links, format!("{name} is up"));
+        let mut status = Status::new(State::Working, format!("{name} is up"));
         let signal = node.signal(link);
         if !signal.is_up() {
             status.evidence.clear();
@@ -146,12 +146,7 @@ impl Health<'_> {
         let port = Element::Iface(node.name().clone(), name.clone());
         self.apply_link_faults(&port, &mut status);
 
-        let past = node.port_past(name);
-        let since_ms = match status.state {
-            State::Working => past.and_then(|past| past.got_carrier_ms),
-            _ => past.and_then(|past| past.lost_carrier_ms),
-        };
-        status.since(since_ms).read_from(node.name(), Family::Links)
+        status
     }
 
     /// Returns the bonds of a node, or a status that says why they are unknown.
@@ -185,12 +180,9 @@ fn missing_interface_status(node: &FreshNode<'_>, name: &IfaceName) -> Status {
     };
 
     match files.interface(name.as_str()) {
-        Some(interface) if interface.auto && interface.is_ovs => Status::seen(
-            State::Unknown,
-            node,
-            Family::Ovs,
-            format!("Open vSwitch does not list {name}"),
-        ),
+        Some(interface) if interface.auto && interface.is_ovs => {
+            Status::new(State::Unknown, format!("Open vSwitch does not list {name}"))
+        }
         _ => Status::absent(),
     }
 }

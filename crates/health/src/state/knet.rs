@@ -11,7 +11,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::PathState;
-use crate::world::knet::{configured_links, is_connected, peers, transitions};
+use crate::world::knet::{configured_links, is_connected, peers};
 use crate::world::membership::{id_of, names};
 
 /// Returns whether the node reaches any peer on this corosync link. `None` if it has no peers
@@ -29,7 +29,7 @@ pub(super) fn link_reach_status(node: &FreshNode<'_>, link: LinkNumber) -> Optio
     };
 
     let words = format!("corosync {words} over link {link}");
-    Some(Status::seen(state, node, Family::Corosync, words))
+    Some(Status::new(state, words))
 }
 
 impl Health<'_> {
@@ -101,8 +101,7 @@ impl Health<'_> {
         };
 
         let words = format!("link {link} from {from} to {to} is {words}");
-        let since_ms = id.and_then(|id| transitions(node, id, link)?.latest_ms());
-        Status::seen(state, node, Family::Corosync, words).since(since_ms)
+        Status::new(state, words)
     }
 
     /// Whether all ports that carry this corosync link on the node are down.

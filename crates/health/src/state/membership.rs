@@ -125,8 +125,7 @@ impl Health<'_> {
 fn own_membership_status(node: &FreshNode<'_>) -> Status {
     if is_quorate(node) {
         let words = format!("{} has quorum", node.name());
-        return Status::seen(State::Working, node, Family::Corosync, words)
-            .since(node.node.past.regained_quorum_ms);
+        return Status::new(State::Working, words);
     }
 
     // Corosync stays stopped on a node that is in no cluster.

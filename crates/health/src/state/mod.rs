@@ -204,9 +204,7 @@ impl<'a> Health<'a> {
 
     /// Returns the status `Unknown`, with the reason that the node does not report.
     fn silent_node_status(&self, name: &NodeName) -> Status {
-        let node = self.world.cluster.nodes.get(name);
         Status::new(State::Unknown, format!("{name} does not report"))
-            .since(node.and_then(|node| node.past.silent_since_ms))
     }
 
     /// Returns the status of an element that no report mentions: absent if some node has read this
@@ -229,14 +227,13 @@ impl<'a> Health<'a> {
             return Status::without_evidence();
         }
 
-        self.on_node(name, |node| {
-            let returned_ms = node.node.past.last_return.map(|back| back.at_ms);
-            let (state, words, since_ms) = match presence.power {
-                PowerState::Booting => (State::Degraded, "is booting", None),
-                PowerState::ShuttingDown => (State::Degraded, "is shutting down", None),
-                _ => (State::Working, "reports", returned_ms),
+        self.on_node(name, |_| {
+            let (state, words) = match presence.power {
+                PowerState::Booting => (State::Degraded, "is booting"),
+                PowerState::ShuttingDown => (State::Degraded, "is shutting down"),
+                _ => (State::Working, "reports"),
             };
-            Status::seen(state, node, Family::Power, format!("{name} {words}")).since(since_ms)
+            Status::new(state, format!("{name} {words}"))
         })
     }
 }

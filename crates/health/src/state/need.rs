@@ -87,7 +87,7 @@ impl Health<'_> {
         for path in &need.paths {
             let mut status = self.stack_status(node, &path.stack);
             for words in self.describe_test_losses(node.name(), need, path) {
-                status.include(Status::seen(State::Degraded, node, Family::Tests, words));
+                status.add(State::Degraded, words);
             }
             paths.push(status);
         }
@@ -123,7 +123,7 @@ impl Health<'_> {
         if status.state.is_usable()
             && let Some(proof) = self.proof(node, need)
         {
-            status.include(proof.status(node));
+            status.include(proof.status());
         }
 
         status
@@ -133,7 +133,7 @@ impl Health<'_> {
     fn far_end_status(&self, node: &FreshNode<'_>, need: &Need) -> Option<Status> {
         if let Some(entry) = failed_neighbour(node, need) {
             let words = format!("{} does not answer", entry.address);
-            return Some(Status::seen(State::Broken, node, Family::Routes, words));
+            return Some(Status::new(State::Broken, words));
         }
 
         match &need.purpose {
@@ -268,12 +268,7 @@ pub(super) fn pvestatd_status(node: &FreshNode<'_>, id: &str) -> Option<Status> 
         }
         None => (State::Assumed, "is not reported active yet"),
     };
-    Some(Status::seen(
-        state,
-        node,
-        Family::Storage,
-        format!("storage {id} {words}"),
-    ))
+    Some(Status::new(state, format!("storage {id} {words}")))
 }
 
 /// Returns the kind of fact that says whether a node has a need with this purpose.

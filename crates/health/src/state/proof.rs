@@ -75,12 +75,12 @@ impl Proof {
     }
 
     /// Converts the proof into a status: working if it is proven, and otherwise assumed.
-    pub(super) fn status(self, node: &FreshNode<'_>) -> Status {
+    pub(super) fn status(self) -> Status {
         let state = match self.is_proven() {
             true => State::Working,
             false => State::Assumed,
         };
-        Status::seen(state, node, self.family(), self.to_string())
+        Status::new(state, self.to_string())
     }
 }
 

@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use facts::name::NodeName;
 use facts::report::Family;
 use serde::{Deserialize, Serialize};
 
@@ -50,8 +49,6 @@ impl fmt::Display for State {
 pub struct Status {
     pub state: State,
     pub evidence: Vec<Observation>,
-    /// When the state began, on the collector's monotonic clock. `None` if that was not observed.
-    pub since_ms: Option<u64>,
     /// Whether the cluster is known not to have this element. Its state is then unknown.
     pub is_absent: bool,
 }
@@ -61,8 +58,6 @@ pub struct Status {
 pub struct Observation {
     /// The state of the part that was observed, such as one port of a bond.
     pub state: State,
-    /// The reading, unless several nodes or none are the source.
-    pub source: Option<(NodeName, Family)>,
     /// A clause for display: `eno2 is down`.
     pub words: String,
 }
@@ -74,22 +69,10 @@ impl Status {
             state,
             evidence: vec![Observation {
                 state,
-                source: None,
                 words: words.into(),
             }],
-            since_ms: None,
             is_absent: false,
         }
-    }
-
-    /// Creates a status from one reading of a node.
-    pub(super) fn seen(
-        state: State,
-        node: &FreshNode<'_>,
-        family: Family,
-        words: impl Into<String>,
-    ) -> Self {
-        Self::new(state, words).read_from(node.name(), family)
     }
 
     /// Creates the status of an element that only its faults describe.
@@ -97,7 +80,6 @@ impl Status {
         Self {
             state: State::Working,
             evidence: Vec::new(),
-            since_ms: None,
             is_absent: false,
         }
     }
@@ -122,7 +104,7 @@ impl Status {
             Some(error) => format!("cannot read {key}: {}", error.detail),
             None => format!("no recent reading of {key}"),
         };
-        Self::seen(State::Unknown, node, family, words)
+        Self::new(State::Unknown, words)
     }
 
     /// Combines the statuses of parts that can replace each other. A broken part only degrades the
@@ -160,12 +142,7 @@ impl Status {
     /// Merges in the status of another required part: the worse state wins, and the evidence adds
     /// up.
     pub(super) fn include(&mut self, part: Self) {
-        if part.state > self.state {
-            self.state = part.state;
-            self.since_ms = part.since_ms;
-        } else if part.state == self.state {
-            self.since_ms = self.since_ms.max(part.since_ms);
-        }
+        self.state = self.state.max(part.state);
 
         self.evidence.extend(part.evidence);
     }
@@ -173,19 +150,6 @@ impl Status {
     /// Adds one piece of evidence, and takes on its `state` if that is worse.
     pub(super) fn add(&mut self, state: State, words: impl Into<String>) {
         self.include(Self::new(state, words));
-    }
-
-    /// Sets the time at which the state began.
-    pub(super) fn since(self, since_ms: Option<u64>) -> Self {
-        Self { since_ms, ..self }
-    }
-
-    /// Sets this node and kind of fact as the source of all evidence that has none yet.
-    pub(super) fn read_from(mut self, node: &NodeName, family: Family) -> Self {
-        for observation in &mut self.evidence {
-            observation.source.get_or_insert((node.clone(), family));
-        }
-        self
     }
 
     /// Returns the state, or `None` if the cluster does not have the element.

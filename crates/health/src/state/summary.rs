@@ -27,7 +27,7 @@ impl Health<'_> {
         if let Some(node) = self.world.node(name) {
             for (family, gap) in node.gaps() {
                 let words = format!("cannot read its {}: {gap}", Input::of(family).name);
-                status.include(Status::seen(State::Unknown, node, family, words));
+                status.add(State::Unknown, words);
             }
 
             // Less redundancy can be intended, so it counts only if it is a problem.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
-use facts::report::{Facts as _, Family};
+use facts::report::Facts as _;
 
 use super::{Health, State, Status};
 use crate::element::Element;
@@ -42,7 +42,7 @@ impl<'a> Health<'a> {
                 _ => continue,
             };
             let words = format!("{}/{} {words}", port.node, port.iface);
-            statuses.push(Status::new(state, words).read_from(port.node, Family::Links));
+            statuses.push(Status::new(state, words));
         }
 
         if statuses.is_empty() {

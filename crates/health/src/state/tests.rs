@@ -110,7 +110,6 @@ fn bond_is_degraded_until_its_last_port_fails() {
         let status = health(&fixture).status(&bond);
         assert_eq!(status.state, State::Broken);
         assert_eq!(status.problems(), ["nic0 is down", "nic1 is down"]);
-        assert_eq!(status.since_ms, Some(fixture.now.mono_ms));
     }
 }
 

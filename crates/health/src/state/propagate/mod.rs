@@ -198,9 +198,8 @@ impl Health<'_> {
                 driver_error: Some(line),
                 ..
             } = kind
-                && let Some(node) = element.node()
             {
-                status.include(Status::new(state, line).read_from(node, Family::Journal));
+                status.add(state, line);
             }
         }
     }
@@ -273,9 +272,5 @@ impl Health<'_> {
 }
 
 fn status_of(fault: &Fault, state: State) -> Status {
-    let status = Status::new(state, words::describe(fault).clause);
-    match fault.witnesses.first() {
-        Some((witness, family)) => status.read_from(witness, *family),
-        None => status,
-    }
+    Status::new(state, words::describe(fault).clause)
 }
