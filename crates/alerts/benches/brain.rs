@@ -22,14 +22,13 @@ use facts::report::NodeReport;
 use health::cluster::{Cache, NodeFacts};
 use health::element::Element;
 use health::risks::{self, Depth};
+use health::state::Health;
 use health::topology::Site;
 use health::whatif::WhatIf;
 use judge::forecast::Forecaster;
 use judge::gate::{self, Action, Request};
 use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
-
-const REFORMING_WARNING_MS: u32 = 25_000;
 
 fn main() -> ExitCode {
     let figures = [
@@ -156,7 +155,8 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     let mut simulated = 0;
     let took = median(runs, |_| {
         let begun = Instant::now();
-        let what_if = WhatIf::new(&fixture.cluster, fixture.now, &site, REFORMING_WARNING_MS);
+        let health = Health::of(&fixture.cluster, fixture.now, &fixture.thresholds, &site);
+        let what_if = WhatIf::of(&health);
         let risks = risks::risks(&mut what_if.unwrap(), depth);
         let took = begun.elapsed();
         simulated = risks.singles_simulated + risks.pairs_simulated;

@@ -45,6 +45,8 @@ use crate::world::World;
 pub(crate) type Detector = (&'static str, fn(&World<'_>, &mut Vec<Fault>));
 
 pub(crate) const ALL: &[Detector] = &[
+    // If tracing panics, the world has an empty graph, in which the others find nothing.
+    ("paths", |world, _| drop(world.cluster.graph(world.now))),
     ("ports", port::detect),
     ("bonds", bond::detect),
     ("link speeds", speed::compare_nodes),

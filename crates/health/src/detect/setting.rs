@@ -49,7 +49,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     let mut by_switch: BTreeMap<String, Vec<_>> = BTreeMap::new();
-    for conflict in contradictions(world.cluster, world.now, world.site) {
+    for conflict in contradictions(world) {
         by_switch
             .entry(conflict.switch.clone())
             .or_default()

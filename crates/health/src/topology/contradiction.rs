@@ -5,8 +5,9 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PortId, Site, SwitchOf, Topology, switch};
-use crate::cluster::{Cluster, Now};
+use crate::cluster::Cluster;
 use crate::unknown_name::UnknownName;
+use crate::world::World;
 use facts::report::Facts as _;
 
 /// A switch declaration that conflicts with LLDP or with another declaration.
@@ -23,12 +24,13 @@ pub struct Contradiction {
 type Ports<'a> = BTreeMap<String, BTreeSet<&'a PortId>>;
 
 /// Returns all conflicts between the declared switches and LLDP, or among the declarations.
-pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+pub fn contradictions(world: &World<'_>) -> Vec<Contradiction> {
+    let site = world.site;
     if site.switches.is_empty() {
         return Vec::new();
     }
 
-    let neighbours = chassis_of_ports(cluster, now);
+    let neighbours = chassis_of_ports(world);
     let mut found = Vec::new();
     let mut of_chassis: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     for declared in &site.switches {
@@ -51,22 +53,27 @@ pub fn contradictions(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradic
     for (chassis, names) in of_chassis.iter().filter(|(_, names)| names.len() > 1) {
         found.extend(shared_chassis_conflict(chassis, names, &neighbours, site));
     }
-    found.extend(ports_declared_twice(cluster, now, site));
-    found.extend(unknown_names(cluster, now, site));
+    found.extend(ports_declared_twice(world));
+    found.extend(unknown_names(world));
     found
 }
 
 /// Reports an unknown storage of a known switch, and an unknown switch of a known server. Anything
 /// else that is unknown can belong to another cluster of the same collector.
-fn unknown_names(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+fn unknown_names(world: &World<'_>) -> Vec<Contradiction> {
     let mut found = Vec::new();
-    if site.switches.iter().all(|switch| switch.servers.is_empty()) {
+    if world
+        .site
+        .switches
+        .iter()
+        .all(|switch| switch.servers.is_empty())
+    {
         return found;
     }
 
-    let topology = Topology::from_cluster(cluster, now, site);
-    let storages = storage_ids(cluster);
-    for declared in &site.switches {
+    let topology = world.topology();
+    let storages = storage_ids(world.cluster);
+    for declared in &world.site.switches {
         let mut errors = Vec::new();
         if topology.switch_called(&declared.name).is_some() {
             for name in &declared.servers {
@@ -82,7 +89,7 @@ fn unknown_names(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction>
                 .servers
                 .iter()
                 .any(|name| topology.has_server(name))
-            && knows_all_switches(&topology)
+            && knows_all_switches(topology)
         {
             let labels = topology.switches.values().map(|switch| &switch.label);
             errors.push(UnknownName::new("switch", &declared.name, labels));
@@ -123,12 +130,12 @@ fn knows_all_switches(topology: &Topology) -> bool {
     true
 }
 
-fn chassis_of_ports(cluster: &Cluster, now: Now) -> BTreeMap<PortId, String> {
+fn chassis_of_ports(world: &World<'_>) -> BTreeMap<PortId, String> {
     let mut chassis_by_port = BTreeMap::new();
-    for fresh in cluster.fresh(now) {
+    for fresh in &world.nodes {
         let neighbours = fresh.lldp().into_iter().flatten();
         for iface in neighbours.filter_map(|neighbour| neighbour.interface.as_ref()) {
-            if let Some((chassis, _)) = switch::chassis(&fresh, iface) {
+            if let Some((chassis, _)) = switch::chassis(fresh, iface) {
                 chassis_by_port.insert((fresh.name().clone(), iface.clone()), chassis);
             }
         }
@@ -214,11 +221,11 @@ fn shared_chassis_conflict(
 }
 
 /// Reports ports that match the patterns of two switches.
-fn ports_declared_twice(cluster: &Cluster, now: Now, site: &Site) -> Vec<Contradiction> {
+fn ports_declared_twice(world: &World<'_>) -> Vec<Contradiction> {
     let mut found: BTreeMap<(&str, &str), Vec<PortId>> = BTreeMap::new();
-    for fresh in cluster.fresh(now) {
+    for fresh in &world.nodes {
         for link in fresh.links().into_iter().flatten() {
-            let mut names = site.switches_of(fresh.name(), &link.name);
+            let mut names = world.site.switches_of(fresh.name(), &link.name);
             if let (Some(first), Some(other)) = (names.next(), names.next()) {
                 let port = (fresh.name().clone(), link.name.clone());
                 found

@@ -11,66 +11,60 @@ use core::net::IpAddr;
 
 use super::directory::cards;
 use super::trace::running_guests;
-use super::{CollectorMachine, Graph, GraphNode, Need, Path, ServicePlace, SharedService, Site};
-use crate::cluster::witness::{nodelist, running_conf};
-use crate::cluster::{Cluster, FreshNode, Now};
+use super::{CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService};
+use crate::cluster::FreshNode;
+use crate::cluster::witness::running_conf;
 use crate::purpose::Purpose;
+use crate::world::World;
 use facts::guests::Guest;
 use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
 /// Returns the node that hosts the service, `External`, or `None` if that is unknown.
-pub fn place(
-    cluster: &Cluster,
-    now: Now,
-    site: &Site,
-    service: SharedService,
-) -> Option<ServicePlace> {
+pub fn place(world: &World<'_>, service: SharedService) -> Option<ServicePlace> {
+    let site = world.site;
     if let Some(place @ (ServicePlace::External | ServicePlace::Node(_))) = site.place_of(service) {
         return Some(place.clone());
     }
 
     // If several nodes appear to host it, the place is unknown: the guest is migrating, or was
     // cloned.
-    match claims(cluster, now, site, service).as_slice() {
+    match claims(world, service).as_slice() {
         [node] => Some(ServicePlace::Node(node.clone())),
         [] if service == SharedService::Qdevice && site.place_of(service).is_none() => {
-            is_qnetd_outside(cluster, now).then_some(ServicePlace::External)
+            is_qnetd_outside(world).then_some(ServicePlace::External)
         }
         _ => None,
     }
 }
 
 /// Returns the nodes that appear to host the service. It can be on any of them.
-pub fn claims(cluster: &Cluster, now: Now, site: &Site, service: SharedService) -> Vec<NodeName> {
-    match (site.place_of(service), service) {
+pub fn claims(world: &World<'_>, service: SharedService) -> Vec<NodeName> {
+    match (world.site.place_of(service), service) {
         (Some(ServicePlace::External), _) => Vec::new(),
         (Some(ServicePlace::Node(node)), _) => vec![node.clone()],
-        (Some(ServicePlace::Guest(id)), _) => nodes_where(cluster, now, |node| {
+        (Some(ServicePlace::Guest(id)), _) => nodes_where(world, |node| {
             node.known_guests().any(|guest| guest.id == *id)
         }),
-        (None, SharedService::Qdevice) => hosts_of_qnetd(cluster, now),
-        (None, SharedService::Collector) => hosts_of_collector(cluster, now, &site.machine),
+        (None, SharedService::Qdevice) => hosts_of_qnetd(world),
+        (None, SharedService::Collector) => hosts_of_collector(world),
     }
 }
 
-fn nodes_where(
-    cluster: &Cluster,
-    now: Now,
-    predicate: impl Fn(&FreshNode<'_>) -> bool,
-) -> Vec<NodeName> {
-    let nodes = cluster.fresh(now).filter(predicate);
+fn nodes_where(world: &World<'_>, predicate: impl Fn(&FreshNode<'_>) -> bool) -> Vec<NodeName> {
+    let nodes = world.nodes.iter().filter(|node| predicate(node));
     nodes.map(|node| node.name().clone()).collect()
 }
 
-/// Returns the nodes that are the collector's `machine` or run it as a guest.
-fn hosts_of_collector(cluster: &Cluster, now: Now, machine: &CollectorMachine) -> Vec<NodeName> {
+/// Returns the nodes that are the collector's machine or run it as a guest.
+fn hosts_of_collector(world: &World<'_>) -> Vec<NodeName> {
+    let machine = &world.site.machine;
     if *machine == CollectorMachine::default() {
         return Vec::new();
     }
 
-    nodes_where(cluster, now, |node| {
+    nodes_where(world, |node| {
         let boot_id = node.power().and_then(|power| power.boot_id.as_ref());
         let is_itself = boot_id.is_some() && boot_id == machine.boot_id.as_ref();
         let mut cards = node.known_guests().flat_map(Guest::hardware_addresses);
@@ -79,23 +73,22 @@ fn hosts_of_collector(cluster: &Cluster, now: Now, machine: &CollectorMachine) -
 }
 
 /// Returns the nodes whose address, name or guest matches the qnetd host in corosync.conf.
-fn hosts_of_qnetd(cluster: &Cluster, now: Now) -> Vec<NodeName> {
-    let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let conf = running_conf(&nodes);
+fn hosts_of_qnetd(world: &World<'_>) -> Vec<NodeName> {
+    let conf = running_conf(&world.nodes);
     let device = conf.as_ref().and_then(|conf| conf.quorum.device.as_ref());
     let Some(host) = device.and_then(|device| device.host.as_ref()) else {
         return Vec::new();
     };
     let address: Option<IpAddr> = host.parse().ok();
 
-    let graph = cluster.graph(now);
-    let (routed, direct): (Vec<&Path>, Vec<&Path>) = graph
+    let (routed, direct): (Vec<&Path>, Vec<&Path>) = world
+        .graph
         .current()
         .filter_map(|(_, node)| node.need(&Purpose::Qdevice))
         .flat_map(|need| &need.paths)
         .partition(|path| path.gateway.is_some());
 
-    nodes_where(cluster, now, |node| {
+    nodes_where(world, |node| {
         let mut links = node.known_links().iter();
         let mut traced_hosts = direct.iter().flat_map(|path| &path.hosts);
         node.name().as_str() == host.as_str()
@@ -119,34 +112,32 @@ fn has_guest_at_destination(node: &FreshNode<'_>, paths: &[&Path]) -> bool {
 
 /// Returns whether every node sends to qnetd through a neighbour whose hardware address belongs to
 /// no node and no guest. If that is a router, it must not be able to lead back to a guest.
-fn is_qnetd_outside(cluster: &Cluster, now: Now) -> bool {
-    let graph = cluster.graph(now);
-    let nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-    let names = nodelist(&nodes).and_then(|(_, conf)| facts::corosync_conf::node_names(conf));
+fn is_qnetd_outside(world: &World<'_>) -> bool {
+    let names = world.nodelist().and_then(facts::corosync_conf::node_names);
     let Some(names) = names else {
         return false;
     };
 
     names
         .into_iter()
-        .all(|name| sees_qnetd_outside(&graph, &nodes, &name) == Some(true))
+        .all(|name| sees_qnetd_outside(world, &name) == Some(true))
 }
 
 /// Returns whether all of one node's active paths to qnetd leave the cluster. `None` if unknown.
-fn sees_qnetd_outside(graph: &Graph, nodes: &[FreshNode<'_>], name: &NodeName) -> Option<bool> {
-    let node = graph.nodes.get(name)?;
+fn sees_qnetd_outside(world: &World<'_>, name: &NodeName) -> Option<bool> {
+    let node = world.graph.nodes.get(name)?;
     if !node.is_current || !node.is_complete {
         return None;
     }
-    let routes = nodes.iter().find(|node| node.name() == name)?.routes()?;
+    let routes = world.node(name)?.routes()?;
     let paths = &node.need(&Purpose::Qdevice)?.paths;
 
     for path in paths.iter().filter(|path| !path.is_backup) {
         let mac = path.neighbour(routes)?.mac.as_ref()?;
-        if is_mac_of_node(nodes, mac) || !path.hosts.is_empty() {
+        if is_mac_of_node(&world.nodes, mac) || !path.hosts.is_empty() {
             return Some(false);
         }
-        if path.gateway.is_some() && can_route_to_guest(graph, nodes, path.destination) {
+        if path.gateway.is_some() && can_route_to_guest(world, path.destination) {
             return Some(false);
         }
     }
@@ -161,9 +152,10 @@ fn is_mac_of_node(nodes: &[FreshNode<'_>], mac: &HardwareAddress) -> bool {
 }
 
 /// Returns whether a router can lead the packets for qnetd back to a guest of the cluster.
-fn can_route_to_guest(graph: &Graph, nodes: &[FreshNode<'_>], qnetd: Option<IpAddr>) -> bool {
-    graph.nodes.values().any(has_guests_behind_router)
-        || nodes
+fn can_route_to_guest(world: &World<'_>, qnetd: Option<IpAddr>) -> bool {
+    world.graph.nodes.values().any(has_guests_behind_router)
+        || world
+            .nodes
             .iter()
             .any(|node| running_guests(node).any(|guest| hints_at_qnetd(guest, qnetd)))
 }
@@ -223,7 +215,7 @@ fn are_in_one_subnet(a: IpAddr, b: IpAddr) -> bool {
 mod tests {
     use super::*;
     use crate::cluster::testing::{ClusterFixture, known, name, value};
-    use crate::topology::Dependency;
+    use crate::topology::{Dependency, Site};
     use facts::corosync_conf::DeviceSection;
     use facts::guests::{Guest, GuestKind, Guests};
     use facts::parse::guests::config;
@@ -240,8 +232,12 @@ mod tests {
         });
     }
 
+    fn world<'a>(fixture: &'a ClusterFixture, site: &'a Site) -> World<'a> {
+        World::new(&fixture.cluster, fixture.now, &fixture.thresholds, site)
+    }
+
     fn found(fixture: &ClusterFixture, site: &Site) -> Option<ServicePlace> {
-        place(&fixture.cluster, fixture.now, site, SharedService::Qdevice)
+        place(&world(fixture, site), SharedService::Qdevice)
     }
 
     #[test]
@@ -329,12 +325,7 @@ mod tests {
             ..Site::default()
         };
         let found = |fixture: &ClusterFixture, site: &Site| {
-            place(
-                &fixture.cluster,
-                fixture.now,
-                site,
-                SharedService::Collector,
-            )
+            place(&world(fixture, site), SharedService::Collector)
         };
         has(&mut fixture, "pve-04", guest(105, CARD), None);
         let in_guest = machine("its own", CARD);

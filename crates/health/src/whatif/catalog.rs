@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::failure::FailureMode;
 use super::present::Present;
-use crate::cluster::{Cluster, Now};
 use crate::element::Element;
 use crate::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
+use crate::world::World;
 use facts::name::{NodeName, is_guest_interface};
 use facts::report::Facts as _;
 use facts::storage::StorageConfig;
@@ -37,13 +37,8 @@ pub(crate) struct Catalog {
 
 impl Catalog {
     /// Lists all parts. The `absent` nodes are down already, so they are not ranked.
-    pub(crate) fn new(
-        present: &Present,
-        absent: &BTreeSet<NodeName>,
-        topology: &Topology,
-        cluster: &Cluster,
-        now: Now,
-    ) -> Self {
+    pub(crate) fn new(present: &Present, absent: &BTreeSet<NodeName>, world: &World<'_>) -> Self {
+        let topology = &**world.topology();
         let mut catalog = Self::default();
         for (id, switch) in &topology.switches {
             catalog.add(Element::Switch(id.0.clone()), &switch.label);
@@ -75,21 +70,21 @@ impl Catalog {
             );
             catalog.add(Element::SwitchLink(one.0.clone(), other.0.clone()), &label);
         }
-        catalog.add_storages(cluster, now, StorageConfig::is_one_server);
+        catalog.add_storages(world, StorageConfig::is_one_server);
         catalog.ranked = catalog.items.len();
 
-        catalog.add_storages(cluster, now, |_| true);
+        catalog.add_storages(world, |_| true);
         for (place, name) in present.names.iter().enumerate() {
             catalog.add(Element::Node(name.clone()), "").place = Some(place);
         }
         catalog.add_path_parts(topology, |_| true);
-        catalog.add_interfaces(cluster, now);
+        catalog.add_interfaces(world);
         catalog
     }
 
     /// Adds the nodes' own interfaces and their VLANs, whether a path uses them or not.
-    fn add_interfaces(&mut self, cluster: &Cluster, now: Now) {
-        for node in cluster.fresh(now) {
+    fn add_interfaces(&mut self, world: &World<'_>) {
+        for node in &world.nodes {
             let links = node.links().into_iter().flatten();
             for link in links.filter(|link| !is_guest_interface(link.name.as_str())) {
                 self.add(Element::Iface(node.name().clone(), link.name.clone()), "");
@@ -119,8 +114,8 @@ impl Catalog {
     }
 
     /// Adds the nodes' storages that `counts` accepts.
-    fn add_storages(&mut self, cluster: &Cluster, now: Now, counts: fn(&StorageConfig) -> bool) {
-        for node in cluster.fresh(now) {
+    fn add_storages(&mut self, world: &World<'_>, counts: fn(&StorageConfig) -> bool) {
+        for node in &world.nodes {
             let storages = node
                 .storage()
                 .and_then(|storage| storage.configured.as_ref());

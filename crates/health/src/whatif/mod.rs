@@ -27,10 +27,10 @@ mod unplaced;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::cluster::{Cluster, Node, Now};
+use crate::cluster::Node;
 use crate::purpose::Purpose;
 use crate::state::Health;
-use crate::topology::{Failures, PathState, ServicePlace, SharedService, Site, Topology, place};
+use crate::topology::{Failures, PathState, ServicePlace, SharedService, Topology, place};
 use crate::unknown_name::UnknownName;
 use facts::name::NodeName;
 
@@ -58,7 +58,7 @@ const LACP_FAST_MS: u64 = 3_000;
 #[derive(Debug, Clone)]
 pub struct WhatIf {
     present: Present,
-    topology: Topology,
+    topology: Arc<Topology>,
     catalog: Catalog,
     /// The nodes' reports, for the names of guests.
     nodes: BTreeMap<NodeName, Arc<Node>>,
@@ -81,16 +81,12 @@ pub enum Certainty {
 }
 
 impl WhatIf {
-    /// Creates a simulator from the cluster's current state. It reports forming a new membership as
-    /// dangerous if that takes longer than `reforming_warning_ms`.
-    pub fn new(
-        cluster: &Cluster,
-        now: Now,
-        site: &Site,
-        reforming_warning_ms: u32,
-    ) -> Result<Self, NotKnown> {
-        let mut present = Present::from_cluster(cluster, now)?;
-        let topology = Topology::from_cluster(cluster, now, site);
+    /// Creates a simulator from the cluster's current state, including the faults that the graph
+    /// alone does not show.
+    pub fn of(health: &Health<'_>) -> Result<Self, NotKnown> {
+        let world = &health.world;
+        let mut present = Present::of(world)?;
+        let topology = Arc::clone(world.topology());
 
         let graph = &topology.graph;
         for (place, name) in present.names.clone().iter().enumerate() {
@@ -112,26 +108,16 @@ impl WhatIf {
         }
 
         Ok(Self {
-            catalog: Catalog::new(&present, &absent, &topology, cluster, now),
-            nodes: cluster.nodes.clone(),
+            catalog: Catalog::new(&present, &absent, world),
+            nodes: world.cluster.nodes.clone(),
             absent,
             present,
             topology,
-            mute: Failures::default(),
-            ballot: ballot::Ballot::default(),
-            qdevice: place(cluster, now, site, SharedService::Qdevice),
-            collector: place(cluster, now, site, SharedService::Collector),
-            reforming_warning_ms: reforming_warning_ms.into(),
-        })
-    }
-
-    /// Creates a simulator that also starts from the faults which the graph alone does not show.
-    pub fn of(health: &Health<'_>) -> Result<Self, NotKnown> {
-        let world = &health.world;
-        let warning_ms = world.thresholds.reforming_warning_ms;
-        Ok(Self {
             mute: health.mute_ports().clone(),
-            ..Self::new(world.cluster, world.now, world.site, warning_ms)?
+            ballot: ballot::Ballot::default(),
+            qdevice: place(world, SharedService::Qdevice),
+            collector: place(world, SharedService::Collector),
+            reforming_warning_ms: world.thresholds.reforming_warning_ms.into(),
         })
     }
 

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::mask::NodeMask;
-use crate::cluster::{Cluster, FreshNode, Now, witness};
-use crate::world::watchdog;
+use crate::cluster::{FreshNode, witness};
+use crate::world::World;
 
 use facts::corosync::Corosync;
 use facts::ha::Armed;
@@ -127,10 +127,9 @@ pub(crate) struct Present {
 impl Present {
     /// Reads the quorum rules, the memberships, the link states and the watchdogs from the
     /// reporting nodes.
-    pub(crate) fn from_cluster(cluster: &Cluster, now: Now) -> Result<Self, NotKnown> {
-        let fresh_nodes: Vec<FreshNode<'_>> = cluster.fresh(now).collect();
-        witness::nodelist(&fresh_nodes).ok_or(NotKnown::NoConfiguration)?;
-        let conf = witness::running_conf(&fresh_nodes).ok_or(NotKnown::Rejected)?;
+    pub(crate) fn of(world: &World<'_>) -> Result<Self, NotKnown> {
+        world.nodelist().ok_or(NotKnown::NoConfiguration)?;
+        let conf = witness::running_conf(&world.nodes).ok_or(NotKnown::Rejected)?;
         let config = QuorumConfig::new(&conf).map_err(NotKnown::Refused)?;
 
         let ids: Vec<NodeId> = config.votes.keys().copied().collect();
@@ -142,28 +141,26 @@ impl Present {
         let mut present = Self {
             memberships: Vec::new(),
             links: Vec::new(),
-            armed: names
-                .iter()
-                .map(|name| watchdog::armed(&fresh_nodes, name))
-                .collect(),
-            token_ms: fresh_nodes
+            armed: names.iter().map(|name| world.watchdog(name)).collect(),
+            token_ms: world
+                .nodes
                 .iter()
                 .filter_map(|fresh| fresh.cmap()?.count("runtime.config.totem.token"))
                 .min(),
-            reforming_ms: fresh_nodes.iter().filter_map(FreshNode::reforming_ms).max(),
+            reforming_ms: world.nodes.iter().filter_map(FreshNode::reforming_ms).max(),
             config,
             ids,
             names,
         };
 
-        present.read_memberships(&fresh_nodes);
+        present.read_memberships(&world.nodes);
         if present.memberships.is_empty() {
             return Err(NotKnown::NoMembership);
         }
 
         // Include configured links that no node reports.
         let configured = conf.nodes.iter().flat_map(|node| node.addresses.keys());
-        present.read_links(&fresh_nodes, configured.copied().collect());
+        present.read_links(&world.nodes, configured.copied().collect());
         Ok(present)
     }
 

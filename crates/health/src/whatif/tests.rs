@@ -7,7 +7,7 @@ use crate::cluster::ConnectionState;
 use crate::cluster::testing::{
     ClusterFixture, declared, iface, known, name, node_name, token, value, with_qdevice,
 };
-use crate::topology::Dependency;
+use crate::topology::{Dependency, Site};
 use facts::bond::{BondMode, LacpRate};
 use facts::ha::{Armed, Ha, LrmMode, LrmState, LrmStatus};
 use facts::reading::Reading;
@@ -15,8 +15,8 @@ use facts::reading::Reading;
 mod properties;
 
 pub(crate) fn what_if(fixture: &ClusterFixture, site: &Site) -> WhatIf {
-    let warning = 25_000;
-    WhatIf::new(&fixture.cluster, fixture.now, site, warning).unwrap()
+    let health = Health::of(&fixture.cluster, fixture.now, &fixture.thresholds, site);
+    WhatIf::of(&health).unwrap()
 }
 
 fn simulate(fixture: &ClusterFixture, failures: impl IntoIterator<Item = Failure>) -> Outcome {

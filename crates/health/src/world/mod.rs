@@ -65,7 +65,7 @@ impl<'a> World<'a> {
             thresholds,
             site,
             nodes: cluster.fresh(now).collect(),
-            // Whatever traces the paths again then panics too, and reports it.
+            // The first detector traces the paths again, and reports the panic.
             graph: catch_unwind(AssertUnwindSafe(|| cluster.graph(now))).unwrap_or_default(),
             in_maintenance: BTreeSet::new(),
             nodelist: OnceLock::new(),
@@ -126,7 +126,7 @@ impl<'a> World<'a> {
 
     /// Returns the node on which the QDevice's server or the collector runs, if it is one of ours.
     pub fn host_of(&self, service: SharedService) -> Option<NodeName> {
-        match place(self.cluster, self.now, self.site, service)? {
+        match place(self, service)? {
             ServicePlace::Node(node) => Some(node),
             _ => None,
         }

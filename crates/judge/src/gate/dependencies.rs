@@ -21,7 +21,8 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 
 /// The check for a node that judges itself without a collector: only whether it hosts the qdevice.
 pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let (place, claims) = locate_service(case, SharedService::Qdevice);
+    let place = place(case.scene.world(), SharedService::Qdevice);
+    let claims = claims(case.scene.world(), SharedService::Qdevice);
     if let Some(name) = first_target_among(case, &claims) {
         let subject = Element::Qdevice;
         let runs = if place.is_some() { "runs" } else { "may run" };
@@ -54,7 +55,8 @@ fn is_qnetd_only_inferred(case: &Case<'_>) -> bool {
 
 /// Blocks the request if the collector runs on a target, or reports that its location is unknown.
 fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
-    let (place, claims) = locate_service(case, SharedService::Collector);
+    let place = place(case.scene.world(), SharedService::Collector);
+    let claims = claims(case.scene.world(), SharedService::Collector);
     let declare = "To have this checked, add to collector.toml: `[[dependency]]`, `service = \"collector\"`, and \
                    `on = \"external\"` (or `\"guest ID\"`, or a node's name).";
     match (first_target_among(case, &claims), place) {
@@ -90,18 +92,6 @@ fn collector_location_reason(case: &Case<'_>) -> Option<Reason> {
             )
         }
     }
-}
-
-/// The service's location, and every node that claims to run it.
-fn locate_service(
-    case: &Case<'_>,
-    service: SharedService,
-) -> (Option<ServicePlace>, Vec<NodeName>) {
-    let scene = case.scene;
-    (
-        place(scene.cluster, scene.now, scene.site, service),
-        claims(scene.cluster, scene.now, scene.site, service),
-    )
 }
 
 fn first_target_among<'a>(case: &Case<'_>, claims: &'a [NodeName]) -> Option<&'a NodeName> {

@@ -54,7 +54,7 @@ fn is_qnetd_location_unknown(case: &Case<'_>, what_if: &WhatIf) -> bool {
         traced.is_some_and(|traced| traced.is_complete)
     };
     scene.site.place_of(service).is_none()
-        && claims(scene.cluster, scene.now, scene.site, service).is_empty()
+        && claims(scene.world(), service).is_empty()
         && case.silent_targets().next().is_none()
         && case.fresh_nodes.iter().all(is_complete)
 }

@@ -176,7 +176,7 @@ pub fn ending(rollout: &Rollout) -> String {
 }
 
 fn nodes_hosting(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
-    claims(scene.cluster, scene.now, scene.site, service)
+    claims(scene.world(), service)
 }
 
 /// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA

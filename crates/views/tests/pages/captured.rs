@@ -6,7 +6,8 @@ use std::path::Path;
 use facts::name::NodeName;
 use health::element::Element;
 use health::risks::{self, Depth};
-use health::whatif::{Hypothesis, WhatIf};
+use health::thresholds::Thresholds;
+use health::whatif::Hypothesis;
 use judge::finding::{Finding, Severity};
 use judge::forecast::Forecaster;
 use judge::gate::Basis;
@@ -44,7 +45,13 @@ fn captured(state: &'static str) -> Sample {
     sample.status.incidents = found.iter().zip(1..).map(incident).collect();
     sample.status.overview = Some(views::convert::overview(&scene));
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
-    let mut what_if = WhatIf::new(cluster, now, &basis.site, 5_000).unwrap();
+    let thresholds = Thresholds {
+        reforming_warning_ms: 5_000,
+        ..Thresholds::default()
+    };
+    let mut what_if = Scene::new(cluster, now, &thresholds, &basis.site)
+        .what_if()
+        .unwrap();
     let risks = risks::risks(&mut what_if, Depth::Singles).risks;
     let nodes = Vec::from_iter(scene.nodes());
     let mut forecaster = Forecaster::new(&scene, &nodes);

@@ -77,7 +77,8 @@ fn forget(fixture: &mut ClusterFixture, rng: &mut Rng, nodes: u32) {
 }
 
 fn ask(fixture: &ClusterFixture, site: &Site) -> Option<WhatIf> {
-    WhatIf::new(&fixture.cluster, fixture.now, site, 25_000).ok()
+    let health = Health::of(&fixture.cluster, fixture.now, &fixture.thresholds, site);
+    WhatIf::of(&health).ok()
 }
 
 fn some_parts(what_if: &WhatIf, rng: &mut Rng) -> Vec<Element> {

@@ -12,7 +12,7 @@ use facts::link::Link;
 use facts::read_error::ReadError;
 use facts::report::Family;
 use facts::routes::NeighbourEntry;
-use health::whatif::{Certainty, Hypothesis, Outcome, Rank, WhatIf};
+use health::whatif::{Certainty, Hypothesis, Outcome, Rank};
 use health::world::input::{Dependence, Input};
 
 fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
@@ -20,7 +20,7 @@ fn take_down(fixture: &ClusterFixture, switch: &str) -> Verdict {
 }
 
 fn what_if(fixture: &ClusterFixture, parts: impl IntoIterator<Item = Element>) -> Outcome {
-    let mut what_if = WhatIf::new(&fixture.cluster, fixture.now, &fixture.site, 25_000).unwrap();
+    let mut what_if = fixture.scene().what_if().unwrap();
     what_if.simulate(&Hypothesis::down(parts)).unwrap()
 }
 
@@ -236,7 +236,7 @@ fn link_between_switches_can_fail() {
     );
 
     let is_listed = |fixture: &ClusterFixture| {
-        let what_if = WhatIf::new(&fixture.cluster, fixture.now, &fixture.site, 0).unwrap();
+        let what_if = fixture.scene().what_if().unwrap();
         what_if
             .parts()
             .any(|part| matches!(part, Element::SwitchLink(..)))

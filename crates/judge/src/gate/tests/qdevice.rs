@@ -229,10 +229,7 @@ fn votes_follow_the_running_corosync_if_its_file_is_broken() {
         let verdict = reboot(fixture, "pve-02");
         verdict.reasons.iter().any(|it| it.kind == kind)
     };
-    let is_predicted = |fixture: &ClusterFixture| {
-        let scene = fixture.scene();
-        health::whatif::WhatIf::new(scene.cluster, scene.now, scene.site, 60_000).is_ok()
-    };
+    let is_predicted = |fixture: &ClusterFixture| fixture.scene().what_if().is_ok();
     assert!(!is_predicted(&fixture) && !has(&fixture, ReasonKind::VotesShort));
     let text = |text: &str| CmapValue::Str(text.to_owned().into());
     let keys = [
