@@ -10,7 +10,6 @@ use health::cluster::ConnectionState;
 use health::state::Health;
 use health::unknown_name::UnknownName;
 use health::world::knet;
-use health::world::votes::VoteCount;
 use jiff::Timestamp;
 use prost::Message as _;
 use proto::fact::ReadFact;
@@ -455,7 +454,6 @@ fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) 
         Fact::Corosync(reading) => reading.known(),
         _ => None,
     });
-    let votes = corosync.map(VoteCount::of).unwrap_or_default();
 
     v1::NodeStatus {
         agent_state: agent_state.into(),
@@ -467,15 +465,22 @@ fn node_status(health: &Health<'_>, name: &NodeName, node: &NodeView, now: Now) 
         corosync_age_ms: aged
             .filter(|_| corosync.is_some())
             .map(|aged| aged.age_ms(now)),
-        quorate: votes.quorate,
-        votes: votes.own,
-        total_votes: votes.total,
-        quorum: votes.needed,
+        quorate: corosync.and_then(|corosync| corosync.quorate),
+        votes: corosync.and_then(own_votes),
+        total_votes: corosync.and_then(|corosync| corosync.total_votes),
+        quorum: corosync.and_then(|corosync| corosync.quorum),
         links: corosync.map(link_statuses).unwrap_or_default(),
         events_stored: node.events_kept,
         dropped: node.dropped,
         ..node_health(health, name)
     }
+}
+
+fn own_votes(corosync: &Corosync) -> Option<u32> {
+    let mut members = corosync.members.iter().flatten();
+    members
+        .find(|member| member.local == Some(true) || Some(member.node_id) == corosync.node_id)?
+        .votes
 }
 
 /// Returns the links for which corosync lists the individual peers. A peer in an unknown state does

@@ -9,7 +9,6 @@ use facts::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
 use health::cluster::ConnectionState;
-use health::world::votes::VoteCount;
 
 use crate::identity::nodelist::{MAX_NODES, Nodelist};
 use crate::keeper::Now;
@@ -121,9 +120,7 @@ fn is_quorate(node: &NodeView, now: Now) -> bool {
     };
     match &*aged.fact {
         Fact::Corosync(reading) => {
-            let quorate = reading
-                .known()
-                .and_then(|corosync| VoteCount::of(corosync).quorate);
+            let quorate = reading.known().and_then(|corosync| corosync.quorate);
             aged.age_ms(now) <= QUORATE_FOR_MS && quorate == Some(true)
         }
         _ => false,

@@ -18,40 +18,6 @@ const MAX_NAMED: usize = 4;
 /// For this long after quorum was forced, the incident of its loss is certain to go on.
 const JUST_FORCED_MS: u64 = 60_000;
 
-/// The votes as the corosync of one node counts them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct VoteCount {
-    pub quorate: Option<bool>,
-    /// The node's own votes.
-    pub own: Option<u32>,
-    /// The votes of its partition.
-    pub total: Option<u32>,
-    pub needed: Option<u32>,
-    pub expected: Option<u32>,
-}
-
-impl VoteCount {
-    pub fn of(corosync: &Corosync) -> Self {
-        let own =
-            corosync.members.iter().flatten().find(|member| {
-                member.local == Some(true) || Some(member.node_id) == corosync.node_id
-            });
-
-        Self {
-            quorate: corosync.quorate,
-            own: own.and_then(|member| member.votes),
-            total: corosync.total_votes,
-            needed: corosync.quorum,
-            expected: corosync.expected_votes,
-        }
-    }
-
-    /// Whether the node has all the votes that it expects.
-    pub fn is_complete(&self) -> bool {
-        self.total >= self.expected
-    }
-}
-
 /// Returns the vote counts and members that the node's corosync reports, as a value to compare with
 /// that of other nodes.
 pub fn content(node: &FreshNode<'_>) -> Option<impl PartialEq + use<>> {
@@ -59,11 +25,12 @@ pub fn content(node: &FreshNode<'_>) -> Option<impl PartialEq + use<>> {
     let members = corosync.members.as_ref()?.iter();
     let members = BTreeSet::from_iter(members.map(|member| (member.node_id, member.votes)));
 
-    let count = VoteCount {
-        own: None,
-        ..VoteCount::of(corosync)
-    };
-    Some((count, members))
+    let counts = [
+        corosync.total_votes,
+        corosync.quorum,
+        corosync.expected_votes,
+    ];
+    Some((corosync.quorate, counts, members))
 }
 
 /// Returns the votes of the nodelist, or `None` if the configuration lowers them on purpose.
@@ -108,9 +75,6 @@ pub(crate) fn is_just_forced(node: &FreshNode<'_>, conf: &CorosyncConf) -> bool 
 /// them says, in this order.
 pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
     let (libraries, tool) = (node.corosync()?, node.quorumtool()?);
-    if have_same_votes(libraries, tool) {
-        return None;
-    }
 
     // The tool runs some seconds after each change of the membership.
     let read_at = |family| node.fact(family)?.read_state().at;
@@ -121,22 +85,6 @@ pub fn tool_disagreement(node: &FreshNode<'_>) -> Option<(String, String)> {
 
     let (libraries, tool) = (describe_votes(libraries)?, describe_votes(tool)?);
     (libraries != tool).then_some((libraries, tool))
-}
-
-/// Whether both readings have the same vote counts and member ids. This is a shortcut: if it is
-/// `false`, their descriptions can still be equal.
-fn have_same_votes(corosync: &Corosync, other: &Corosync) -> bool {
-    let ids = corosync
-        .members
-        .iter()
-        .flatten()
-        .map(|member| member.node_id);
-    let other_ids = other.members.iter().flatten().map(|member| member.node_id);
-
-    corosync.total_votes == other.total_votes
-        && corosync.expected_votes == other.expected_votes
-        && corosync.quorum == other.quorum
-        && ids.eq(other_ids)
 }
 
 /// Returns `3 of 4 votes, 3 needed, members 1 2 4`, or `None` if a value is unknown.

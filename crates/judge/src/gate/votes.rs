@@ -19,7 +19,7 @@ use health::state::{Stake, State};
 use health::topology::PathState;
 use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
 use health::world::membership::{is_quorate, lacks_quorum};
-use health::world::votes::{self, VoteCount};
+use health::world::votes::{self};
 
 /// Proof that the remaining nodes keep their quorum.
 #[derive(Debug)]
@@ -51,7 +51,7 @@ pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Opti
     }
     let own = case.targets().find_map(|node| {
         let corosync = node.corosync().filter(|_| is_quorate(node))?;
-        VoteCount::of(corosync).total
+        corosync.total_votes
     });
     if own.is_none() {
         let text = format!(
@@ -162,11 +162,11 @@ struct VoteView<'a> {
 
 impl<'a> VoteView<'a> {
     fn of(node: &'a FreshNode<'a>) -> Option<Self> {
-        let count = VoteCount::of(node.corosync().filter(|_| is_quorate(node))?);
+        let corosync = node.corosync().filter(|_| is_quorate(node))?;
         Some(Self {
             node,
-            node_votes: count.total?.checked_sub(qdevice_votes(node))?,
-            needed: count.needed?,
+            node_votes: corosync.total_votes?.checked_sub(qdevice_votes(node))?,
+            needed: corosync.quorum?,
             members: witness::member_ids(node)?,
         })
     }

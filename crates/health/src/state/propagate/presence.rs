@@ -17,7 +17,7 @@ use crate::world::World;
 use crate::world::knet::links_across;
 use crate::world::membership::{has_member, is_quorate, lacks_quorum, name_of, names};
 use crate::world::place::Place;
-use crate::world::votes::{VoteCount, is_just_forced};
+use crate::world::votes::is_just_forced;
 
 impl Effect {
     pub(super) fn of_presence(fault: &PresenceFault) -> Self {
@@ -257,10 +257,10 @@ fn written_off(
     conf: &CorosyncConf,
 ) -> BTreeSet<Element> {
     let mut lost = BTreeSet::new();
-    let Some(count) = lowered.corosync().map(VoteCount::of) else {
+    let Some(own) = lowered.corosync() else {
         return lost;
     };
-    if !count.is_complete() && !is_just_forced(lowered, conf) {
+    if own.total_votes < own.expected_votes && !is_just_forced(lowered, conf) {
         return lost;
     }
 
@@ -269,7 +269,7 @@ fn written_off(
     let mut others = world.nodes.clone();
     others.retain(|node| {
         let expected = node.corosync().and_then(|corosync| corosync.expected_votes);
-        is_quorate(node) && expected > count.expected
+        is_quorate(node) && expected > own.expected_votes
     });
     if others.is_empty() {
         for (_, name) in names(conf).filter(|(id, _)| has_member(lowered, *id) == Some(false)) {
