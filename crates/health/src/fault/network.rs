@@ -103,22 +103,18 @@ pub struct MissingVlans {
     /// The interface that the evidence is about: an uplink, the bridge itself, or a port.
     pub interface: IfaceName,
     pub evidence: VlanEvidence,
-    /// Each VLAN with the interface that lacks it. `None` stands for untagged frames.
-    pub lacked: Vec<(IfaceName, Option<VlanId>)>,
+    /// Each VLAN with the interface that lacks it.
+    pub lacked: Vec<(IfaceName, VlanId)>,
 }
 
 impl MissingVlans {
-    /// Returns an element for each missing VLAN, or `None` if untagged frames are lost too.
-    pub(crate) fn elements(&self, node: &NodeName) -> Option<BTreeSet<Element>> {
+    /// Returns an element for each missing VLAN.
+    pub(crate) fn elements(&self, node: &NodeName) -> BTreeSet<Element> {
         let mut elements = BTreeSet::new();
         for (interface, vlan) in &self.lacked {
-            elements.insert(Element::Vlan(
-                node.clone(),
-                interface.clone(),
-                (*vlan)?.get(),
-            ));
+            elements.insert(Element::Vlan(node.clone(), interface.clone(), vlan.get()));
         }
-        Some(elements)
+        elements
     }
 }
 

@@ -41,7 +41,7 @@ pub(super) fn unannounced_vlans(world: &World<'_>, tags: &GuestTags<'_>) -> Vec<
                     missing.push(MissingVlan {
                         node: node.name().clone(),
                         interface: port.clone(),
-                        vlan: Some(vlan),
+                        vlan,
                         evidence: VlanEvidence::NotAnnounced {
                             announced,
                             nodes,

@@ -1,10 +1,12 @@
 //! The VLANs that a node's own bridge does not pass.
 
 use facts::name::{IfaceName, NodeName, VlanId};
-use facts::report::Facts;
+use facts::report::Facts as _;
+use std::collections::BTreeSet;
 
 use super::{GuestTags, MissingVlan, count_unreported_nodes, is_carried, uplinks};
 use crate::cluster::FreshNode;
+use crate::cluster::Node;
 use crate::fault::{BridgeKind, VlanEvidence};
 use crate::topology::Defect;
 use crate::world::World;
@@ -26,21 +28,20 @@ pub(super) fn missing_for_needs(world: &World<'_>) -> Vec<MissingVlan> {
 pub(super) fn missing_on_bridges(world: &World<'_>, tags: &GuestTags<'_>) -> Vec<MissingVlan> {
     let mut missing = Vec::new();
     for (&bridge, vlans) in tags {
-        let mut sides = Vec::new();
-        for node in world.enrolled() {
-            let lacks = vlans_lacking_on_bridge(&node.seen, bridge, vlans.iter().copied());
-            sides.extend(lacks.map(|lacks| (&node.name, lacks)));
-        }
+        let sides = Vec::from_iter(
+            world
+                .enrolled()
+                .filter_map(|node| missing_on_bridge(node, bridge, vlans)),
+        );
 
-        for (name, lacks) in &sides {
-            for &vlan in &lacks.vlans {
-                let others = sides
-                    .iter()
-                    .filter(|(_, other)| other.vlans.contains(&vlan));
-                let is_usual = 2 * others.count() + count_unreported_nodes(world) <= sides.len();
-                if is_usual && reports_bridges(world, name) {
-                    missing.push(lacks.to_missing_vlan(name, vlan));
-                }
+        for own in sides.iter().flatten() {
+            let others = sides
+                .iter()
+                .flatten()
+                .filter(|other| other.vlan == own.vlan);
+            let is_usual = 2 * others.count() + count_unreported_nodes(world) <= sides.len();
+            if is_usual && reports_bridges(world, &own.node) {
+                missing.push(own.clone());
             }
         }
     }
@@ -52,51 +53,36 @@ fn reports_bridges(world: &World<'_>, name: &NodeName) -> bool {
     node.is_some_and(|node| node.links().is_some() && node.bridges().is_some())
 }
 
-/// The VLANs that the uplinks of one VLAN-aware bridge lack.
-struct Lacking<'a> {
-    bridge: &'a IfaceName,
-    uplink: &'a IfaceName,
-    vlans: Vec<VlanId>,
-}
-
-impl Lacking<'_> {
-    fn to_missing_vlan(&self, node: &NodeName, vlan: VlanId) -> MissingVlan {
-        MissingVlan {
-            node: node.clone(),
-            interface: self.uplink.clone(),
-            vlan: Some(vlan),
-            evidence: VlanEvidence::NotOnBridge {
-                bridge: self.bridge.clone(),
-                kind: BridgeKind::VlanAware,
-            },
-        }
-    }
-}
-
 /// Returns those of the `wanted` VLANs that no uplink of the bridge carries. `None` unless the node
 /// has this VLAN-aware bridge, with an uplink and a known VLAN table.
-fn vlans_lacking_on_bridge<'a>(
-    facts: &'a impl Facts,
+fn missing_on_bridge(
+    node: &Node,
     name: &str,
-    wanted: impl Iterator<Item = VlanId>,
-) -> Option<Lacking<'a>> {
-    let bridge = facts.bridges()?.iter().find(|bridge| {
+    wanted: &BTreeSet<VlanId>,
+) -> Option<Vec<MissingVlan>> {
+    let bridge = node.seen.bridges()?.iter().find(|bridge| {
         bridge.name.as_ref().map(IfaceName::as_str) == Some(name)
             && bridge.vlan_filtering == Some(true)
     })?;
-    let uplinks = uplinks(facts.links()?, bridge);
+    let uplinks = uplinks(node.seen.links()?, bridge);
 
-    let mut vlans = Vec::new();
-    for vlan in wanted {
+    let (uplink, _) = uplinks.first()?;
+
+    let mut missing = Vec::new();
+    for &vlan in wanted {
         if !is_carried(&uplinks, vlan)? {
-            vlans.push(vlan);
+            missing.push(MissingVlan {
+                node: node.name.clone(),
+                interface: uplink.name.clone(),
+                vlan,
+                evidence: VlanEvidence::NotOnBridge {
+                    bridge: bridge.name.clone()?,
+                    kind: BridgeKind::VlanAware,
+                },
+            });
         }
     }
-    Some(Lacking {
-        bridge: bridge.name.as_ref()?,
-        uplink: &uplinks.first()?.0.name,
-        vlans,
-    })
+    Some(missing)
 }
 
 /// Converts a path's defect into a missing VLAN, or returns `None` if it is about something else.
@@ -114,7 +100,7 @@ fn missing_vlan_of_defect(node: &FreshNode<'_>, defect: &Defect) -> Option<Missi
     Some(MissingVlan {
         node: node.name().clone(),
         interface: interface.clone(),
-        vlan: Some(vlan),
+        vlan,
         evidence,
     })
 }

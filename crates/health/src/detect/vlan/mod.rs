@@ -11,17 +11,16 @@ use facts::name::{IfaceName, NodeName, VlanId};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
-use crate::element::Element;
 use crate::fault::{BridgeKind, Fault, Kind, MissingVlans, NetworkFault, VlanEvidence};
 use crate::world::{World, uplinks};
 
 /// One VLAN that is missing at one interface.
+#[derive(Clone)]
 struct MissingVlan {
     node: NodeName,
     /// The bridge's uplink, the bridge itself, or a port.
     interface: IfaceName,
-    /// `None` stands for untagged frames.
-    vlan: Option<VlanId>,
+    vlan: VlanId,
     evidence: VlanEvidence,
 }
 
@@ -61,26 +60,24 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
 
     for (node, blamed, group) in groups {
-        faults.push(fault(node, blamed, &group));
+        faults.push(fault(node, &blamed, &group));
     }
 }
 
-fn fault(node: &FreshNode<'_>, blamed: IfaceName, vlans: &MissingVlans) -> Fault {
+fn fault(node: &FreshNode<'_>, blamed: &IfaceName, vlans: &MissingVlans) -> Fault {
     let name = node.name();
-    let at = Element::Iface(name.clone(), blamed);
-    let fault = Fault::new(at, Kind::Network(NetworkFault::Vlans(vlans.clone())));
 
-    let fault = match &vlans.evidence {
+    let family = match &vlans.evidence {
         VlanEvidence::NotOnBridge { kind, .. } => match kind {
-            BridgeKind::OpenVswitch => fault.seen_by([name], Family::Ovs),
-            BridgeKind::VlanAware | BridgeKind::VlanAwareSelf => {
-                fault.seen_by([name], Family::Bridges)
-            }
-            BridgeKind::Traditional => fault.seen_by([name], Family::Links),
+            BridgeKind::OpenVswitch => Family::Ovs,
+            BridgeKind::VlanAware | BridgeKind::VlanAwareSelf => Family::Bridges,
+            BridgeKind::Traditional => Family::Links,
         },
-        VlanEvidence::Taken { .. } => fault.seen_by([name], Family::Links),
-        VlanEvidence::NotAnnounced { .. } => fault.seen_by([name], Family::Lldp),
+        VlanEvidence::Taken { .. } => Family::Links,
+        VlanEvidence::NotAnnounced { .. } => Family::Lldp,
     };
+    let kind = Kind::Network(NetworkFault::Vlans(vlans.clone()));
+    let fault = Fault::on_iface(name, blamed, kind, family);
 
     // The guests' configurations say which VLANs matter.
     fault.seen_by(node.guests().map(|_| name), Family::Guests)

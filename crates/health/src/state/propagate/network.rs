@@ -61,10 +61,7 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
         }
         // The paths in a VLAN that a bridge lacks have a defect. The other VLANs work.
         (NetworkFault::Vlans(vlans), _) if vlans.evidence.is_certain() => {}
-        (NetworkFault::Vlans(vlans), Some((node, port))) => match vlans.elements(node) {
-            Some(elements) => return elements,
-            None => interfaces.push((node, port)),
-        },
+        (NetworkFault::Vlans(vlans), Some((node, _))) => return vlans.elements(node),
         (NetworkFault::Mtu(mismatches), None) => {
             interfaces.extend(tied_peers(mismatches).map(|peer| (&peer.node, &peer.name)));
         }
@@ -238,14 +235,11 @@ impl Health<'_> {
             return;
         };
         let name = node.name();
-        if let Some(elements) = vlans.elements(name) {
-            problem.shows_at = elements;
-        }
+        problem.shows_at = vlans.elements(name);
         // A suspicion explains only that guests get no answers in these VLANs.
         if !vlans.evidence.is_certain() {
             for (port, vlan) in &vlans.lacked {
-                let is_in_vlan =
-                    |need: &Need| vlan.is_some_and(|vlan| need.uses_vlan(port, vlan.get()));
+                let is_in_vlan = |need: &Need| need.uses_vlan(port, vlan.get());
                 problem
                     .explains
                     .extend(self.unanswered_networks(name, is_in_vlan));
@@ -257,7 +251,7 @@ impl Health<'_> {
         for need in self.world.graph.needs_of(name) {
             if let Some(defect) = self.world.harmful_defect(need)
                 && let Some((interface, vlan)) = defect.vlan()
-                && vlans.lacked.contains(&(interface.clone(), Some(vlan)))
+                && vlans.lacked.contains(&(interface.clone(), vlan))
             {
                 problem.explains.insert(need.on(name));
                 problem.lost_needs.push((name, need));

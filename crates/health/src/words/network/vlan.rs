@@ -8,7 +8,7 @@ use crate::words::{VlanSet, Words};
 
 pub(super) fn describe(node: &NodeName, missing: &MissingVlans) -> Words {
     let port = &missing.interface;
-    let vlans = VlanSet::from_iter(missing.lacked.iter().filter_map(|(_, vlan)| *vlan));
+    let vlans = VlanSet::from_iter(missing.lacked.iter().map(|(_, vlan)| *vlan));
     let vlans_are = match vlans.len() {
         1 => format!("{vlans} is"),
         _ => format!("{vlans} are"),

@@ -108,7 +108,7 @@ fn extent(fault: &NetworkFault) -> Vec<u32> {
     match fault {
         NetworkFault::Switch(switch) => Vec::from_iter(u32::try_from(switch.ports.len())),
         NetworkFault::Vlans(vlans) => {
-            let ids = vlans.lacked.iter().filter_map(|(_, vlan)| *vlan);
+            let ids = vlans.lacked.iter().map(|(_, vlan)| *vlan);
             VlanSet::from_iter(ids).bounds().collect()
         }
         NetworkFault::Mtu(mismatches) => {
