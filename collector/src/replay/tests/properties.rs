@@ -29,7 +29,9 @@ fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSe
     let (mut wrong, mut waiting) = (Vec::new(), BTreeSet::new());
 
     let explained = explained_by(scene, found);
-    for element in health.elements() {
+    let nodes = health.world.enrolled();
+    let of_nodes = nodes.flat_map(|node| health.elements_of(&node.name));
+    for element in health.shared_elements().into_iter().chain(of_nodes) {
         if health.state(&element) != State::Broken || is_explained(scene, &element, &explained) {
             continue;
         }

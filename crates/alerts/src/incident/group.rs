@@ -16,8 +16,6 @@ pub struct FaultGroup<'a> {
     pub cause: &'a Fault,
     /// The effects that are not expected results of planned maintenance.
     pub effects: Vec<&'a Fault>,
-    /// The expected effects, if the cause is planned maintenance.
-    pub planned: Vec<&'a Fault>,
 }
 
 impl Incidents {
@@ -29,15 +27,9 @@ impl Incidents {
             let group = groups.entry(cause.id).or_insert_with(|| FaultGroup {
                 cause,
                 effects: Vec::new(),
-                planned: Vec::new(),
             });
 
-            if fault.id == cause.id {
-                continue;
-            }
-            if is_expected_effect(cause, fault, findings) {
-                group.planned.push(fault);
-            } else {
+            if fault.id != cause.id && !is_expected_effect(cause, fault, findings) {
                 group.effects.push(fault);
             }
         }

@@ -48,7 +48,7 @@ pub use past::{
 
 use facts::journal::Symptom;
 use facts::link::Link;
-use facts::name::{IfaceName, NodeId, NodeName};
+use facts::name::{IfaceName, NodeName};
 use facts::network::signal::Signal;
 use facts::power::PowerState;
 use facts::report::{Fact, Facts, Family, NodeReport};
@@ -201,17 +201,6 @@ impl Cluster {
                 node,
                 now,
             })
-    }
-
-    /// Looks up a node's name by its corosync id, in the nodelist that most nodes report.
-    pub fn name_of(&self, id: NodeId, now: Now) -> Option<NodeName> {
-        let nodes: Vec<FreshNode<'_>> = self.fresh(now).collect();
-        let (_, conf) = witness::nodelist(&nodes)?;
-        let found = conf
-            .nodes
-            .iter()
-            .find(|entry| entry.node_id == Some(id.get()))?;
-        NodeName::new(found.name.clone()?).ok()
     }
 }
 

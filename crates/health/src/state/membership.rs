@@ -10,14 +10,8 @@ use crate::element::Element;
 use crate::world::membership::{
     VoteMargin, agreed_membership, has_corosync_ended, id_of, is_quorate, lacks_quorum,
 };
-use crate::world::votes::{PartitionVotes, partitions};
 
 impl Health<'_> {
-    /// Returns the votes of each partition, the quorate one first.
-    pub fn partitions(&self) -> Vec<PartitionVotes> {
-        partitions(self.world.cluster, self.world.now)
-    }
-
     /// Judges the cluster as a whole by its quorum.
     pub(super) fn quorum_status(&self) -> Status {
         if let Some(votes) = VoteMargin::smallest(&self.world.nodes) {

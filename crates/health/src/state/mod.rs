@@ -134,15 +134,6 @@ impl<'a> Health<'a> {
         }
     }
 
-    /// Returns all elements of the cluster, those of its nodes included.
-    pub fn elements(&self) -> Vec<Element> {
-        let mut elements = self.shared_elements();
-        for node in self.world.enrolled() {
-            elements.extend(self.elements_of(&node.name));
-        }
-        elements
-    }
-
     /// Returns the elements that belong to no single node.
     pub fn shared_elements(&self) -> Vec<Element> {
         let mut elements = vec![

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use super::{Health, State, Status};
@@ -15,12 +14,6 @@ impl<'a> Health<'a> {
     pub fn ports_at(&self, switch: &str) -> BTreeSet<PortId> {
         let ports = self.world.switch_ports(switch);
         ports.iter().map(SwitchPort::id).collect()
-    }
-
-    /// Returns the switch's name for the other end of a cable, also after the link was lost.
-    pub fn switch_port(&self, node: &NodeName, port: &IfaceName) -> Option<String> {
-        let past = self.world.cluster.port_past(node, port)?;
-        past.chassis.as_ref()?.port.clone()
     }
 
     /// Returns the ports that show a switch working.

@@ -21,12 +21,20 @@ fn interface(node: &str, interface: &str) -> Element {
     Element::Iface(name(node), iface(interface))
 }
 
+fn all_elements(health: &Health<'_>) -> Vec<Element> {
+    let mut elements = health.shared_elements();
+    for node in health.world.enrolled() {
+        elements.extend(health.elements_of(&node.name));
+    }
+    elements
+}
+
 /// Lists the elements that are worse than assumed, with the reasons.
 fn troubles(fixture: &ClusterFixture) -> String {
     let health = health(fixture);
 
     let mut lines = Vec::new();
-    for element in health.elements() {
+    for element in all_elements(&health) {
         let status = health.status(&element);
         if status.state > State::Assumed {
             let problems = status.problems().join("; ");
@@ -73,7 +81,7 @@ fn failed_reading_never_makes_a_broken_element_work() {
         simulator.advance_to(simulator.now_ms() + 45_000).unwrap();
 
         let fixture = ClusterFixture::new(simulator.reports().unwrap());
-        let mut broken = health(&fixture).elements();
+        let mut broken = all_elements(&health(&fixture));
         broken.retain(|element| health(&fixture).state(element) == State::Broken);
         if broken.is_empty() {
             continue;

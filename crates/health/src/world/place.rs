@@ -332,7 +332,7 @@ impl World<'_> {
         }
     }
 
-    pub(crate) fn plug(&self, id: &PortId) -> Plug {
+    pub fn plug(&self, id: &PortId) -> Plug {
         let (name, port) = id;
         let traced = self
             .graph

@@ -55,7 +55,12 @@ impl Port {
             speed_mbps: connected.and_then(|link| link.speed_mbps),
             mtu_bytes: link.and_then(|link| link.mtu_bytes),
             switch_port: match far_end {
-                Some(FarEnd::Switch(_)) => health.switch_port(node.name(), name),
+                Some(FarEnd::Switch(_)) => {
+                    health
+                        .world
+                        .plug(&(node.name().clone(), name.clone()))
+                        .switch_port
+                }
                 _ => None,
             },
             peer: far_end

@@ -7,6 +7,7 @@ use health::element::Element;
 use health::state::{Health, State};
 use health::world::Bond;
 use health::world::votes::PartitionVotes;
+use health::world::votes::partitions;
 use proto::v1;
 
 use super::saturating_u32;
@@ -14,7 +15,7 @@ use super::saturating_u32;
 /// Returns a status with the votes, the subsystems and the links. All other fields are empty.
 pub fn cluster_health(health: &Health<'_>) -> v1::ClusterStatus {
     let nodes = health.world.enrolled().count();
-    let partitions = health.partitions();
+    let partitions = partitions(health.world.cluster, health.world.now);
 
     v1::ClusterStatus {
         votes: partitions
