@@ -53,6 +53,7 @@ pub use pattern::{BadPortPattern, PortPattern};
 pub use place::{claims, place};
 pub use server::Server;
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
+pub(crate) use switch::chassis_labels;
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 
 /// The graph, with the switch behind each port.

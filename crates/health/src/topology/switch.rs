@@ -117,7 +117,8 @@ pub(super) fn find(topology: &mut Topology, cluster: &Cluster, now: Now, site: &
 /// Assigns each port to its switch, or to its LACP system if only that is known, and lists the
 /// switches in `topology`.
 fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNames>) {
-    let labels = chassis_labels(neighbours);
+    let chassis = neighbours.values().flat_map(|names| &names.chassis);
+    let labels = chassis_labels(chassis.map(|(id, name)| (id, name)));
     let mut of_system: BTreeMap<&str, BTreeSet<SwitchId>> = BTreeMap::new();
     for names in neighbours.values() {
         if let (Some(system), Some(id)) = (&names.system, names.certain_id()) {
@@ -140,7 +141,7 @@ fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNam
                 .switches
                 .entry(id.clone())
                 .or_insert_with(|| Switch {
-                    label: labels.get(&id.0).unwrap_or(&id.0).clone(),
+                    label: labels.get(&id.0).copied().unwrap_or(&id.0).clone(),
                     basis: names
                         .certain_id()
                         .map_or(SwitchBasis::Lacp, |_| SwitchBasis::Named),
@@ -152,23 +153,21 @@ fn add_switches(topology: &mut Topology, neighbours: &BTreeMap<PortId, SwitchNam
     }
 }
 
-/// Maps each chassis to its LLDP name, unless another chassis has the same name.
-fn chassis_labels(neighbours: &BTreeMap<PortId, SwitchNames>) -> BTreeMap<String, String> {
-    let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for names in neighbours.values() {
-        if let Some((id, Some(name))) = &names.chassis {
+/// Maps the id of each chassis to its LLDP name, unless another chassis has the same name.
+pub(crate) fn chassis_labels<'a>(
+    all: impl Iterator<Item = (&'a String, &'a Option<String>)>,
+) -> BTreeMap<&'a String, &'a String> {
+    let mut ids_by_name: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
+    for (id, name) in all {
+        if let Some(name) = name {
             ids_by_name.entry(name).or_default().insert(id);
         }
     }
 
     let mut labels = BTreeMap::new();
-    for names in neighbours.values() {
-        if let Some((id, Some(name))) = &names.chassis
-            && ids_by_name
-                .get(name.as_str())
-                .is_some_and(|ids| ids.len() == 1)
-        {
-            labels.insert(id.clone(), name.clone());
+    for (name, ids) in ids_by_name {
+        if let [id] = Vec::from_iter(ids)[..] {
+            labels.insert(id, name);
         }
     }
     labels

@@ -1,6 +1,6 @@
 //! The switch that each port is plugged into, and the state of the port there.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use facts::bond::BondMode;
 use facts::link::Link;
@@ -11,6 +11,7 @@ use facts::report::Facts as _;
 use super::World;
 use crate::cluster::{FreshNode, Node, PortPast};
 use crate::topology::PortId;
+use crate::topology::chassis_labels;
 
 /// The time that LACP gets to negotiate after a port regains its link.
 const NEGOTIATES_MS: u64 = 60_000;
@@ -57,26 +58,16 @@ pub type Switches<'a> = BTreeMap<Option<String>, Vec<SwitchPort<'a>>>;
 impl<'a> World<'a> {
     /// Groups the nodes' ports by the name of the switch that they are plugged into.
     pub fn switches(&self) -> Switches<'a> {
-        let mut ids_by_name: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-        for port in self.enrolled().flat_map(|node| node.past.ports.values()) {
-            if let Some(chassis) = &port.chassis
-                && let Some(name) = &chassis.name
-            {
-                ids_by_name.entry(name).or_default().insert(&chassis.id);
-            }
-        }
-        ids_by_name.retain(|_, ids| ids.len() == 1);
+        let ports = self.enrolled().flat_map(|node| node.past.ports.values());
+        let chassis = ports.flat_map(|port| &port.chassis);
+        let labels = chassis_labels(chassis.map(|chassis| (&chassis.id, &chassis.name)));
 
         // A switch is named as declared, else by LLDP, else by its LACP system.
         let mut switches = Switches::new();
         for port in self.plugged_ports() {
-            let name = match (self.last_switch(port.node, port.iface), &port.past.chassis) {
-                (Some(id), Some(chassis)) if *id == chassis.id => match &chassis.name {
-                    Some(name) if ids_by_name.contains_key(name.as_str()) => Some(name.clone()),
-                    _ => Some(id.clone()),
-                },
-                (Some(declared), _) => Some(declared.clone()),
-                (None, _) => port.past.lacp_partner.as_ref().map(ToString::to_string),
+            let name = match self.last_switch(port.node, port.iface) {
+                Some(id) => Some(labels.get(id).copied().unwrap_or(id).clone()),
+                None => port.past.lacp_partner.as_ref().map(ToString::to_string),
             };
             switches.entry(name).or_default().push(port);
         }
