@@ -23,17 +23,11 @@ const REPAIR_SHOWS_MS: u64 = 30_000;
 pub(super) struct FindingPast {
     /// The last finding of each open or recently closed fault, and its time.
     last: BTreeMap<FaultId, (Finding, u64)>,
-    /// For each rule, the components that it currently reports as lost, in any of its findings.
-    lost: BTreeMap<RuleId, BTreeMap<Element, LossTimes>>,
+    /// For each rule, the components that it currently reports as lost, in any of its findings, and
+    /// since when.
+    lost: BTreeMap<RuleId, BTreeMap<Element, u64>>,
     /// For each count of past events, the last time at which its cause was found.
     explained_ms: BTreeMap<(RuleId, Element), u64>,
-}
-
-/// The times at which a component was first and last reported as lost.
-#[derive(Debug, Clone)]
-struct LossTimes {
-    since_ms: u64,
-    seen_ms: u64,
 }
 
 impl FindingPast {
@@ -106,25 +100,15 @@ impl FindingPast {
 
     /// Records the components that `findings` report as lost, and forgets all others.
     pub(super) fn record_losses(&mut self, findings: &[Finding], now_ms: u64) {
+        let before = std::mem::take(&mut self.lost);
         for finding in findings {
-            let losses = self.lost.entry(finding.rule).or_default();
+            let known = before.get(&finding.rule);
             for element in &finding.shows_at {
-                if let Some(times) = losses.get_mut(element) {
-                    times.seen_ms = now_ms;
-                } else {
-                    let times = LossTimes {
-                        since_ms: now_ms,
-                        seen_ms: now_ms,
-                    };
-                    losses.insert(element.clone(), times);
-                }
+                let since_ms = known.and_then(|losses| losses.get(element));
+                let losses = self.lost.entry(finding.rule).or_default();
+                losses.insert(element.clone(), *since_ms.unwrap_or(&now_ms));
             }
         }
-
-        self.lost.retain(|_, losses| {
-            losses.retain(|_, times| times.seen_ms == now_ms);
-            !losses.is_empty()
-        });
     }
 
     /// Records the current finding of each open fault.
@@ -166,11 +150,10 @@ impl FindingPast {
             .shows_at
             .iter()
             .filter_map(|element| losses.get(element))
-            .map(|times| times.since_ms)
             .max()?;
 
         for (id, (last, last_found_ms)) in self.vanished_roots(incidents, found) {
-            if began_ms <= *last_found_ms && last.explains(finding) {
+            if began_ms <= last_found_ms && last.explains(finding) {
                 return Some(id);
             }
         }
