@@ -57,13 +57,12 @@ fn check_node(scene: &Scene<'_>, node: &NodeName) -> Result<(), UnknownName> {
 }
 
 fn check_switch(scene: &Scene<'_>, name: &str) -> Result<(), UnknownName> {
-    let switches = &scene.world().topology().switches;
-    let mut all = switches.iter();
-    if all.any(|(id, switch)| id.0 == name || switch.label == name) {
+    let topology = scene.world().topology();
+    if topology.switches_called(name).next().is_some() {
         return Ok(());
     }
 
-    let labels = switches.values().map(|switch| &switch.label);
+    let labels = topology.switches.values().map(|switch| &switch.label);
     Err(UnknownName::new("switch", name, labels))
 }
 

@@ -81,6 +81,12 @@ impl Topology {
         topology
     }
 
+    /// Returns the switches with this id or label. The label of one can be the id of another.
+    pub fn switches_called(&self, name: &str) -> impl Iterator<Item = (&SwitchId, &Switch)> {
+        let switches = self.switches.iter();
+        switches.filter(move |(id, switch)| id.0 == name || switch.label == name)
+    }
+
     /// Returns the switch behind a port, as far as it is known.
     pub fn switch_of(&self, node: &NodeName, port: &IfaceName) -> &SwitchOf {
         let port = self.ports.get(&(node.clone(), port.clone()));

@@ -75,9 +75,8 @@ impl Topology {
 
     /// Finds a switch by the name that it has in collector.toml or LLDP, or by its chassis id.
     pub(super) fn switch_called(&self, name: &str) -> Option<&SwitchId> {
-        let (id, _) = self.switches.iter().find(|(id, switch)| {
-            switch.basis != SwitchBasis::Lacp && (id.0 == name || switch.label == name)
-        })?;
+        let mut switches = self.switches_called(name);
+        let (id, _) = switches.find(|(_, switch)| switch.basis != SwitchBasis::Lacp)?;
         Some(id)
     }
 

@@ -171,7 +171,7 @@ impl WhatIf {
         if let Element::SwitchLink(first, second) = asked {
             return match [first, second]
                 .into_iter()
-                .find(|name| !self.has_switch(name))
+                .find(|name| self.topology.switches_called(name).next().is_none())
             {
                 Some(unknown) => self.unknown_part_error(&Element::Switch(unknown.clone())),
                 None => UnknownName::unfit(kind, &name, "name two different switches"),
@@ -188,11 +188,6 @@ impl WhatIf {
                 part => kind_and_name(part).1,
             });
         UnknownName::new(kind, &name, known)
-    }
-
-    fn has_switch(&self, id_or_label: &str) -> bool {
-        let mut switches = self.topology.switches.iter();
-        switches.any(|(id, switch)| id.0 == id_or_label || switch.label == id_or_label)
     }
 
     /// Returns the name of the node at this index.

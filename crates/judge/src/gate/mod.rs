@@ -122,10 +122,7 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
     let name = &switch.label;
     let named = Element::Switch(name.clone());
 
-    let namesakes = topology
-        .switches
-        .iter()
-        .filter(|(id, other)| id.0 == *name || other.label == *name);
+    let namesakes = topology.switches_called(name);
     let lease = scene.leases.and_then(|leases| leases.current());
     let is_same_lease = lease.is_none_or(|lease| lease.is_of(element) == lease.is_of(&named));
     (namesakes.count() == 1 && is_same_lease).then_some(named)

@@ -8,10 +8,7 @@ use health::world::port::Signal;
 impl LeasedSwitch {
     /// Finds a switch by name or id. Only switches that a node is plugged into are known.
     pub fn find(scene: &Scene<'_>, called: &str) -> Option<Self> {
-        let topology = scene.world().topology();
-        let mut switches = topology.switches.iter();
-        let (id, switch) =
-            switches.find(|(id, switch)| id.0 == called || switch.label == called)?;
+        let (id, switch) = scene.world().topology().switches_called(called).next()?;
         Some(Self {
             name: switch.label.clone(),
             id: id.0.clone(),
