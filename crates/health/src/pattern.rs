@@ -17,6 +17,8 @@ pub enum BadPattern {
     Syntax { text: String },
     #[error("a pattern can have {MAX_CHARS} characters at most")]
     TooLong,
+    #[error("{text:?} names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1")]
+    NoPort { text: String },
 }
 
 /// A glob pattern for names.

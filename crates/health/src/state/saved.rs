@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use facts::ceph::{Ceph, DaemonKind};
 use facts::link::Link;
+use facts::name::is_guest_interface;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use serde::{Deserialize, Serialize};
@@ -195,12 +196,8 @@ fn is_storage_active(node: &FreshNode<'_>, id: &str) -> bool {
 /// Whether the link is one of the node's own cards, bonds or VLANs. A bridge without a card is up
 /// only while a guest uses it, and other kinds come and go with their users.
 fn is_host_interface(link: &Link) -> bool {
-    let is_of_guest = ["tap", "veth", "fwbr", "fwpr", "fwln"]
-        .iter()
-        .any(|start| link.name.as_str().starts_with(start));
-
     matches!(link.kind.as_deref(), None | Some("bond" | "vlan"))
-        && !is_of_guest
+        && !is_guest_interface(link.name.as_str())
         && !link.master.as_ref().is_some_and(is_on_demand_vlan_bridge)
 }
 

@@ -49,7 +49,7 @@ pub use facts::network::{PathState, PortId};
 pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
 pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};
-pub use pattern::{BadPortPattern, PortPattern};
+pub use pattern::PortPattern;
 pub use place::{claims, place};
 pub use server::Server;
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};

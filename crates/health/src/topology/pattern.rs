@@ -7,16 +7,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::pattern::{self, MAX_CHARS, Pattern};
+use crate::pattern::{BadPattern, MAX_CHARS, Pattern};
 use facts::name::{IfaceName, NodeName};
-
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum BadPortPattern {
-    #[error("{text:?} names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1")]
-    NoPort { text: String },
-    #[error(transparent)]
-    Pattern(#[from] pattern::BadPattern),
-}
 
 /// A pattern that matches ports by node and interface name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,11 +19,11 @@ pub struct PortPattern {
 }
 
 impl PortPattern {
-    pub fn new(text: &str) -> Result<Self, BadPortPattern> {
+    pub fn new(text: &str) -> Result<Self, BadPattern> {
         if text.chars().count() > MAX_CHARS {
-            return Err(pattern::BadPattern::TooLong.into());
+            return Err(BadPattern::TooLong);
         }
-        let no_port = || BadPortPattern::NoPort {
+        let no_port = || BadPattern::NoPort {
             text: text.to_owned(),
         };
         let (node, iface) = text.split_once('/').ok_or_else(no_port)?;
@@ -56,9 +48,9 @@ impl fmt::Display for PortPattern {
 }
 
 impl TryFrom<String> for PortPattern {
-    type Error = BadPortPattern;
+    type Error = BadPattern;
 
-    fn try_from(text: String) -> Result<Self, BadPortPattern> {
+    fn try_from(text: String) -> Result<Self, BadPattern> {
         Self::new(&text)
     }
 }

@@ -4,7 +4,6 @@
 //! chassis. A port with only a known LACP system can be in either of them.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
@@ -16,12 +15,6 @@ use facts::report::Facts as _;
 /// The identity of a switch: its declared name, LLDP chassis id or LACP system id.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SwitchId(pub String);
-
-impl fmt::Display for SwitchId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
 
 /// How a switch was identified.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

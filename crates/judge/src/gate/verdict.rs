@@ -319,12 +319,6 @@ impl Verdict {
         format!("{} - {}: {}", self.answer, self.headline, self.summary)
     }
 
-    /// Adds a note, which does not change the answer.
-    pub fn note(&mut self, kind: ReasonKind, sentence: String) {
-        self.reasons
-            .push(Reason::note(kind, Element::Cluster, sentence));
-    }
-
     /// Returns the reasons that lead to this answer. Those for GO are the notes.
     pub fn reasons_for(&self, answer: Answer) -> impl Iterator<Item = &Reason> {
         self.reasons

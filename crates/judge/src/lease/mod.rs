@@ -10,7 +10,6 @@ pub mod rollout;
 pub(crate) mod testing;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,20 +58,6 @@ pub enum LeaseState {
     Settled,
     Ended,
     Broken,
-}
-
-impl fmt::Display for LeaseState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Granted => "granted",
-            Self::Withdrawn => "withdrawn",
-            Self::Departed => "departed",
-            Self::Back => "back",
-            Self::Settled => "settled",
-            Self::Ended => "ended",
-            Self::Broken => "broken",
-        })
-    }
 }
 
 impl LeaseState {

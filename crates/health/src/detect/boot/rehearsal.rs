@@ -116,11 +116,8 @@ fn blockage(
     };
 
     let host = world.nodes.iter().find(|other| {
-        let mut own = other
-            .known_links()
-            .iter()
-            .flat_map(|link| link.addresses.iter().flatten());
-        own.any(|own| own.address == address)
+        let mut links = other.known_links().iter();
+        links.any(|link| link.has_address(address))
     });
     Some(Blockage {
         client: node.name().clone(),
