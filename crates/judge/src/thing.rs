@@ -367,8 +367,8 @@ impl NameIndex {
             for address in link.addresses.iter().flatten() {
                 item.keywords.push(address.address.to_string());
             }
-            item.keywords
-                .extend(scene.health().switch_port(&node.name, &link.name));
+            let plug = scene.world().plug(&(node.name.clone(), link.name.clone()));
+            item.keywords.extend(plug.switch_port);
 
             if let Some(vlan) = link.vlan {
                 self.add_vlan(vlan).elements.push(port);
