@@ -48,10 +48,13 @@ fn long_maintenances(world: &World<'_>, faults: &mut Vec<Fault>) {
         return;
     };
 
-    let limit_ms = u64::from(world.thresholds.maintenance_without_lease_s) * 1_000;
     for (name, since_ms) in &witness.node.past.maintenance_since_ms {
+        let limit_s = world
+            .thresholds
+            .for_node(name)
+            .maintenance_without_lease_s();
         let duration_ms = world.now.mono_ms.saturating_sub(*since_ms);
-        if duration_ms > limit_ms {
+        if duration_ms > u64::from(limit_s) * 1_000 {
             let kind = Kind::Ha(HaFault::LongMaintenance {
                 minutes: duration_ms / 60_000,
             });
