@@ -23,6 +23,11 @@ pub(crate) fn print_error(why: impl Display) {
     let _ = writeln!(anstream::stderr(), "{}", for_journal(Level::Error, line));
 }
 
+/// Prints a warning to standard error.
+pub(crate) fn print_warning(what: impl Display) {
+    note(for_journal(Level::Warning, format!("warning: {what}")));
+}
+
 /// Prints progress or a note to standard error.
 pub(crate) fn note(what: impl Display) {
     // A failure to write to standard error cannot be reported.

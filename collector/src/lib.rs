@@ -26,6 +26,7 @@ mod replay;
 #[cfg(feature = "testing")]
 pub mod send_sample;
 pub mod serve;
+mod setting;
 #[cfg(test)]
 mod simulation;
 pub mod sql_backend;

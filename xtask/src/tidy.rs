@@ -12,11 +12,7 @@ use crate::{cycles, shell};
 const LAYERS: &[&[&str]] = &[
     &["quorate-quorum"],
     &["quorate-facts"],
-    &[
-        "quorate-site",
-        "quorate-config-file",
-        "quorate-systemd-service",
-    ],
+    &["quorate-site", "quorate-systemd-service"],
     &["quorate-health", "quorate-proto"],
     &["quorate-judge"],
     &["quorate-alerts"],

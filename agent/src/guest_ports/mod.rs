@@ -68,7 +68,7 @@ impl GuestPortWatcher {
             timeouts: timeouts.clone(),
             latest_facts: latest_facts.clone(),
             wakes: wakes.clone(),
-            counting: if config.guests_count_frames {
+            counting: if config.guests.count_frames {
                 Counting::Untried
             } else {
                 Counting::Off

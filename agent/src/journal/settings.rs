@@ -8,8 +8,8 @@ const MACHINE_ID_CHARS: usize = 32;
 /// A booting kernel logs thousands of lines, and that is no storm.
 const BOOT_MINUTES: u64 = 2;
 
-/// `journal.directory` and `journal.namespace` from the configuration. With neither, the system
-/// journal is used. A directory overrides the namespace.
+/// The journal to read: `journal.directory` of the configuration, a namespace in tests, or else the
+/// system journal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct JournalSettings {
     pub(crate) directory: Option<PathBuf>,

@@ -89,6 +89,9 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
     let began = Instant::now();
     log::init();
     let config = Config::read(args.config.as_deref())?;
+    for ignored in &config.ignored {
+        tracing::warn!("{ignored}");
+    }
 
     // Leave the initial working directory: its file system may hang or need to be unmounted.
     std::env::set_current_dir("/").context("cannot change directory to /")?;
@@ -110,7 +113,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
         state_dir: config.state_dir.clone(),
         timeouts: timeouts.clone(),
         latest_facts: state.latest_facts.clone(),
-        has_echo_tests: config.tests_echo,
+        has_echo_tests: config.tests.echo,
     });
     let pauses = config.socket.with_extension("logins");
     let (logins, login_handle) = LoginTester::new(&timeouts, state.latest_facts.clone(), pauses);
@@ -125,7 +128,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
         let wakes = Wakes::default();
         let sources = SourceSet::open(SourceSetOptions {
             timeouts: timeouts.clone(),
-            disabled: config.sources_disabled.clone(),
+            disabled: config.disabled_sources(),
             journal: config.journal_settings(),
             start: match &state.spool {
                 Ok(spool) => Start::Spool(Arc::clone(spool)),
@@ -288,7 +291,7 @@ impl AgentState {
 /// and reports that it stores nothing (the inner error). A spool in use by another agent is fatal
 /// (the outer error).
 fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
-    let max_bytes = u64::from(config.spool_max_mib) * BYTES_PER_MIB;
+    let max_bytes = u64::from(config.spool.max_mib) * BYTES_PER_MIB;
     match Spool::open(&config.spool_dir(), max_bytes) {
         Ok(spool) => Ok(Ok(Arc::new(Mutex::new(spool)))),
         Err(error @ SpoolError::InUse { .. }) => Err(error.into()),

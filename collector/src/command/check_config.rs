@@ -1,7 +1,7 @@
 //! `quorate-collector check-config`: validates the configuration and its secrets, and prints a
 //! summary.
 
-use super::ConfigArg;
+use super::{ConfigArg, switch_to_state_dir_owner};
 use crate::config::Config;
 use crate::exit::{note, print};
 use crate::identity::Identities;
@@ -15,7 +15,8 @@ pub(crate) struct Args {
 }
 
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
-    let config = args.config_file.read_as_owner()?;
+    let config = args.config_file.read_strictly()?;
+    switch_to_state_dir_owner(&config)?;
     // Read the receivers' secrets, so that an unreadable one is found now and not when an alert is
     // due.
     let receivers = config.receivers.open()?;
@@ -29,7 +30,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         "the configuration is valid: state in {}, agents and people on {}, enrolment on {}; declared: {}, {}; {}; {}",
         config.state_dir.display(),
         config.listen,
-        config.enrolment_listen,
+        config.enrolment.listen,
         count_with_noun(site.switches.len(), "switch", "switches"),
         count_with_noun(site.dependencies.len(), "dependency", "dependencies"),
         count_with_noun(

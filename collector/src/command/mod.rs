@@ -20,12 +20,11 @@ pub(crate) mod token;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use config_file::SettingsError;
 use facts::identity::ClusterId;
 use facts::text::error_chain;
 
 use crate::config::Config;
-use crate::exit::note;
+use crate::exit::{note, print_warning};
 use crate::identity::{Identities, IdentityError};
 use crate::process::owner;
 
@@ -38,8 +37,17 @@ pub(crate) struct ConfigArg {
 }
 
 impl ConfigArg {
-    fn read(&self) -> Result<Config, SettingsError> {
-        Config::read(self.config.as_deref())
+    /// Reads the configuration, and warns of the settings that are ignored.
+    fn read(&self) -> anyhow::Result<Config> {
+        let config = Config::read(self.config.as_deref())?;
+        for ignored in &config.ignored {
+            print_warning(ignored);
+        }
+        Ok(config)
+    }
+
+    fn read_strictly(&self) -> anyhow::Result<Config> {
+        Config::read(self.config.as_deref())?.deny_ignored()
     }
 
     /// Reads the configuration. If run as root, then switches to the collector's user.

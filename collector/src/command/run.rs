@@ -97,18 +97,15 @@ async fn run_collector(
     let ledger = Arc::new(open_ledger(config, &identities).await?);
     let collector = Collector::bind(identities, &config.listen()).await?;
     let _running = running::hold_lock(&config.state_dir);
-    let http = config.http_listen.and_then(bind_http);
+    let http = config.http.listen.and_then(bind_http);
     let page = open_page(config, &collector, &transport);
     let keepers = Arc::new(build_keepers(config, &collector, Arc::clone(&ledger)));
     let mut roster = Roster::new(collector.identities(), Arc::clone(&keepers));
     roster.update_keepers().await?;
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
 
-    let gate = GateService::new(
-        collector.identities(),
-        Arc::clone(&keepers),
-        collector.refusals(),
-    );
+    let refusals = collector.refusals();
+    let gate = GateService::new(collector.identities(), Arc::clone(&keepers), refusals);
     let page_url = Web::reachable_address(page.as_ref());
     let (configs_sender, configs) = mpsc::channel(1);
     configs_sender.try_send(config.delivery_config(&page_url))?;
@@ -121,6 +118,7 @@ async fn run_collector(
         health: Arc::default(),
         can_write: ledger.can_write(),
         has_reload_failed: reload_failed.subscribe(),
+        has_ignored_settings: !config.ignored.is_empty(),
         state_dir: Some(config.state_dir.clone()),
         collector_id: identities.id().to_owned(),
         member: member_name.to_owned(),
@@ -340,6 +338,7 @@ fn declarations(config: &Config) -> Declarations {
 }
 
 /// Reloads the receivers, routes and heartbeat on each SIGHUP. An invalid file changes nothing.
+/// Nor does one with an unknown key: a typo must not remove a receiver that works.
 async fn reload_on_sighup(
     mut hangup: Signal,
     config_file: &ConfigArg,
@@ -350,7 +349,7 @@ async fn reload_on_sighup(
 ) -> anyhow::Result<()> {
     while hangup.recv().await.is_some() {
         systemd.reloading("Reloading the configuration");
-        let read = config_file.read().map_err(anyhow::Error::from);
+        let read = config_file.read_strictly();
         has_failed.send_replace(read.is_err());
         match read.map(|config| config.delivery_config(page_url)) {
             Ok(delivery_config) => {

@@ -4,20 +4,22 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alerts::alert::{Grouping, Policy, Route, Times};
-use config_file::value::{invalid_value, text, texts, whole_number, yes_or_no};
-use config_file::{KeyConflict, Parsed, Value};
 use health::pattern::Pattern;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
 use judge::finding::Severity;
 use judge::rule;
+use serde::{Deserialize, Deserializer};
 
 use super::Config;
-use crate::notify::{DeliveryConfig, Heartbeat};
+use crate::notify::{DeliveryConfig, Heartbeat, Secret};
+use crate::setting::{KeyError, must_be, parse_text};
 
+/// The default of `alerts.settle_ms`.
+const SETTLE_MS: u32 = 300;
 /// The upper limit of `alerts.settle_ms`, the wait for all effects of one failure to arrive.
 const MAX_SETTLE_MS: u32 = 60_000;
-const MAX_REPEAT_H: u32 = 24 * 365;
+const MAX_PAGE_BYTES: usize = 500;
 const DAYS: [(&str, Weekday); 7] = [
     ("mon", Weekday::Monday),
     ("tue", Weekday::Tuesday),
@@ -29,40 +31,91 @@ const DAYS: [(&str, Weekday); 7] = [
 ];
 const WHOLE_DAY: &str = "00:00-24:00";
 
-config_file::keys! {
-    struct RouteRow;
-    check check_route;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct AlertsTable {
+    /// How long a finding must last before it opens an incident and causes an alert.
+    pub(super) settle_ms: u32,
+    weekly: bool,
+    /// The URL of the web UI. If empty, messages link to the collector's own address.
+    #[serde(deserialize_with = "parse_page_url")]
+    pub(super) page: String,
+    heartbeat_url: Secret,
+    heartbeat_every_s: u32,
+}
+
+impl Default for AlertsTable {
+    fn default() -> Self {
+        Self {
+            settle_ms: SETTLE_MS,
+            weekly: true,
+            page: String::new(),
+            heartbeat_url: Secret::Unset,
+            heartbeat_every_s: 60,
+        }
+    }
+}
+
+impl AlertsTable {
+    pub(super) fn errors(&self) -> Vec<KeyError> {
+        let mut found = Vec::new();
+        if self.settle_ms > MAX_SETTLE_MS {
+            let why = format!("must be at most {MAX_SETTLE_MS}");
+            found.push(KeyError::new("alerts.settle_ms", why));
+        }
+        if !(10..=86_400).contains(&self.heartbeat_every_s) {
+            let why = "must be from 10 to 86400";
+            found.push(KeyError::new("alerts.heartbeat_every_s", why));
+        }
+        found
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct RouteRow {
     /// Patterns for the names of the receivers.
-    "to" => to: Vec<Pattern> = Vec::new(), parse_patterns;
-    "severity" => severity: Severity = Severity::Warning, parse_severity;
-    "rules" => rules: Vec<Pattern> = Vec::new(), parse_rule_patterns;
-    "nodes" => nodes: Vec<Pattern> = Vec::new(), parse_patterns;
-    "clusters" => clusters: Vec<Pattern> = Vec::new(), parse_patterns;
+    pub(super) to: Vec<Pattern>,
+    severity: Severity,
+    rules: Vec<Pattern>,
+    nodes: Vec<Pattern>,
+    clusters: Vec<Pattern>,
     /// If empty, the route applies every day.
-    "days" => days: Vec<Weekday> = Vec::new(), parse_weekdays;
-    "hours" => hours: Hours = Hours::default(), parse_hours;
-    "zone" => zone: Zone = Zone::default(), parse_time_zone;
-    "group" => group: Grouping = Grouping::Incident, parse_grouping;
+    #[serde(deserialize_with = "parse_weekdays")]
+    days: Vec<Weekday>,
+    #[serde(deserialize_with = "parse_hours")]
+    hours: Hours,
+    #[serde(deserialize_with = "parse_time_zone")]
+    zone: TimeZone,
+    group: Grouping,
     /// Hours between reminders; 0 disables them.
-    "repeat_h" => repeat_h: u32 = 24, parse_repeat_hours;
-    "resolved" => resolved: bool = true, yes_or_no;
+    repeat_h: u16,
+    resolved: bool,
+}
+
+impl Default for RouteRow {
+    fn default() -> Self {
+        Self {
+            to: Vec::new(),
+            severity: Severity::Warning,
+            rules: Vec::new(),
+            nodes: Vec::new(),
+            clusters: Vec::new(),
+            days: Vec::new(),
+            hours: Hours::default(),
+            zone: TimeZone::UTC,
+            group: Grouping::Incident,
+            repeat_h: 24,
+            resolved: true,
+        }
+    }
 }
 
 /// A daily time range, in minutes since midnight.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Hours {
+struct Hours {
     from_min: i32,
     to_min: i32,
-}
-
-/// A named time zone; UTC by default.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Zone(TimeZone);
-
-impl Default for Zone {
-    fn default() -> Self {
-        Self(TimeZone::UTC)
-    }
 }
 
 impl Config {
@@ -98,26 +151,77 @@ impl Config {
         Policy {
             receivers,
             routes,
-            page: self.alerts_page.clone(),
-            weekly: self.alerts_weekly.then(TimeZone::system),
+            page: self.alerts.page.clone(),
+            weekly: self.alerts.weekly.then(TimeZone::system),
         }
     }
 
     /// Returns `None` if no heartbeat is configured.
     pub(crate) fn heartbeat(&self) -> Option<Heartbeat> {
-        self.heartbeat_url.is_set().then(|| Heartbeat {
-            url: self.heartbeat_url.clone(),
-            every: Duration::from_secs(u64::from(self.heartbeat_every_s)),
+        self.alerts.heartbeat_url.is_set().then(|| Heartbeat {
+            url: self.alerts.heartbeat_url.clone(),
+            every: Duration::from_secs(u64::from(self.alerts.heartbeat_every_s)),
         })
+    }
+
+    /// Finds routes without receivers, and receivers that are in no route.
+    pub(super) fn route_errors(&self) -> Vec<KeyError> {
+        let mut found = Vec::new();
+        for (row, route) in self.routes.iter().enumerate() {
+            if route.to.is_empty() {
+                let why = "is missing: name a receiver";
+                found.push(KeyError::new(format!("route.{row}.to"), why));
+            }
+        }
+
+        for named in self.receivers.named() {
+            let name = named.receiver.name();
+            if self.lacks_route(name) {
+                let why = format!(
+                    "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"
+                );
+                found.push(KeyError::new(named.key("name"), why));
+            }
+        }
+        found
+    }
+
+    /// Whether a receiver with this name would get no alerts.
+    pub(crate) fn lacks_route(&self, name: &str) -> bool {
+        !self.routes.is_empty() && !self.routes.iter().any(|route| route.leads_to(name))
+    }
+
+    pub(super) fn unknown_names_in_routes(&self) -> Vec<KeyError> {
+        let names = self.receivers.names();
+        let known = match names.as_slice() {
+            [] => "there is none".to_owned(),
+            names => format!("there are {}", names.join(", ")),
+        };
+
+        let mut found = Vec::new();
+        for (row, route) in self.routes.iter().enumerate() {
+            for to in &route.to {
+                if !names.iter().any(|name| to.matches(name)) {
+                    let why = format!("has the unknown receiver \"{to}\": {known}");
+                    found.push(KeyError::new(format!("route.{row}.to"), why));
+                }
+            }
+            for rule in &route.rules {
+                if !matches_a_rule(rule) {
+                    let why = format!(
+                        "has the unknown rule \"{rule}\", so the route would send all rules: the pages of `quorate explain` list the names"
+                    );
+                    found.push(KeyError::new(format!("route.{row}.rules"), why));
+                }
+            }
+        }
+        found
     }
 }
 
-/// Returns the route of a configuration that has none.
+/// Returns the route of a configuration that has none. It leads to all receivers.
 pub(crate) fn default_route(receivers: &BTreeSet<String>) -> Route {
-    Route {
-        to: receivers.clone(),
-        ..RouteRow::default().to_route(receivers)
-    }
+    RouteRow::default().to_route(receivers)
 }
 
 impl RouteRow {
@@ -127,16 +231,24 @@ impl RouteRow {
             days: self.days.clone(),
             from_min: self.hours.from_min,
             to_min: self.hours.to_min,
-            zone: self.zone.0.clone(),
+            zone: self.zone.clone(),
         };
+
+        // An unknown name may be that of a retired rule, or of a receiver of a retired kind. Its
+        // alerts must not be lost, so the route then sends too much instead.
+        let mut to = receivers.clone();
+        if receivers.iter().any(|name| self.leads_to(name)) {
+            to.retain(|name| self.leads_to(name));
+        }
+        let mut rules = self.rules.clone();
+        if !rules.iter().all(matches_a_rule) {
+            rules.clear();
+        }
+
         Route {
-            to: receivers
-                .iter()
-                .filter(|name| self.leads_to(name))
-                .cloned()
-                .collect(),
+            to,
             severity: self.severity,
-            rules: self.rules.clone(),
+            rules,
             nodes: self.nodes.clone(),
             clusters: self.clusters.clone(),
             times: (!is_always).then_some(times),
@@ -161,122 +273,39 @@ impl RouteRow {
     }
 }
 
-/// Finds routes with unknown receivers, and receivers that are in no route.
-pub(super) fn conflicts(config: &Config) -> Vec<KeyConflict> {
-    let names = config.receivers.names();
-    let mut found = Vec::new();
-    for (row, route) in config.routes.iter().enumerate() {
-        for to in &route.to {
-            if !names.iter().any(|name| to.matches(name)) {
-                let known = match names.as_slice() {
-                    [] => "there is none".to_owned(),
-                    names => format!("there are {}", names.join(", ")),
-                };
-                let why = format!("has the unknown receiver {:?}: {known}", to.to_string());
-                found.push(KeyConflict::new("route.to", why).in_row(row));
-            }
-        }
-    }
-
-    for named in config.receivers.named() {
-        let name = named.receiver.name();
-        let is_routed =
-            config.routes.is_empty() || config.routes.iter().any(|route| route.leads_to(name));
-        if !name.is_empty() && !is_routed {
-            let why = format!(
-                "{name:?} is in no [[route]], so it would get no alerts: add it to a route, or remove it"
-            );
-            found.push(KeyConflict::new(named.name_key, why).in_row(named.row));
-        }
-    }
-    found
+fn matches_a_rule(pattern: &Pattern) -> bool {
+    rule::all().any(|rule| pattern.matches(rule.name))
 }
 
-fn check_route(row: &RouteRow) -> Vec<KeyConflict> {
-    if row.to.is_empty() {
-        return vec![KeyConflict::new("to", "is missing: name a receiver")];
-    }
-    Vec::new()
-}
-
-pub(super) fn parse_settle_ms(value: &Value<'_>) -> Parsed<u32> {
-    whole_number(value, "milliseconds", &(0..=MAX_SETTLE_MS))
-}
-
-/// Parses the web UI's URL for links in alerts. An empty string means no link.
-pub(super) fn parse_page_url(value: &Value<'_>) -> Parsed<String> {
+fn parse_page_url<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     const ALLOWED: &str = "an address that begins with https:// or http://, in quotes";
-    let page = text(value, ALLOWED)?;
-    let is_valid = page.is_empty()
-        || ((page.starts_with("https://") || page.starts_with("http://"))
+    parse_text(input, ALLOWED, |page| {
+        let is_address = (page.starts_with("https://") || page.starts_with("http://"))
             && !page.contains(char::is_whitespace)
-            && page.len() < 500);
-    if is_valid {
-        Ok(page.trim_end_matches('/').to_owned())
-    } else {
-        Err(invalid_value(ALLOWED, format_args!("{page:?}")))
-    }
+            && page.len() < MAX_PAGE_BYTES;
+        (page.is_empty() || is_address).then(|| page.trim_end_matches('/').to_owned())
+    })
 }
 
-pub(super) fn parse_heartbeat_every_s(value: &Value<'_>) -> Parsed<u32> {
-    whole_number(value, "seconds", &(10..=86_400))
-}
-
-fn parse_severity(value: &Value<'_>) -> Parsed<Severity> {
-    const ALLOWED: &str = "\"info\", \"warning\" or \"critical\"";
-    match text(value, ALLOWED)? {
-        "info" => Ok(Severity::Info),
-        "warning" => Ok(Severity::Warning),
-        "critical" => Ok(Severity::Critical),
-        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
-    }
-}
-
-fn parse_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
-    const ALLOWED: &str = "a list of patterns in quotes, such as [\"pve-0[1-4]\", \"lab-*\"]";
-    let mut patterns = Vec::new();
-    for pattern in texts(value, ALLOWED)? {
-        patterns.push(Pattern::new(pattern).map_err(|bad| format!("must be {ALLOWED}: {bad}"))?);
-    }
-    Ok(patterns)
-}
-
-/// Parses a route's rule patterns. Rejects a pattern that matches no rule, because a typo would
-/// silently suppress that rule's alerts.
-fn parse_rule_patterns(value: &Value<'_>) -> Parsed<Vec<Pattern>> {
-    let patterns = parse_patterns(value)?;
-    for pattern in &patterns {
-        if !rule::all().any(|rule| pattern.matches(rule.name)) {
-            return Err(format!(
-                "has the unknown rule {:?}: the pages of `quorate explain` list the names",
-                pattern.to_string()
-            ));
-        }
-    }
-    Ok(patterns)
-}
-
-fn parse_weekdays(value: &Value<'_>) -> Parsed<Vec<Weekday>> {
+fn parse_weekdays<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Weekday>, D::Error> {
     const ALLOWED: &str =
         "a list of days: \"mon\", \"tue\", \"wed\", \"thu\", \"fri\", \"sat\", \"sun\"";
     let mut days = Vec::new();
-    for name in texts(value, ALLOWED)? {
+    for name in Vec::<String>::deserialize(input)? {
         let Some((_, day)) = DAYS.iter().find(|(known, _)| *known == name) else {
-            return Err(invalid_value(ALLOWED, format_args!("{name:?}")));
+            return Err(must_be(ALLOWED));
         };
         days.push(*day);
     }
     Ok(days)
 }
 
-fn parse_hours(value: &Value<'_>) -> Parsed<Hours> {
+fn parse_hours<'de, D: Deserializer<'de>>(input: D) -> Result<Hours, D::Error> {
     const ALLOWED: &str = "hours such as \"08:00-18:00\", or \"22:00-06:00\" for a night";
-    let hours = text(value, ALLOWED)?;
-    if hours == WHOLE_DAY {
-        return Ok(Hours::default());
-    }
-
-    parse_time_range(hours).ok_or_else(|| invalid_value(ALLOWED, format_args!("{hours:?}")))
+    parse_text(input, ALLOWED, |hours| match hours {
+        WHOLE_DAY => Some(Hours::default()),
+        _ => parse_time_range(hours),
+    })
 }
 
 /// Parses `HH:MM-HH:MM`. The two times must differ.
@@ -304,30 +333,12 @@ fn parse_two_digits(digits: &str) -> Option<i32> {
     digits.parse().ok()
 }
 
-fn parse_time_zone(value: &Value<'_>) -> Parsed<Zone> {
+fn parse_time_zone<'de, D: Deserializer<'de>>(input: D) -> Result<TimeZone, D::Error> {
     const ALLOWED: &str =
         "the name of a time zone that this system knows, such as \"Europe/Vienna\" or \"UTC\"";
-    let name = text(value, ALLOWED)?;
-    // UTC works without the system's time zone database.
-    if name == "UTC" {
-        return Ok(Zone::default());
-    }
-    TimeZone::get(name)
-        .map(Zone)
-        .map_err(|_| invalid_value(ALLOWED, format_args!("{name:?}")))
-}
-
-fn parse_grouping(value: &Value<'_>) -> Parsed<Grouping> {
-    const ALLOWED: &str = "\"incident\", \"rule\", \"node\" or \"cluster\"";
-    match text(value, ALLOWED)? {
-        "incident" => Ok(Grouping::Incident),
-        "rule" => Ok(Grouping::Rule),
-        "node" => Ok(Grouping::Node),
-        "cluster" => Ok(Grouping::Cluster),
-        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
-    }
-}
-
-fn parse_repeat_hours(value: &Value<'_>) -> Parsed<u32> {
-    whole_number(value, "hours", &(0..=MAX_REPEAT_H))
+    parse_text(input, ALLOWED, |name| match name {
+        // UTC works without the system's time zone database.
+        "UTC" => Some(TimeZone::UTC),
+        _ => TimeZone::get(name).ok(),
+    })
 }

@@ -2,14 +2,12 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
-use std::ops::Range;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, ensure};
+use anyhow::Context as _;
 use tempfile::NamedTempFile;
-use toml::Spanned;
-use toml::de::{DeTable, DeValue};
+use toml_edit::{Decor, DocumentMut, Item, RawString, Table};
 
 use super::{Config, DEFAULT_FILE};
 use crate::notify::draft::Draft;
@@ -18,7 +16,7 @@ use crate::notify::draft::Draft;
 const MODE: u32 = 0o640;
 const OTHERS_READ: u32 = 0o004;
 
-/// The text of a valid configuration.
+/// The text of a configuration that a reload would accept.
 pub(crate) struct ConfigText {
     pub(crate) path: PathBuf,
     pub(crate) text: String,
@@ -48,16 +46,10 @@ impl ConfigText {
 
     fn parse(path: &Path, text: String) -> anyhow::Result<Self> {
         Ok(Self {
-            config: config_file::parse(path, &text)?,
+            config: Config::parse(path, &text)?.deny_ignored()?,
             path: path.to_owned(),
             text,
         })
-    }
-
-    /// Whether a receiver with this name would get no alerts.
-    pub(crate) fn lacks_route(&self, name: &str) -> bool {
-        let routes = &self.config.routes;
-        !routes.is_empty() && !routes.iter().any(|route| route.leads_to(name))
     }
 
     /// Whether there are routes, and each one has a filter.
@@ -86,7 +78,7 @@ impl ConfigText {
     pub(crate) fn with_receiver(&self, draft: &Draft) -> anyhow::Result<Self> {
         let mut text = format!("{}\n{}", self.text, draft.to_toml());
         if let Some(name) = draft.name()
-            && self.lacks_route(&name)
+            && self.config.lacks_route(&name)
         {
             text += &format!("\n[[route]]\nto = [\"{name}\"]\n");
         }
@@ -94,86 +86,32 @@ impl ConfigText {
             .context("nothing was changed, because the file would be invalid")
     }
 
-    /// Returns the configuration without this receiver, and without the routes that name only it.
-    pub(crate) fn without_receiver(&self, name: &str) -> anyhow::Result<Self> {
-        let receiver = self.config.receivers.find(name)?;
-        let document = DeValue::Table(DeTable::parse(&self.text)?.into_inner());
+    /// Returns the configuration without this receiver and without the routes that name only it,
+    /// and the text of those routes.
+    pub(crate) fn without_receiver(&self, name: &str) -> anyhow::Result<(Self, String)> {
+        let named = self.config.receivers.find(name)?;
+        let name = named.receiver.name();
+        let mut document: DocumentMut = self.text.parse()?;
+        let by_hand = || {
+            format!(
+                "cannot remove an inline table; edit {} by hand",
+                self.path.display()
+            )
+        };
 
-        let kinds = document.get("receiver").map(Spanned::get_ref);
-        let mut spans = self.table_spans(
-            kinds.and_then(|kinds| kinds.get(receiver.kind)),
-            receiver.row,
-        )?;
-        spans.extend(self.exclusive_route_spans(name)?);
-
-        let (_, rest) = self.split_lines(&spans);
-        Self::parse(&self.path, rest)
-            .context("nothing was changed; first take the receiver out of its routes")
-    }
-
-    /// Returns the text of the routes that name only this receiver.
-    pub(crate) fn text_of_routes_only_to(&self, name: &str) -> anyhow::Result<String> {
-        let (routes, _) = self.split_lines(&self.exclusive_route_spans(name)?);
-        Ok(routes)
-    }
-
-    /// Returns the byte ranges of the `[[route]]` tables that name only this receiver.
-    fn exclusive_route_spans(&self, name: &str) -> anyhow::Result<Vec<Range<usize>>> {
-        let receiver = self.config.receivers.find(name)?;
-        let document = DeValue::Table(DeTable::parse(&self.text)?.into_inner());
-
-        let mut spans = Vec::new();
-        for (row, route) in self.config.routes.iter().enumerate() {
-            if route
-                .to
-                .iter()
-                .all(|to| to.to_string() == receiver.receiver.name())
-            {
-                spans.extend(self.table_spans(document.get("route"), row)?);
+        remove_table(&mut document, &["receiver", named.kind], named.row).with_context(by_hand)?;
+        let mut routes = String::new();
+        // From the end, so that the other rows keep their numbers.
+        for (row, route) in self.config.routes.iter().enumerate().rev() {
+            if route.to.iter().all(|to| to.to_string() == name) {
+                let table = remove_table(&mut document, &["route"], row).with_context(by_hand)?;
+                routes = format!("[[route]]\n{table}{routes}");
             }
         }
-        Ok(spans)
-    }
 
-    /// Returns the lines that overlap a span, and all other lines.
-    fn split_lines(&self, spans: &[Range<usize>]) -> (String, String) {
-        let (mut inside, mut outside, mut start) = (String::new(), String::new(), 0);
-        for line in self.text.split_inclusive('\n') {
-            let end = start + line.len();
-            if spans
-                .iter()
-                .any(|span| span.start < end && start < span.end)
-            {
-                inside += line;
-            } else {
-                outside += line;
-            }
-            start = end;
-        }
-        (inside, outside)
-    }
-
-    /// Returns the positions of the header and the values of one `[[table]]`.
-    fn table_spans(
-        &self,
-        rows: Option<&Spanned<DeValue<'_>>>,
-        row: usize,
-    ) -> anyhow::Result<Vec<Range<usize>>> {
-        let table = rows
-            .and_then(|rows| rows.get_ref().get(row))
-            .context("cannot find the table")?;
-        let header = table.span().start..table.span().start + 2;
-        ensure!(
-            self.text.get(header.clone()) == Some("[["),
-            "cannot remove an inline table; edit {} by hand",
-            self.path.display()
-        );
-
-        let mut spans = vec![header];
-        for (_, value) in table.get_ref().as_table().into_iter().flatten() {
-            spans.push(value.span());
-        }
-        Ok(spans)
+        let rest = Self::parse(&self.path, document.to_string())
+            .context("nothing was changed; first take the receiver out of its routes")?;
+        Ok((rest, routes))
     }
 
     /// Applies `edit` to the file as it is now, and replaces it at once. The old one becomes `.bak`.
@@ -225,6 +163,60 @@ impl ConfigText {
     }
 }
 
+/// Removes one `[[table]]`, but keeps the comments above it and between its keys. For `toml_edit`
+/// they belong to the table, but in the packaged file they describe all other settings.
+fn remove_table(document: &mut DocumentMut, path: &[&str], row: usize) -> Option<Table> {
+    let mut item: &mut Item = document.as_item_mut();
+    for name in path {
+        item = item.get_mut(name)?;
+    }
+    let table = item.as_array_of_tables_mut()?.remove(row);
+
+    let mut comments = text_above(table.decor()).to_owned();
+    for (name, _) in &table {
+        comments += text_above(table.key(name)?.leaf_decor()).trim_end_matches([' ', '\t']);
+    }
+
+    match next_table(document, table.position()?) {
+        Some(next) => {
+            let above = comments + text_above(next.decor());
+            next.decor_mut().set_prefix(above);
+        }
+        None => {
+            let trailing = comments + document.trailing().as_str()?;
+            document.set_trailing(trailing);
+        }
+    }
+    Some(table)
+}
+
+/// Returns the table whose header is the first one after `position`.
+fn next_table(parent: &mut Table, position: isize) -> Option<&mut Table> {
+    let mut later = Vec::new();
+    for (_, item) in parent.iter_mut() {
+        let tables = match item {
+            Item::Table(table) => vec![table],
+            Item::ArrayOfTables(rows) => rows.iter_mut().collect(),
+            _ => continue,
+        };
+        for table in tables {
+            if table.position() > Some(position) {
+                later.push(table);
+            } else {
+                later.extend(next_table(table, position));
+            }
+        }
+    }
+    later.into_iter().min_by_key(|table| table.position())
+}
+
+fn text_above(decor: &Decor) -> &str {
+    decor
+        .prefix()
+        .and_then(RawString::as_str)
+        .unwrap_or_default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -241,8 +233,19 @@ mod tests {
         let text = format!(
             "# 1\n[[receiver.proxmox]]\n# 2\nname = 'b'\n# 3\n{A}[[route]]\nto = [\n'b',\n]\n{route}"
         );
-        let rest = parse(&text).unwrap().without_receiver("B").unwrap();
+        let (rest, _) = parse(&text).unwrap().without_receiver("B").unwrap();
         assert_eq!(rest.text, format!("# 1\n# 2\n# 3\n{A}{route}"));
+    }
+
+    #[test]
+    fn removal_keeps_the_packaged_examples() {
+        let example = include_str!("../../../packaging/collector.toml");
+        let proxmox = "[[receiver.proxmox]]\nname = \"proxmox\"\n";
+        for more in ["", A, "[[switch]]\nname = 'sw'\nservers = ['nas']\n"] {
+            let text = format!("{example}{more}");
+            let (rest, _) = parse(&text).unwrap().without_receiver("proxmox").unwrap();
+            assert_eq!(rest.text, text.replace(proxmox, ""));
+        }
     }
 
     #[test]
@@ -251,15 +254,12 @@ mod tests {
         let narrow = "[[route]]\nto = ['*']\nclusters = ['lab']\n";
         let file = parse(&format!("{A}[[receiver.proxmox]]\n{own}{narrow}")).unwrap();
 
-        assert_eq!(file.text_of_routes_only_to("a").unwrap(), own);
+        let (rest, routes) = file.without_receiver("a").unwrap();
+        assert_eq!(routes, own);
         assert!(file.has_only_filtered_routes_to("proxmox"));
         assert!(!file.has_only_filtered_routes_to("a"));
         assert!(!file.are_all_routes_filtered());
-        assert!(
-            file.without_receiver("a")
-                .unwrap()
-                .are_all_routes_filtered()
-        );
+        assert!(rest.are_all_routes_filtered());
     }
 
     #[test]
@@ -286,8 +286,11 @@ mod tests {
     }
 
     #[test]
-    fn unknown_service_is_not_taken_for_a_typo() {
+    fn file_with_an_unknown_service_is_not_edited() {
         let error = parse("[[receiver.pushover]]\n").err().unwrap().to_string();
-        assert!(!error.contains("did you mean"), "{error}");
+        assert!(
+            error.contains("`receiver.pushover` is an unknown key"),
+            "{error}"
+        );
     }
 }

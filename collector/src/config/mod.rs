@@ -1,89 +1,135 @@
 //! The collector's optional configuration file, `/etc/quorate/collector.toml`.
 //!
-//! All unknown keys and invalid values are reported at once, each with its file, line, key and
-//! allowed values. `packaging/collector.toml` is the documented example; a test compares it with
-//! the keys defined here.
+//! Each error names its file, line and key. Unknown keys and names do not prevent a start, because
+//! an upgrade can retire them. `packaging/collector.toml` is the documented example; a test compares
+//! it with the keys defined here.
 
 pub(crate) mod alerts;
 pub(crate) mod edit;
-mod http;
+mod file;
 mod site;
-mod value;
 mod web;
 
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
 
-use config_file::value::{absolute, absolute_or_none, yes_or_no};
-use config_file::{KeyConflict, SettingsError};
-use facts::identity::Role;
+use health::topology::{DeclaredSwitch, Dependency};
+use judge::scene::{Override, Thresholds};
+use serde::{Deserialize, Deserializer};
 
 use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
 use crate::identity::Identities;
-use crate::notify::{ReceiverTables, Secret, secret};
+use crate::notify::ReceiverTables;
 use crate::serve::Listen;
-use alerts::RouteRow;
-use site::{DependencyRow, OverrideRow, SwitchRow, ThresholdTable};
-use value::{parse_host_addresses, parse_socket_address};
+use crate::setting::{KeyError, parse_path, parse_text};
+use alerts::{AlertsTable, RouteRow};
+use web::{OidcTable, WebTable};
 
 const DEFAULT_FILE: &str = "/etc/quorate/collector.toml";
-/// The default of `alerts.settle_ms`: how long a problem must last before it opens an incident. The
-/// `model` crate has the same default.
-const SETTLE_MS: u32 = 300;
 pub(crate) const FLEET_PORT: u16 = 7460;
 pub(crate) const ENROLMENT_PORT: u16 = 7461;
 const WEB_PORT: u16 = 7462;
 const HTTP_PORT: u16 = 7463;
+const SOCKET_ADDRESS: &str = "IP:PORT in quotes, such as \"[::]:7460\" or \"192.0.2.1:7460\"";
 
-config_file::keys! {
-    check conflicts;
-    "state_dir" => state_dir: PathBuf = PathBuf::from("/var/lib/quorate/collector"), absolute;
-    "listen" => listen: SocketAddr = wildcard_address(FLEET_PORT), parse_socket_address;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(crate) struct Config {
+    #[serde(deserialize_with = "parse_path")]
+    pub(crate) state_dir: PathBuf,
+    #[serde(deserialize_with = "parse_address")]
+    pub(crate) listen: SocketAddr,
     /// If empty, the addresses given to `init`.
-    "addresses" => addresses: Vec<String> = Vec::new(), parse_host_addresses;
-    "enrolment.listen" => enrolment_listen: SocketAddr = wildcard_address(ENROLMENT_PORT), parse_socket_address;
-    /// `None` disables the health and metrics endpoints.
-    "http.listen" => http_listen: Option<SocketAddr> = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into()), http::parse_listen_address;
-    /// `None` disables the web UI.
-    "web.listen" => web_listen: Option<SocketAddr> = Some(wildcard_address(WEB_PORT)), web::parse_listen_address;
-    "web.tls" => web_tls: bool = true, yes_or_no;
-    "web.certificate" => web_certificate: Option<PathBuf> = None, absolute_or_none;
-    "web.key" => web_key: Option<PathBuf> = None, absolute_or_none;
-    "web.base" => web_base: String = "/quorate".to_owned(), web::parse_base_path;
-    "web.trusted_proxies" => web_trusted_proxies: Vec<IpAddr> = Vec::new(), web::parse_proxy_addresses;
-    "web.proxy_user" => web_proxy_user: String = String::new(), web::parse_header_name;
-    "web.proxy_secret" => web_proxy_secret: Secret = Secret::Unset, secret;
-    /// If empty, OpenID Connect login is disabled.
-    "oidc.issuer" => oidc_issuer: String = String::new(), web::parse_issuer_url;
-    "oidc.client" => oidc_client: String = String::new(), web::parse_oidc_name;
-    "oidc.secret" => oidc_secret: Secret = Secret::Unset, secret;
-    "oidc.user" => oidc_user: String = "preferred_username".to_owned(), web::parse_oidc_name;
-    /// The role of users that the collector does not know. `None` rejects them.
-    "oidc.newcomers" => oidc_newcomers: Option<Role> = None, web::parse_newcomer_role;
-    /// How long a finding must last before it opens an incident and causes an alert.
-    "alerts.settle_ms" => alerts_settle_ms: u32 = SETTLE_MS, alerts::parse_settle_ms;
-    "alerts.weekly" => alerts_weekly: bool = true, yes_or_no;
-    /// The URL of the web UI. If empty, messages have no link.
-    "alerts.page" => alerts_page: String = String::new(), alerts::parse_page_url;
-    "alerts.heartbeat_url" => heartbeat_url: Secret = Secret::Unset, secret;
-    "alerts.heartbeat_every_s" => heartbeat_every_s: u32 = 60, alerts::parse_heartbeat_every_s;
-    table
-    "thresholds" => thresholds: ThresholdTable;
-    "receiver" => receivers: ReceiverTables;
-    list
-    "switch" => switches: SwitchRow;
-    "dependency" => dependencies: DependencyRow;
-    "override" => overrides: OverrideRow;
-    "route" => routes: RouteRow;
+    addresses: Vec<String>,
+    pub(crate) enrolment: EnrolmentTable,
+    pub(crate) http: HttpTable,
+    web: WebTable,
+    oidc: OidcTable,
+    alerts: AlertsTable,
+    thresholds: Thresholds,
+    #[serde(rename = "receiver")]
+    pub(crate) receivers: ReceiverTables,
+    #[serde(rename = "switch")]
+    switches: Vec<DeclaredSwitch>,
+    #[serde(rename = "dependency")]
+    dependencies: Vec<Dependency>,
+    #[serde(rename = "override")]
+    overrides: Vec<Override>,
+    #[serde(rename = "route")]
+    routes: Vec<RouteRow>,
+    /// One message for each unknown key or name.
+    #[serde(skip)]
+    pub(crate) ignored: Vec<String>,
 }
 
-/// Finds settings that are each valid, but contradict each other.
-fn conflicts(config: &Config) -> Vec<KeyConflict> {
-    let mut found = site::conflicts(config);
-    found.extend(config.receivers.conflicts());
-    found.extend(alerts::conflicts(config));
-    found.extend(web::conflicts(config));
-    found
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            state_dir: PathBuf::from("/var/lib/quorate/collector"),
+            listen: wildcard_address(FLEET_PORT),
+            addresses: Vec::new(),
+            enrolment: EnrolmentTable::default(),
+            http: HttpTable::default(),
+            web: WebTable::default(),
+            oidc: OidcTable::default(),
+            alerts: AlertsTable::default(),
+            thresholds: Thresholds::default(),
+            receivers: ReceiverTables::default(),
+            switches: Vec::new(),
+            dependencies: Vec::new(),
+            overrides: Vec::new(),
+            routes: Vec::new(),
+            ignored: Vec::new(),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(crate) struct EnrolmentTable {
+    #[serde(deserialize_with = "parse_address")]
+    pub(crate) listen: SocketAddr,
+}
+
+impl Default for EnrolmentTable {
+    fn default() -> Self {
+        let listen = wildcard_address(ENROLMENT_PORT);
+        Self { listen }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(crate) struct HttpTable {
+    /// `None` disables the health and metrics endpoints.
+    #[serde(deserialize_with = "parse_optional_address")]
+    pub(crate) listen: Option<SocketAddr>,
+}
+
+impl Default for HttpTable {
+    fn default() -> Self {
+        let listen = Some((Ipv4Addr::LOCALHOST, HTTP_PORT).into());
+        Self { listen }
+    }
+}
+
+fn parse_address<'de, D: Deserializer<'de>>(input: D) -> Result<SocketAddr, D::Error> {
+    parse_text(input, SOCKET_ADDRESS, |address| address.parse().ok())
+}
+
+/// An empty text disables the listener.
+fn parse_optional_address<'de, D: Deserializer<'de>>(
+    input: D,
+) -> Result<Option<SocketAddr>, D::Error> {
+    parse_text(input, SOCKET_ADDRESS, |address| match address {
+        "" => Some(None),
+        _ => address.parse().ok().map(Some),
+    })
+}
+
+/// Whether other machines can connect to this address.
+fn is_open(listen: SocketAddr) -> bool {
+    !listen.ip().to_canonical().is_loopback()
 }
 
 /// Returns the wildcard address. On Linux, `[::]` also accepts IPv4.
@@ -92,10 +138,39 @@ fn wildcard_address(port: u16) -> SocketAddr {
 }
 
 impl Config {
+    /// Finds the values that have the right type, but are invalid or contradict each other.
+    fn errors(&self) -> Vec<KeyError> {
+        let mut found = Vec::new();
+        if let Err(bad) = self.agent_addresses(&self.addresses) {
+            found.push(KeyError::new("addresses", format!("is invalid: {bad}")));
+        }
+        if self.http.listen.is_some_and(is_open) {
+            let why = "must be a loopback address such as \"127.0.0.1:7463\", because this port has no login and no TLS";
+            found.push(KeyError::new("http.listen", why));
+        }
+
+        found.extend(self.web.errors());
+        found.extend(self.oidc.errors());
+        found.extend(self.alerts.errors());
+        found.extend(self.receivers.errors());
+        found.extend(self.route_errors());
+        found.extend(self.switch_errors());
+        found.extend(self.dependency_errors());
+        found.extend(self.threshold_errors());
+        found
+    }
+
+    /// Finds the settings that an upgrade can leave without effect, other than unknown keys.
+    fn ineffective_settings(&self) -> Vec<KeyError> {
+        let mut found = self.unknown_names_in_routes();
+        found.extend(self.empty_overrides());
+        found
+    }
+
     pub(crate) fn listen(&self) -> Listen {
         Listen {
             fleet: self.listen,
-            enrolment: self.enrolment_listen,
+            enrolment: self.enrolment.listen,
             addresses: self.addresses.clone(),
         }
     }
@@ -114,13 +189,8 @@ impl Config {
         Ok(AgentAddresses::new(
             &hosts?,
             self.listen.port(),
-            self.enrolment_listen.port(),
+            self.enrolment.listen.port(),
         ))
-    }
-
-    /// Reads the file given by `--config`, which must exist, or else the optional default file.
-    pub(crate) fn read(named: Option<&Path>) -> Result<Self, SettingsError> {
-        config_file::read(DEFAULT_FILE, named)
     }
 }
 

@@ -1,20 +1,33 @@
-use config_file::Settings as _;
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use expect_test::{Expect, expect};
 use facts::name::{IfaceName, NodeName};
 use health::topology::{PortPattern, ServicePlace, SharedService};
+use serde::de::{DeserializeOwned, Visitor, value};
 
 use super::*;
+use crate::notify::drafts;
 
 const EXAMPLE: &str = include_str!("../../../packaging/collector.toml");
 
-fn parse(text: &str) -> Result<Config, SettingsError> {
-    config_file::parse(Path::new("collector.toml"), text)
+/// Parses as `check-config` does.
+fn parse(text: &str) -> anyhow::Result<Config> {
+    parse_for_start(text)?.deny_ignored()
 }
 
-/// Checks the full error for an invalid configuration.
+fn parse_for_start(text: &str) -> anyhow::Result<Config> {
+    Config::parse(Path::new("collector.toml"), text)
+}
+
+/// Checks the full errors of invalid configurations.
 #[track_caller]
-fn check_wrong(text: &str, expect: &Expect) {
-    expect.assert_eq(&format!("{}\n", parse(text).unwrap_err()));
+fn check_wrong(texts: &[&str], expect: &Expect) {
+    let mut errors = String::new();
+    for text in texts {
+        errors += &format!("{:#}\n", parse(text).unwrap_err());
+    }
+    expect.assert_eq(&errors);
 }
 
 /// Checks the start of the error, which names the line and the key.
@@ -34,32 +47,91 @@ fn uncommented() -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
+/// Returns the keys that serde accepts for a table.
+fn keys_of<T: DeserializeOwned>() -> BTreeSet<String> {
+    struct Spy<'a>(&'a mut BTreeSet<String>);
+
+    impl<'de> Deserializer<'de> for Spy<'_> {
+        type Error = value::Error;
+
+        fn deserialize_struct<V: Visitor<'de>>(
+            self,
+            _: &str,
+            fields: &[&str],
+            visitor: V,
+        ) -> Result<V::Value, Self::Error> {
+            self.0.extend(fields.iter().map(ToString::to_string));
+            self.deserialize_any(visitor)
+        }
+
+        fn deserialize_any<V: Visitor<'de>>(self, _: V) -> Result<V::Value, Self::Error> {
+            Err(serde::de::Error::custom("no input"))
+        }
+
+        serde::forward_to_deserialize_any! {
+            bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf option unit
+            unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+        }
+    }
+
+    let mut keys = BTreeSet::new();
+    drop(T::deserialize(Spy(&mut keys)));
+    keys
+}
+
+/// Returns the keys of a table, or of all tables in a list.
+fn keys_in(value: &toml::Value) -> BTreeSet<String> {
+    match value {
+        toml::Value::Array(rows) => rows.iter().flat_map(keys_in).collect(),
+        table => table.as_table().unwrap().keys().cloned().collect(),
+    }
+}
+
 #[test]
 fn example_config_lists_every_key_with_its_default() {
-    let keys = |is_shown: fn(&config_file::TableKeys) -> bool| {
-        let tables = Config::TABLES.iter().filter(move |table| is_shown(table));
-        let inner =
-            tables.flat_map(|table| table.keys.iter().map(|key| format!("{}.{key}", table.name)));
-        let chats = ReceiverTables::TABLES
-            .iter()
-            .filter(move |table| is_shown(table));
-        let of_chats = chats.flat_map(|chat| {
-            let keys = chat.keys.iter();
-            keys.map(|key| format!("receiver.{}.{key}", chat.name))
-        });
-        let own = Config::KEYS.iter().map(|key| (*key).to_owned());
-        let mut keys: Vec<String> = own.chain(inner).chain(of_chats).collect();
-        keys.sort_unstable();
-        keys
-    };
     let defaults = EXAMPLE.replace("[[receiver.proxmox]]\nname = \"proxmox\"\n", "");
-    assert_eq!(
-        config_file::keys_in(&defaults),
-        keys(|table| !table.is_list)
-    );
-    assert_eq!(config_file::keys_in(&uncommented()), keys(|_| true));
     assert_eq!(parse(&defaults).unwrap(), Config::default());
     assert!(EXAMPLE.starts_with(&format!("# {DEFAULT_FILE}: ")));
+
+    let example = toml::Value::Table(uncommented().parse().unwrap());
+    assert_eq!(keys_in(&example), keys_of::<Config>());
+    for (table, keys) in [
+        ("enrolment", keys_of::<EnrolmentTable>()),
+        ("http", keys_of::<HttpTable>()),
+        ("web", keys_of::<WebTable>()),
+        ("oidc", keys_of::<OidcTable>()),
+        ("alerts", keys_of::<AlertsTable>()),
+        ("thresholds", keys_of::<Thresholds>()),
+        ("receiver", keys_of::<ReceiverTables>()),
+        ("switch", keys_of::<DeclaredSwitch>()),
+        ("dependency", keys_of::<Dependency>()),
+        ("override", keys_of::<Override>()),
+        ("route", keys_of::<RouteRow>()),
+    ] {
+        assert_eq!(keys_in(&example[table]), keys, "{table}");
+    }
+}
+
+#[test]
+fn example_and_questions_have_every_key_of_each_receiver() {
+    let example: toml::Table = uncommented().parse().unwrap();
+    let receivers = parse(&uncommented()).unwrap().receivers;
+    for draft in drafts() {
+        let asked = BTreeSet::from_iter(draft.keys.iter().map(|key| key.name.to_owned()));
+        assert_eq!(keys_in(&example["receiver"][draft.kind]), asked);
+
+        let mut rows = receivers.named().into_iter();
+        let row = rows.find(|row| row.kind == draft.kind).unwrap();
+        let mut fields = BTreeSet::new();
+        for line in format!("{:#?}", row.receiver).lines() {
+            if let Some((name, _)) = line.split_once(": ")
+                && !name.starts_with("     ")
+            {
+                fields.insert(name.trim().to_owned());
+            }
+        }
+        assert_eq!(fields, asked);
+    }
 }
 
 #[test]
@@ -78,9 +150,9 @@ fn commented_example_settings_are_valid() {
         Some(&ServicePlace::External)
     );
     assert_eq!(config.thresholds().overrides.len(), 1);
-    // The example has one receiver of each kind, and a second one for three of the kinds.
+    // The example has one receiver of each kind, and a second one for four of the kinds.
     let receivers = config.receivers.named();
-    assert_eq!(receivers.len(), ReceiverTables::TABLES.len() + 3);
+    assert_eq!(receivers.len(), drafts().len() + 4);
 }
 
 #[test]
@@ -116,59 +188,45 @@ fn switch_can_have_only_servers() {
 }
 
 #[test]
-fn all_declaration_errors_are_reported_with_line_numbers() {
+fn declaration_errors_name_their_line_and_key() {
     check_wrong(
-        "[[switch]]\n\
-         name = ''\n\
-         ports = ['pve-01']\n\
-         port = 1\n\
-         [[switch]]\n\
-         name = 'a'\n\
-         ports = ['*/eno1']\n\
-         [[switch]]\n\
-         name = 'a'\n\
-         ports = ['*/eno1', 'x/y']\n\
-         [[switch]]\n\
-         ports = 'x/y'\n\
-         [[dependency]]\n\
-         service = 'dns'\n\
-         on = 'a node'\n\
-         [[dependency]]\n\
-         service = 'qdevice'\n\
-         [[dependency]]\n\
-         service = 'qdevice'\n\
-         on = 'external'\n",
+        &[
+            "[[switch]]\nname = ''\nports = ['x/y']\nport = 1",
+            "[[switch]]\nname = 'a'\nports = ['pve-01']",
+            "[[switch]]\nname = 'a'\nports = ['*/eno1']\n[[switch]]\nname = 'a'\nports = ['*/eno1', 'x/y']",
+            "\n[[switch]]\nports = ['x/y']",
+            "[[switch]]\nname = 'a'\nports = 'x/y'",
+            "[switch]\nname = 'a'",
+            "switch = [1]",
+            "[[dependency]]\nservice = 'dns'\non = 'external'",
+            "[[dependency]]\nservice = 'qdevice'\non = 'a node'",
+            "[[dependency]]\nservice = 'qdevice'",
+            "[[dependency]]\nservice = 'qdevice'\non = 'a'\n[[dependency]]\nservice = 'qdevice'\non = 'external'",
+            "[thresholds]\nflap = 3\nflaps = 0\nlatency_critical_us = 100",
+            "[[override]]\nflaps = 0\n[[override]]\nnode = 'pve-01'",
+            "[[override]]\ninterface = 'a b'",
+        ],
         &expect![[r#"
-            collector.toml:2: `switch.name` must be a name in quotes, of at most 100 characters, and is ""
-            collector.toml:3: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"]: "pve-01" names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1
-            collector.toml:4: unknown key `switch.port`; did you mean `switch.ports`? Known keys: name, ports, servers
-            collector.toml:9: `switch.name` "a" is named by two [[switch]]: put all of its ports and servers into one
-            collector.toml:10: `switch.ports` names */eno1, which already belongs to switch "a"
-            collector.toml:11: `switch.name` is missing
-            collector.toml:12: `switch.ports` must be a list of ports in quotes, such as ["pve-0[1-8]/eno1"], and is a text
-            collector.toml:14: `dependency.service` must be "qdevice" or "collector", and is "dns"
-            collector.toml:15: `dependency.on` must be "external", the name of a node, or "guest 105": "a node" is not a node name: 1 to 63 letters, digits, '-', '_' or '.', with a letter or digit first
-            collector.toml:16: `dependency.on` is missing
-            collector.toml:19: `dependency.service` is qdevice in two [[dependency]]: keep only one
-        "#]],
-    );
-    check_wrong(
-        "[thresholds]\n\
-         flap = 3\n\
-         flaps = 0\n\
-         latency_critical_us = 100\n\
-         [[override]]\n\
-         flaps = 3\n\
-         [[override]]\n\
-         node = 'pve-01'\n\
-         interface = 'a b'\n",
-        &expect![[r#"
-            collector.toml:2: unknown key `thresholds.flap`; did you mean `thresholds.flaps`? Known keys: flaps, flap_window_s, latency_warning_us, latency_critical_us, retransmits, port_errors, nic_hang_window_s, reforming_warning_ms, cpu_pressure_percent, io_pressure_percent, memory_pressure_percent, clock_skew_ms, certificate_days, maintenance_without_lease_s
-            collector.toml:3: `thresholds.flaps` must be a whole number of flaps from 1 to 1000000000, and is 0
+            collector.toml:2: `switch.name` must be a name of at most 100 characters
+            collector.toml:4: `switch.port` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:3: `switch.ports` is invalid: "pve-01" names no port: write NODE/INTERFACE, as in pve-0[1-8]/eno1
+            collector.toml:5: `switch.name` "a" is named by two [[switch]]: put all of its ports and servers into one
+            collector.toml:6: `switch.ports` names */eno1, which already belongs to switch "a"
+            collector.toml:2: `switch.name` is missing
+            collector.toml:3: `switch.ports` must be a list: write ["a", "b"] for values, and [[double brackets]] for tables
+            collector.toml:1: `switch` must be a list: write ["a", "b"] for values, and [[double brackets]] for tables
+            collector.toml:1: `switch` must be a table: write its name in brackets, and its keys below
+            collector.toml:2: `dependency.service` must be `qdevice` or `collector`
+            collector.toml:3: `dependency.on` is invalid: "a node" is not a node name: 1 to 63 letters, digits, '-', '_' or '.', with a letter or digit first
+            collector.toml:1: `dependency.on` is missing
+            collector.toml:5: `dependency.service` is qdevice in two [[dependency]]: keep only one
+            collector.toml:2: `thresholds.flap` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:3: `thresholds.flaps` must be from 1 to 1000000000
             collector.toml:4: `thresholds.latency_critical_us` must be at least `thresholds.latency_warning_us`, which is 2000
-            collector.toml:5: `override.node` is missing: name a node, an interface or both; for all nodes there is [thresholds]
-            collector.toml:8: `override.node` has no threshold to override: add a key of [thresholds]
-            collector.toml:9: `override.interface` must be the name of an interface in quotes: "a b" is not an interface name: 1 to 15 bytes without '/' or blanks
+            collector.toml:1: `override.node` is missing: name a node, an interface or both; for all nodes there is [thresholds]
+            collector.toml:2: `override.flaps` must be from 1 to 1000000000
+            collector.toml:3: `override` has no threshold to override: add a key of [thresholds]
+            collector.toml:2: `override.interface` is invalid: "a b" is not an interface name: 1 to 15 bytes without '/' or blanks
         "#]],
     );
 }
@@ -188,8 +246,8 @@ fn documented_receivers_are_valid() {
         assert!(receivers == 1 || is_of_routes, "{block}");
     }
     let all = shown.concat();
-    for chat in ReceiverTables::TABLES {
-        let row = format!("[[receiver.{}]]", chat.name);
+    for chat in drafts() {
+        let row = format!("[[receiver.{}]]", chat.kind);
         assert!(all.contains(&row), "{row}");
     }
 }
@@ -214,50 +272,115 @@ fn alerts_go_to_all_receivers_unless_routes_are_configured() {
 #[test]
 fn invalid_routes_and_unrouted_receivers_are_reported() {
     check_wrong(
-        "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n\
-         [[route]]\nto = ['nobody']\nrules = ['bond-degarded']\nhours = '8-18'\nzone = 'Mars/Olympus'\n\
-         [[route]]\nseverity = 'bad'\ndays = ['monday']\n",
+        &[
+            "[[receiver.ntfy]]\nname = 'oncall'\ntopic = 't'\n[[route]]\nto = ['nobody']\nrules = ['bond-degarded']\n[[route]]",
+            "[[route]]\nhours = '8-18'",
+            "[[route]]\nzone = 'Mars/Olympus'",
+            "[[route]]\n[[route]]\nseverity = 'bad'",
+            "[[route]]\ndays = ['monday']",
+        ],
         &expect![[r#"
             collector.toml:2: `receiver.ntfy.name` "oncall" is in no [[route]], so it would get no alerts: add it to a route, or remove it
             collector.toml:5: `route.to` has the unknown receiver "nobody": there are oncall
-            collector.toml:6: `route.rules` has the unknown rule "bond-degarded": the pages of `quorate explain` list the names
-            collector.toml:7: `route.hours` must be hours such as "08:00-18:00", or "22:00-06:00" for a night, and is "8-18"
-            collector.toml:8: `route.zone` must be the name of a time zone that this system knows, such as "Europe/Vienna" or "UTC", and is "Mars/Olympus"
-            collector.toml:9: `route.to` is missing: name a receiver
-            collector.toml:10: `route.severity` must be "info", "warning" or "critical", and is "bad"
-            collector.toml:11: `route.days` must be a list of days: "mon", "tue", "wed", "thu", "fri", "sat", "sun", and is "monday"
+            collector.toml:6: `route.rules` has the unknown rule "bond-degarded", so the route would send all rules: the pages of `quorate explain` list the names
+            collector.toml:7: `route.to` is missing: name a receiver
+            collector.toml:2: `route.hours` must be hours such as "08:00-18:00", or "22:00-06:00" for a night
+            collector.toml:2: `route.zone` must be the name of a time zone that this system knows, such as "Europe/Vienna" or "UTC"
+            collector.toml:3: `route.severity` must be one of `info`, `warning`, `critical`
+            collector.toml:2: `route.days` must be a list of days: "mon", "tue", "wed", "thu", "fri", "sat", "sun"
         "#]],
     );
 }
 
 #[test]
-fn receiver_errors_do_not_reveal_secrets() {
+fn start_ignores_unknown_keys_and_retired_thresholds() {
+    let text = "[web]\nlistn = '127.0.0.1:7462'\n[[override]]\nnode = 'a'\nretired = 1\n[later]\nkey = 1\n";
+    let config = parse_for_start(text).unwrap();
+    assert_eq!(config.web, WebTable::default());
+    expect![[r#"
+        collector.toml:2: `web.listn` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+        collector.toml:3: `override` has no threshold to override: add a key of [thresholds]
+        collector.toml:5: `override.retired` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+        collector.toml:6: `later` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys"#]].assert_eq(&config.ignored.join("\n"));
+    assert!(config.deny_ignored().is_err());
+}
+
+#[test]
+fn route_with_a_retired_name_loses_no_alert() {
+    let route = |keys: &str| {
+        let text = format!(
+            "[[receiver.proxmox]]\nname = 'a'\n[[receiver.proxmox]]\nname = 'b'\n\
+                 [[route]]\nseverity = 'critical'\n{keys}\n[[route]]\nto = ['*']\n"
+        );
+        let config = parse_for_start(&text).unwrap();
+        (config.policy().routes.remove(0), config.ignored.len())
+    };
+
+    let (known, ignored) = route("to = ['a']\nrules = ['bond-*']");
+    assert_eq!((known.to.len(), known.rules.len(), ignored), (1, 1, 0));
+
+    let (all_rules, ignored) = route("to = ['a']\nrules = ['bond-*', 'mtu-peers-differ']");
+    assert_eq!(
+        (all_rules.to.len(), all_rules.rules.len(), ignored),
+        (1, 0, 1)
+    );
+    assert_eq!(all_rules.severity, known.severity);
+
+    let (one_is_left, ignored) = route("to = ['a', 'pager']");
+    assert_eq!((one_is_left.to, ignored), (known.to, 1));
+
+    let (to_all, ignored) = route("to = ['pager']\n[[receiver.retired]]\nname = 'pager'");
+    assert_eq!((to_all.to.len(), ignored), (2, 2));
+}
+
+#[test]
+fn receiver_errors_name_their_line_and_key() {
     check_wrong(
-        "[[receiver.slack]]\n\
-         name = 'O ps'\n\
-         token = 'xoxb-1'\n\
-         [[receiver.ntfy]]\n\
-         name = 'phone'\n\
-         topic = 'file:relative-s3cret'\n\
-         [[receiver.gotify]]\n\
-         name = 'gotify'\n\
-         server = 'https://me:s3cret@gotify.example'\n\
-         [[receiver.command]]\n\
-         name = 'gotify'\n\
-         program = 'page-me'\n\
-         [[receiver.slak]]\n\
-         name = 'x'\n",
+        &[
+            "[[receiver.slack]]\nname = 'ops'\ntoken = 'xoxb-1'",
+            "[[receiver.slack]]\nname = 'O ps'",
+            "[[receiver.gotify]]\nname = 'a'\nserver = 'https://gotify.example'\ntokn = 't'",
+            "[[receiver.proxmox]]\n[[receiver.command]]\nname = 'proxmox'\nprogram = '/a'",
+            "[[receiver.command]]\nname = 'a'\nprogram = 'page-me'",
+            "[[receiver.slak]]\nname = 'x'",
+            "[[receiver.telegram]]\nname = 'a'\ntoken = 't'\nchat_id = ''",
+        ],
         &expect![[r#"
             collector.toml:1: `receiver.slack.channel` is missing: `token` needs it
-            collector.toml:2: `receiver.slack.name` must be a name in quotes: at most 64 letters, digits and -, and is "O ps"
-            collector.toml:6: `receiver.ntfy.topic` must be a secret in quotes, or better "file:/absolute/path", "env:NAME" or "credential:NAME", and is a prefix with an invalid path or name
-            collector.toml:7: `receiver.gotify.token` is missing
-            collector.toml:9: `receiver.gotify.server` must be an address in quotes that begins with https:// or http://, with no password in it, and is something else
-            collector.toml:11: `receiver.command.name` "gotify" is already used by a [[receiver.gotify]]
-            collector.toml:12: `receiver.command.program` must be an absolute path in quotes, and is "page-me"
-            collector.toml:13: unknown key `receiver.slak`; did you mean `receiver.slack`? Known keys: [[receiver.slack]], [[receiver.mattermost]], [[receiver.rocketchat]], [[receiver.discord]], [[receiver.teams]], [[receiver.telegram]], [[receiver.matrix]], [[receiver.ntfy]], [[receiver.gotify]], [[receiver.mail]], [[receiver.proxmox]], [[receiver.alertmanager]], [[receiver.pagerduty]], [[receiver.webhook]], [[receiver.command]]
+            collector.toml:2: `receiver.slack.name` must be a name in quotes: at most 64 letters, digits and -
+            collector.toml:1: `receiver.gotify.token` is missing
+            collector.toml:4: `receiver.gotify.tokn` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:3: `receiver.command.name` "proxmox" is already used by a [[receiver.proxmox]]
+            collector.toml:3: `receiver.command.program` must be an absolute path in quotes
+            collector.toml:1: `receiver.slak` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:4: `receiver.telegram.chat_id` must be one line of 1 to 256 characters in quotes
         "#]],
     );
+}
+
+#[test]
+fn errors_do_not_reveal_secrets() {
+    for text in [
+        "[[receiver.ntfy]]\ntopic = 'file:relative-53c237'",
+        "[[receiver.gotify]]\nserver = 'https://me:53c237@gotify.example'",
+        "[[receiver.gotify]]\ntoken = 53c237",
+        "[[receiver.gotify]]\ntoken = x53c237",
+        "[[receiver.gotify]]\ntoken = '53c237",
+        "[[receiver.gotify]]\ntoken = \"53c237\\q\"",
+        "[[receiver.gotify]]\ntoken = ['53c237']",
+        "[[receiver.gotify]]\ntoken = '53c237'\ntoken = '53c237'",
+        "[[receiver.gotify]]\ntokn = '53c237'",
+        "[[receiver.mail]]\npassword = 53237",
+        "[[receiver.mail]]\nsecurity = '53c237'",
+        "[[receiver.mail]]\nport = 'a, expected 53c237'",
+        "[receiver]\nslack = 'https://hooks.example/53c237'",
+        "[receiver]\nslack = ['https://hooks.example/53c237']",
+        "oidc = '53c237'",
+    ] {
+        let error = format!("{:#}", parse(text).unwrap_err());
+        assert!(error.starts_with("collector.toml:"), "{error}");
+        assert!(!error.contains("237"), "{error}");
+    }
 }
 
 #[test]
@@ -269,7 +392,9 @@ fn given_values_override_defaults() {
         state_dir: PathBuf::from("/srv/q"),
         listen: "192.0.2.1:7000".parse().unwrap(),
         addresses: vec!["a.example".to_owned(), "[::1]:7000".to_owned()],
-        enrolment_listen: "[::1]:0".parse().unwrap(),
+        enrolment: EnrolmentTable {
+            listen: "[::1]:0".parse().unwrap(),
+        },
         ..Config::default()
     };
     assert_eq!(parse(text).unwrap(), expect);
@@ -277,7 +402,7 @@ fn given_values_override_defaults() {
 
 #[test]
 fn http_listens_only_on_loopback() {
-    let listens = |text: &str| parse(text).unwrap().http_listen;
+    let listens = |text: &str| parse(text).unwrap().http.listen;
     let at = |address: &str| Some(address.parse().unwrap());
     assert_eq!(listens(""), at("127.0.0.1:7463"));
     assert_eq!(listens("http.listen = ''"), None);
@@ -291,40 +416,67 @@ fn http_listens_only_on_loopback() {
         );
     }
     check_wrong(
-        "http.listen = 7463",
+        &["http.listen = 7463"],
         &expect![[r#"
-            collector.toml:1: `http.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is a number
+            collector.toml:1: `http.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460"
         "#]],
     );
 }
 
 #[test]
-fn all_invalid_keys_and_values_are_reported() {
+fn invalid_keys_and_values_are_reported() {
     check_wrong(
-        "lsiten = 'x'\n\
-         state_dir = 'relative'\n\
-         listen = 7460\n\
-         addresses = ['a b']\n\
-         [enrolment]\n\
-         listen = 'localhost'\n\
-         [enrolments]\n\
-         listen = 'x'\n",
+        &[
+            "lsiten = 'x'\n[enrolments]\nlisten = 'x'",
+            "state_dir = 'relative'",
+            "listen = 7460",
+            "addresses = ['a b']",
+            "[enrolment]\nlisten = 'localhost'",
+            "enrolment = 3",
+            "\n\n[enrolment\n",
+            "[alerts]\nsettle_ms = 60001\nheartbeat_every_s = 1",
+            "alerts.weekly = 'no'",
+            "alerts.settle_ms = -1",
+        ],
         &expect![[r#"
-            collector.toml:1: unknown key `lsiten`; did you mean `listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
-            collector.toml:2: `state_dir` must be an absolute path in quotes, and is "relative"
-            collector.toml:3: `listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is a number
-            collector.toml:4: `addresses` must be a list of addresses in quotes, such as ["quorate.example"]: "a b" is not an address: HOST, HOST:PORT, or [IPV6]:PORT
-            collector.toml:6: `enrolment.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460", and is "localhost"
-            collector.toml:7: unknown key `enrolments`; did you mean `enrolment.listen`? Known keys: state_dir, listen, addresses, enrolment.listen, http.listen, web.listen, web.tls, web.certificate, web.key, web.base, web.trusted_proxies, web.proxy_user, web.proxy_secret, oidc.issuer, oidc.client, oidc.secret, oidc.user, oidc.newcomers, alerts.settle_ms, alerts.weekly, alerts.page, alerts.heartbeat_url, alerts.heartbeat_every_s, [thresholds], [receiver], [[switch]], [[dependency]], [[override]], [[route]]
+            collector.toml:1: `lsiten` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:2: `enrolments` is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys
+            collector.toml:1: `state_dir` must be an absolute path in quotes
+            collector.toml:1: `listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460"
+            collector.toml:1: `addresses` is invalid: "a b" is not an address: HOST, HOST:PORT, or [IPV6]:PORT
+            collector.toml:2: `enrolment.listen` must be IP:PORT in quotes, such as "[::]:7460" or "192.0.2.1:7460"
+            collector.toml:1: `enrolment` must be a table: write its name in brackets, and its keys below
+            collector.toml:3: unclosed table, expected `]`
+            collector.toml:2: `alerts.settle_ms` must be at most 60000
+            collector.toml:3: `alerts.heartbeat_every_s` must be from 10 to 86400
+            collector.toml:1: `alerts.weekly` must be true or false
+            collector.toml:1: `alerts.settle_ms` must be a whole number from 0 to 4294967295
         "#]],
     );
-    check_wrong(
-        "enrolment = 3",
-        &expect![[r#"
-            collector.toml:1: `enrolment` is a table: write [enrolment] and its keys below it
-        "#]],
-    );
-    check_names("\n\n[enrolment\n", "collector.toml:3: ");
+}
+
+#[test]
+fn unsafe_logins_prevent_a_start() {
+    for (text, key) in [
+        ("web.tls = false", "web.tls"),
+        ("web.tls = false\nweb.listn = '127.0.0.1:7462'", "web.tls"),
+        ("web.key = '/a'", "web.key"),
+        (
+            "web.proxy_user = 'User'\nweb.trusted_proxies = ['::1']\nweb.proxy_secrt = 'a'",
+            "web.proxy_user",
+        ),
+        (
+            "oidc.issuer = 'http://login.example'\noidc.client = 'a'",
+            "oidc.issuer",
+        ),
+        ("oidc.newcomers = 'node'", "oidc.newcomers"),
+    ] {
+        let error = parse_for_start(text).unwrap_err().to_string();
+        assert!(
+            error.starts_with(&format!("collector.toml:1: `{key}` ")),
+            "{error}"
+        );
+    }
 }
 
 #[test]

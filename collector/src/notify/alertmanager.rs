@@ -14,20 +14,17 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alerts::alert::{Message, MessageKind};
-use config_file::KeyConflict;
 use judge::finding::Severity;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
     PLAIN_BYTES, bearer_header, escape_to_fit, format_rfc3339, json_request, message_lines,
     plain_lines, set_field, valid_link,
 };
-use super::row::{
-    check_user_and_password, missing_keys, parse_name, parse_one_line, parse_web_address,
-};
-use super::{
-    Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
-};
+use super::row::{check_user_and_password, parse_name, parse_one_line, parse_web_address};
+use super::{Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText};
+use crate::setting::KeyError;
 
 const REPEAT: Duration = Duration::from_secs(60);
 const AHEAD_MS: i64 = 300_000;
@@ -36,30 +33,19 @@ const ENDING_MS: i64 = 600_000;
 const LABEL_BYTES: usize = 512;
 const ANNOTATION_BYTES: usize = 8_000;
 
-config_file::keys! {
-    struct AlertmanagerRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, such as http://127.0.0.1:9093");
-    "user" => user: String = String::new(), parse_one_line, Optional("User, if the server needs a login");
-    "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct AlertmanagerRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(deserialize_with = "parse_web_address")]
+    server: String,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    user: String,
+    #[serde(default)]
+    password: Secret,
     /// A bearer token, instead of `user` and `password`.
-    "token" => token: Secret = Secret::Unset, secret;
-}
-
-fn key_conflicts(row: &AlertmanagerRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("server", !row.server.is_empty()),
-    ]);
-    found.extend(check_user_and_password(&row.user, &row.password));
-    if row.token.is_set() && row.password.is_set() {
-        found.push(KeyConflict::new(
-            "token",
-            "conflicts with `password`: set only one of them",
-        ));
-    }
-    found
+    #[serde(default)]
+    token: Secret,
 }
 
 #[derive(Debug)]
@@ -79,6 +65,15 @@ enum Login {
 impl Receiver for AlertmanagerRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        let mut found = check_user_and_password(&self.user, &self.password);
+        if self.token.is_set() && self.password.is_set() {
+            let why = "conflicts with `password`: set only one of them";
+            found.push(KeyError::new("token", why));
+        }
+        found
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {

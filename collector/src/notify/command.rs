@@ -7,46 +7,42 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use alerts::alert::MessageKind;
-use config_file::value::{absolute_or_none, invalid_value, texts};
-use config_file::{Parsed, Value};
+use serde::{Deserialize, Deserializer};
 
 use super::message_json::message_json;
 use super::parts::{PLAIN_BYTES, escape_to_fit};
-use super::row::{missing_keys, parse_bool, parse_name};
+use super::row::parse_name;
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, ProgramCall, Receiver,
     SecretError, retry_later,
 };
+use crate::setting::{must_be, parse_path};
 
 const MAX_ARGUMENTS: usize = 64;
 /// The size limit for each environment variable passed to the program. Linux allows 128 KiB.
 const VARIABLE_BYTES: usize = 4_000;
 
-config_file::keys! {
-    struct CommandRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "program" => program: Option<PathBuf> = None, absolute_or_none, IfNeeded("Absolute path of the program");
-    "arguments" => arguments: Vec<String> = Vec::new(), parse_arguments, Optional("Arguments, separated by commas");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct CommandRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(deserialize_with = "parse_path")]
+    program: PathBuf,
+    #[serde(default, deserialize_with = "parse_arguments")]
+    arguments: Vec<String>,
     /// Whether to send a message when the description of an open incident changes.
-    "changes" => changes: bool = false, parse_bool;
+    #[serde(default)]
+    changes: bool,
 }
 
-fn key_conflicts(row: &CommandRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("program", row.program.is_some()),
-    ])
-}
-
-fn parse_arguments(value: &Value<'_>) -> Parsed<Vec<String>> {
+fn parse_arguments<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::Error> {
     const ALLOWED: &str =
         "a list of at most 64 arguments in quotes; no secrets: others on this machine see them";
-    let arguments = texts(value, ALLOWED)?;
+    let arguments = Vec::<String>::deserialize(input)?;
     if arguments.len() > MAX_ARGUMENTS || arguments.iter().any(|text| text.contains('\0')) {
-        return Err(invalid_value(ALLOWED, "something else"));
+        return Err(must_be(ALLOWED));
     }
-    Ok(arguments.into_iter().map(str::to_owned).collect())
+    Ok(arguments)
 }
 
 #[derive(Debug)]
@@ -62,17 +58,15 @@ impl Receiver for CommandRow {
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
-        let wrong = |why| SecretError::Wrong {
-            receiver: self.name.clone(),
-            key: "program",
-            why,
-        };
-        let program = self.program.clone().ok_or_else(|| wrong("is missing"))?;
-        if !program.is_file() {
-            return Err(wrong("does not exist"));
+        if !self.program.is_file() {
+            return Err(SecretError::Wrong {
+                receiver: self.name.clone(),
+                key: "program",
+                why: "does not exist",
+            });
         }
         Ok(Box::new(CommandChat {
-            program,
+            program: self.program.clone(),
             arguments: self.arguments.clone(),
             changes: self.changes,
         }))
@@ -139,8 +133,9 @@ mod tests {
     fn missing_program_is_detected_when_the_receiver_is_opened() {
         let row = CommandRow {
             name: "page".to_owned(),
-            program: Some(PathBuf::from("/no/such")),
-            ..CommandRow::default()
+            program: PathBuf::from("/no/such"),
+            arguments: Vec::new(),
+            changes: false,
         };
         let error = row.build_client().unwrap_err().to_string();
         expect![[r#"`program` of receiver "page" does not exist"#]].assert_eq(&error);

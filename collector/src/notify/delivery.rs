@@ -45,6 +45,8 @@ pub(crate) struct DeliveryService {
     /// Whether the ledger can be written.
     pub(crate) can_write: watch::Receiver<bool>,
     pub(crate) has_reload_failed: watch::Receiver<bool>,
+    /// From the start. A reload does not clear it, because it applies only some of the settings.
+    pub(crate) has_ignored_settings: bool,
     /// The directory in which the collector's own incidents are saved, if any.
     pub(crate) state_dir: Option<PathBuf>,
     pub(crate) collector_id: String,
@@ -70,6 +72,7 @@ impl DeliveryService {
             health: Arc::clone(&self.health),
             can_write: self.can_write.clone(),
             has_reload_failed: self.has_reload_failed.clone(),
+            has_ignored_settings: self.has_ignored_settings,
             policy: policy.subscribe(),
         };
 

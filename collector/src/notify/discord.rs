@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use alerts::alert::MessageLine;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -16,10 +17,10 @@ use super::parts::{
     escape_to_fit, json_at, json_body, json_request, json_seconds, message_lines, send_mode,
     set_field, utf16_len, valid_link,
 };
-use super::row::{SecretUrl, missing_keys, parse_name};
+use super::row::{SecretUrl, parse_name};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    outcome_by_status, response_summary, retry_later, secret,
+    outcome_by_status, response_summary, retry_later,
 };
 
 const CONTENT_CHARS: usize = 1_900;
@@ -32,15 +33,11 @@ const UNKNOWN_MESSAGE: u64 = 10_008;
 /// of the URL, not of the message.
 const THREAD_ERRORS: [u64; 2] = [50_083, 220_001];
 
-config_file::keys! {
-    struct DiscordRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the channel's Integrations");
-}
-
-fn key_conflicts(row: &DiscordRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct DiscordRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    url: Secret,
 }
 
 #[derive(Debug)]

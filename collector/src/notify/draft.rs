@@ -1,135 +1,112 @@
-//! A receiver that a person is still describing. Its keys, questions and checks are those of its
-//! table in the configuration.
+//! A receiver that a person is still describing. It is checked like its table in the configuration.
 
-use std::any::TypeId;
 use std::collections::BTreeMap;
 
-use config_file::{DeclaredKey, KeyConflict, Parsed, Settings, Value};
+use serde::de::DeserializeOwned;
+use toml_edit::Value;
 
-use super::Secret;
-
-/// Values in TOML's syntax, by key.
-type Literals = BTreeMap<&'static str, String>;
+use super::Receiver;
+use super::questions::{Key, ValueKind, keys_of};
+use crate::setting::KeyError;
 
 pub(crate) struct Draft {
     pub(crate) kind: &'static str,
-    pub(crate) keys: &'static [DeclaredKey],
-    literals: Literals,
-    check: fn(&Literals) -> Parsed<Vec<KeyConflict>>,
+    pub(crate) keys: Vec<Key>,
+    values: BTreeMap<&'static str, Value>,
+    check: fn(&str) -> Result<Vec<KeyError>, KeyError>,
 }
 
 impl Draft {
-    pub(super) fn new<Row: Settings>(kind: &'static str) -> Self {
+    pub(super) fn new<Row: Receiver + DeserializeOwned>(kind: &'static str) -> Self {
         Self {
             kind,
-            keys: Row::DECLARED,
-            literals: Literals::new(),
-            check: check_literals::<Row>,
+            keys: keys_of(kind),
+            values: BTreeMap::new(),
+            check: check_row::<Row>,
         }
     }
 
-    pub(crate) fn key(&self, name: &str) -> Option<&'static DeclaredKey> {
+    pub(crate) fn key(&self, name: &str) -> Option<Key> {
         let name = name.replace('-', "_").to_ascii_lowercase();
-        self.keys.iter().find(|key| key.name == name)
+        self.keys.iter().copied().find(|key| key.name == name)
     }
 
     /// Sets a key to what a person typed, which needs no quotes. An error changes nothing.
-    pub(crate) fn set(&mut self, key: &DeclaredKey, typed: &str) -> Parsed<()> {
+    pub(crate) fn set(&mut self, key: Key, typed: &str) -> Result<(), KeyError> {
         let typed = typed.trim();
         if typed.chars().any(char::is_control) {
-            return Err("must be one line without control characters".to_owned());
+            let why = "must be one line without control characters";
+            return Err(KeyError::new(key.name, why));
         }
 
-        let literal = self.to_toml_literal(key, typed);
-        self.check_literal(key, &literal)?;
-        self.literals.insert(key.name, literal);
+        let value = to_value(key.kind, typed);
+        // Alone in its table, a valid key can only cause an error about another one that is missing.
+        if let Err(error) = (self.check)(&format!("{} = {value}", key.name))
+            && error.key.split('.').next() == Some(key.name)
+        {
+            return Err(error);
+        }
+        self.values.insert(key.name, value);
         Ok(())
     }
 
-    pub(crate) fn unset(&mut self, key: &DeclaredKey) {
-        self.literals.remove(key.name);
+    pub(crate) fn unset(&mut self, key: Key) {
+        self.values.remove(key.name);
     }
 
     /// Returns the value as it can be shown, if the key is set.
-    pub(crate) fn shown(&self, key: &DeclaredKey) -> Option<&str> {
-        let literal = self.literals.get(key.name)?;
-        Some(if is_secret(key) { "***" } else { literal })
+    pub(crate) fn shown(&self, key: Key) -> Option<String> {
+        let value = self.values.get(key.name)?;
+        Some(match key.kind {
+            ValueKind::Secret => "***".to_owned(),
+            _ => value.to_string(),
+        })
     }
 
     pub(crate) fn name(&self) -> Option<String> {
-        let value = Value::parse(self.literals.get("name")?).ok()?;
-        value.get_ref().as_str().map(str::to_owned)
+        self.values.get("name")?.as_str().map(str::to_owned)
     }
 
-    /// Returns the keys that are missing or do not go together.
-    pub(crate) fn conflicts(&self) -> Vec<KeyConflict> {
-        // `set` has checked each value.
-        (self.check)(&self.literals).unwrap_or_default()
+    /// Returns the first required key that is missing, or else the keys that do not go together.
+    pub(crate) fn conflicts(&self) -> Vec<KeyError> {
+        (self.check)(&self.lines()).unwrap_or_else(|missing| vec![missing])
     }
 
     pub(crate) fn to_toml(&self) -> String {
-        let mut text = format!("[[receiver.{}]]\n", self.kind);
-        for key in self.keys {
-            if let Some(literal) = self.literals.get(key.name) {
-                text += &format!("{} = {literal}\n", key.name);
+        format!("[[receiver.{}]]\n{}", self.kind, self.lines())
+    }
+
+    fn lines(&self) -> String {
+        let mut text = String::new();
+        for key in &self.keys {
+            if let Some(value) = self.values.get(key.name) {
+                text += &format!("{} = {value}\n", key.name);
             }
         }
         text
     }
+}
 
-    /// Converts what a person typed to a value in TOML's syntax.
-    fn to_toml_literal(&self, key: &DeclaredKey, typed: &str) -> String {
-        if is_secret(key) {
-            return toml_string(typed);
+/// Converts what a person typed. TOML's own syntax works too, and a list can be separated by commas.
+fn to_value(kind: ValueKind, typed: &str) -> Value {
+    match (kind, typed.parse::<Value>()) {
+        (ValueKind::Literal, Ok(value))
+        | (ValueKind::Text, Ok(value @ Value::String(_)))
+        | (ValueKind::List, Ok(value @ Value::Array(_))) => value,
+        (ValueKind::List, Ok(item @ Value::String(_))) => Value::from_iter([item]),
+        (ValueKind::List, _) => {
+            let items = typed.split(',').map(str::trim);
+            items.filter(|item| !item.is_empty()).collect()
         }
-
-        if self.check_literal(key, "[]").is_ok() {
-            return list_literal(typed);
-        }
-
-        match Value::parse(typed).map(toml::Spanned::into_inner) {
-            Ok(Value::String(_)) => typed.to_owned(),
-            Ok(_) if self.check_literal(key, &toml_string(typed)).is_err() => typed.to_owned(),
-            _ => toml_string(typed),
-        }
-    }
-
-    fn check_literal(&self, key: &DeclaredKey, literal: &str) -> Parsed<()> {
-        (self.check)(&Literals::from([(key.name, literal.to_owned())])).map(drop)
+        _ => Value::from(typed),
     }
 }
 
-pub(crate) fn is_secret(key: &DeclaredKey) -> bool {
-    key.type_id == TypeId::of::<Secret>()
-}
-
-/// Converts a TOML array, one string in quotes, or items separated by commas to a TOML array.
-fn list_literal(typed: &str) -> String {
-    match Value::parse(typed).map(toml::Spanned::into_inner) {
-        Ok(Value::Array(_)) => typed.to_owned(),
-        Ok(Value::String(_)) => format!("[{typed}]"),
-        _ => {
-            let items = typed
-                .split(',')
-                .map(str::trim)
-                .filter(|item| !item.is_empty());
-            format!("[{}]", Vec::from_iter(items.map(toml_string)).join(", "))
-        }
-    }
-}
-
-/// Quotes text as a TOML string. Without control characters, a JSON string is also valid TOML.
-fn toml_string(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
-}
-
-/// Parses the values into a receiver's row, and returns the keys that are missing or conflict.
-fn check_literals<Row: Settings>(literals: &Literals) -> Parsed<Vec<KeyConflict>> {
-    let mut row = Row::default();
-    for (key, literal) in literals {
-        let value = Value::parse(literal).map_err(|error| error.message().to_owned())?;
-        row.set(key, value.get_ref()).transpose()?;
-    }
+/// Parses the lines of a receiver's table, and returns its conflicts.
+fn check_row<Row: Receiver + DeserializeOwned>(lines: &str) -> Result<Vec<KeyError>, KeyError> {
+    let input =
+        toml::Deserializer::parse(lines).map_err(|error| KeyError::new("", error.message()))?;
+    let row: Row = serde_path_to_error::deserialize(input)?;
     Ok(row.conflicts())
 }
 
@@ -137,21 +114,35 @@ fn check_literals<Row: Settings>(literals: &Literals) -> Parsed<Vec<KeyConflict>
 mod tests {
     use expect_test::expect;
 
+    use super::*;
     use crate::notify::drafts;
+    use crate::notify::questions::Question;
 
+    /// Answers as `quorate alerts add` asks: once for each key, in the order of the table.
     #[test]
     fn every_missing_key_has_a_question() {
         for mut draft in drafts() {
             draft.set(draft.key("name").unwrap(), "Ops").unwrap();
-            let mut conflicts = draft.conflicts();
-            if let Some(token) = draft.key("token") {
-                draft.set(token, "x").unwrap();
-                conflicts.extend(draft.conflicts());
+            for key in draft.keys.clone() {
+                let is_needed = draft.conflicts().iter().any(|error| error.key == key.name);
+                if is_needed || key.name == "user" {
+                    assert_ne!(key.question, Question::Never, "{} {}", draft.kind, key.name);
+                    let answers = ["https://example.com", "a@example.com", "/a", "!a"];
+                    assert!(answers.iter().any(|typed| draft.set(key, typed).is_ok()));
+                }
             }
+            assert_eq!(draft.conflicts(), [], "{}", draft.kind);
+        }
+    }
 
-            for conflict in conflicts {
-                let key = draft.key(conflict.key).unwrap();
-                assert!(key.question.is_some(), "{} {}", draft.kind, key.name);
+    #[test]
+    fn every_secret_is_hidden() {
+        for draft in drafts() {
+            for key in &draft.keys {
+                let error = (draft.check)(&format!("{} = 1.5", key.name)).unwrap_err();
+                assert_eq!(error.key, key.name);
+                let is_secret = error.why.starts_with("must be a secret");
+                assert_eq!(key.kind == ValueKind::Secret, is_secret, "{error}");
             }
         }
     }
@@ -185,9 +176,9 @@ mod tests {
             name = "1"
             server = 'mail.example'
             port = 25
-            user = "\"a\" # b"
-            password = "\"a\\b\""
             to = ["a@example.com", "b@example.com"]
+            user = '"a" # b'
+            password = '"a\b"'
         "#]]
         .assert_eq(&mail.to_toml());
     }

@@ -4,35 +4,27 @@
 //! /message`). Gotify has no size limit; the limits here reflect what a phone can show. Messages
 //! cannot be edited.
 
+use serde::Deserialize;
 use serde_json::json;
 
 use super::parts::{
     PLAIN_BYTES, Tone, is_worth_posting, json_request, lead_line, message_lines, plain_lines,
     set_field, title_and_lead, valid_link,
 };
-use super::row::{missing_keys, parse_name, parse_web_address};
-use super::{
-    Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
-};
+use super::row::{parse_name, parse_web_address};
+use super::{Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText};
 
 const TITLE_BYTES: usize = 250;
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
-config_file::keys! {
-    struct GotifyRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Application token");
-}
-
-fn key_conflicts(row: &GotifyRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("server", !row.server.is_empty()),
-        ("token", row.token.is_set()),
-    ])
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct GotifyRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(deserialize_with = "parse_web_address")]
+    server: String,
+    token: Secret,
 }
 
 #[derive(Debug)]

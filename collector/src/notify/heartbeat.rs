@@ -143,6 +143,7 @@ mod tests {
             health: Arc::default(),
             can_write: can_write.subscribe(),
             has_reload_failed: watch::channel(false).1,
+            has_ignored_settings: false,
             policy: routes.subscribe(),
         };
         let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();

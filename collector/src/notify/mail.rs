@@ -7,22 +7,22 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use config_file::value::{invalid_value, text, texts};
-use config_file::{KeyConflict, Parsed, Value};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
 
 use alerts::alert::MessageLine;
+use serde::{Deserialize, Deserializer};
 
 use super::parts::{
     HTML_BYTES, PLAIN_BYTES, Tone, escape_lines_to_fit, escape_to_fit, is_worth_posting,
     message_lines, plain_lines, valid_link,
 };
-use super::row::{check_user_and_password, missing_keys, parse_name, parse_one_line};
+use super::row::{check_user_and_password, parse_name, parse_one_line};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, Mail, MailSecurity, MailServer,
-    OutgoingMessage, Receiver, Secret, SecretError, response_summary, retry_later, secret,
+    OutgoingMessage, Receiver, Secret, SecretError, response_summary, retry_later,
 };
+use crate::setting::{KeyError, must_be, parse_text};
 
 /// The delay after a failed login, because mail servers lock accounts after many failures. A reload
 /// with a new password skips it.
@@ -34,81 +34,50 @@ const HEADLINE_BYTES: usize = 4_000;
 const LINES_BYTES: usize = 32_000;
 const MAX_TO: usize = 50;
 
-config_file::keys! {
-    struct MailRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "server" => server: String = String::new(), parse_one_line, IfNeeded("Host name of the mail server");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct MailRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(deserialize_with = "parse_one_line")]
+    server: String,
     /// 0 selects 587, 465 or 25, depending on `security`.
-    "port" => port: u16 = 0, parse_port, Optional("Port (Enter: 587, for tls 465, for none 25)");
-    "security" => security: MailSecurity = MailSecurity::StartTls, parse_security, Optional("Encryption: starttls, tls or none (Enter: starttls)");
-    "user" => user: String = String::new(), parse_one_line, Optional("User, if the server needs a login");
-    "password" => password: Secret = Secret::Unset, secret, IfNeeded("Password");
-    "from" => from: Option<Mailbox> = None, parse_optional_mailbox, IfNeeded("Sender's address");
-    "to" => to: Vec<Mailbox> = Vec::new(), parse_mailboxes, IfNeeded("Recipients, separated by commas");
+    #[serde(default)]
+    port: u16,
+    #[serde(default)]
+    security: MailSecurity,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    user: String,
+    #[serde(default)]
+    password: Secret,
+    #[serde(deserialize_with = "parse_sender")]
+    from: Mailbox,
+    #[serde(deserialize_with = "parse_recipients")]
+    to: Vec<Mailbox>,
 }
 
-fn key_conflicts(row: &MailRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("server", !row.server.is_empty()),
-        ("from", row.from.is_some()),
-        ("to", !row.to.is_empty()),
-    ]);
-    found.extend(check_user_and_password(&row.user, &row.password));
-    if row.security == MailSecurity::None && !row.user.is_empty() {
-        let why = "is \"none\": a password would be sent in the clear; \"starttls\" and \"tls\" encrypt it";
-        found.push(KeyConflict::new("security", why));
-    }
-    found
+fn parse_sender<'de, D: Deserializer<'de>>(input: D) -> Result<Mailbox, D::Error> {
+    const ALLOWED: &str =
+        "an address in quotes, such as \"ops@example.com\" or \"Quorate <quorate@example.com>\"";
+    parse_text(input, ALLOWED, parse_mailbox)
 }
 
-fn parse_port(value: &Value<'_>) -> Parsed<u16> {
-    let port = config_file::value::whole_number(value, "a port", &(0..=u32::from(u16::MAX)))?;
-    u16::try_from(port).map_err(|_| invalid_value("a port", port))
-}
-
-fn parse_security(value: &Value<'_>) -> Parsed<MailSecurity> {
-    const ALLOWED: &str = "\"starttls\", \"tls\" or \"none\"";
-    match text(value, ALLOWED)? {
-        "starttls" => Ok(MailSecurity::StartTls),
-        "tls" => Ok(MailSecurity::Tls),
-        "none" => Ok(MailSecurity::None),
-        other => Err(invalid_value(ALLOWED, format_args!("{other:?}"))),
-    }
-}
-
-const MAILBOX: &str =
-    "an address in quotes, such as \"ops@example.com\" or \"Quorate <quorate@example.com>\"";
-
-fn parse_optional_mailbox(value: &Value<'_>) -> Parsed<Option<Mailbox>> {
-    let text = text(value, MAILBOX)?;
-    if text.is_empty() {
-        return Ok(None);
-    }
-    parse_mailbox(text, MAILBOX).map(Some)
-}
-
-fn parse_mailboxes(value: &Value<'_>) -> Parsed<Vec<Mailbox>> {
-    const ALLOWED: &str = "a list of at most 50 addresses in quotes, such as [\"ops@example.com\"]";
+fn parse_recipients<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<Mailbox>, D::Error> {
+    const ALLOWED: &str = "a list of 1 to 50 addresses in quotes, such as [\"ops@example.com\"]";
     let mut boxes = Vec::new();
-    for address in texts(value, ALLOWED)? {
-        boxes.push(parse_mailbox(address, ALLOWED)?);
+    for address in Vec::<String>::deserialize(input)? {
+        boxes.push(parse_mailbox(&address).ok_or_else(|| must_be(ALLOWED))?);
     }
-    if boxes.len() > MAX_TO {
-        return Err(invalid_value(
-            ALLOWED,
-            format_args!("one of {}", boxes.len()),
-        ));
+    if !(1..=MAX_TO).contains(&boxes.len()) {
+        return Err(must_be(ALLOWED));
     }
     Ok(boxes)
 }
 
-fn parse_mailbox(text: &str, allowed: &str) -> Parsed<Mailbox> {
-    match text.parse::<Mailbox>() {
-        Ok(mailbox) if !text.chars().any(char::is_control) => Ok(mailbox),
-        _ => Err(invalid_value(allowed, format_args!("{text:?}"))),
+fn parse_mailbox(text: &str) -> Option<Mailbox> {
+    if text.chars().any(char::is_control) {
+        return None;
     }
+    text.parse().ok()
 }
 
 #[derive(Debug)]
@@ -121,6 +90,15 @@ struct MailChat {
 impl Receiver for MailRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        let mut found = check_user_and_password(&self.user, &self.password);
+        if self.security == MailSecurity::None && !self.user.is_empty() {
+            let why = "is \"none\": a password would be sent in the clear; \"starttls\" and \"tls\" encrypt it";
+            found.push(KeyError::new("security", why));
+        }
+        found
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {
@@ -138,11 +116,6 @@ impl Receiver for MailRow {
             (0, MailSecurity::None) => 25,
             (port, _) => port,
         };
-        let from = self.from.clone().ok_or_else(|| SecretError::Wrong {
-            receiver: self.name.clone(),
-            key: "from",
-            why: "is missing",
-        })?;
 
         let mail = MailChat {
             server: MailServer {
@@ -151,7 +124,7 @@ impl Receiver for MailRow {
                 security: self.security,
                 login,
             },
-            from,
+            from: self.from.clone(),
             to: self.to.clone(),
         };
         Ok(Box::new(mail))

@@ -5,6 +5,7 @@
 //! replies, `m.mentions` (empty, so nobody is mentioned), and the limit of 65,536 bytes per event.
 //! Encrypted rooms are not supported, because the collector has no keys.
 
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value as Json, json};
 
 use alerts::alert::MessageLine;
@@ -14,39 +15,35 @@ use super::parts::{
     escape_lines_to_fit, escape_to_fit, json_at, json_body, json_request, message_lines,
     plain_lines, send_mode, set_field, valid_link,
 };
-use super::row::{missing_keys, parse_name, parse_one_line, parse_web_address};
+use super::row::{parse_name, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, response_summary, retry_later, secret,
+    SecretText, outcome_by_status, response_summary, retry_later,
 };
+use crate::setting::parse_text;
 
 /// The size limit of the headline. It is low because an edit contains the text twice, and JSON
 /// escaping can double its size.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 4_000;
 
-config_file::keys! {
-    struct MatrixRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "homeserver" => homeserver: String = String::new(), parse_web_address, IfNeeded("Homeserver, as https://HOST");
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Access token");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct MatrixRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(deserialize_with = "parse_web_address")]
+    homeserver: String,
+    token: Secret,
     /// `!id:server`, not an alias.
-    "room_id" => room_id: String = String::new(), parse_one_line, IfNeeded("Room id, as !ID:SERVER");
+    #[serde(deserialize_with = "parse_room_id")]
+    room_id: String,
 }
 
-fn key_conflicts(row: &MatrixRow) -> Vec<config_file::KeyConflict> {
-    let mut found = missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("homeserver", !row.homeserver.is_empty()),
-        ("token", row.token.is_set()),
-        ("room_id", !row.room_id.is_empty()),
-    ]);
-    if !row.room_id.is_empty() && !row.room_id.starts_with('!') {
-        let why = "must be a room id, which begins with !, not an alias";
-        found.push(config_file::KeyConflict::new("room_id", why));
-    }
-    found
+fn parse_room_id<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    const ALLOWED: &str = "a room id in quotes, which begins with !, not an alias";
+    parse_text(input, ALLOWED, |id| {
+        id.starts_with('!').then(|| id.to_owned())
+    })
 }
 
 #[derive(Debug)]

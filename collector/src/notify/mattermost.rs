@@ -6,7 +6,7 @@
 //! does not appear in the channel, so important updates are separate posts.
 
 use alerts::alert::MessageLine;
-use config_file::KeyConflict;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -14,38 +14,31 @@ use super::parts::{
     escape_lines_to_fit, escape_to_fit, is_worth_posting, json_at, json_body, json_request,
     lead_line, message_lines, send_mode, set_field, title_and_lead, valid_link,
 };
-use super::row::{
-    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
-};
+use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, retry_later, secret,
+    SecretText, outcome_by_status, retry_later,
 };
+use crate::setting::KeyError;
 
 const TITLE_CHARS: usize = 300;
 const HEADLINE_CHARS: usize = 2_000;
 const LINES_CHARS: usize = 8_000;
 
-config_file::keys! {
-    struct MattermostRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct MattermostRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
+    #[serde(default)]
+    url: Secret,
     /// A bot's token. Requires `server` and `channel_id`.
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token");
-    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
-    "channel_id" => channel_id: String = String::new(), parse_one_line, IfNeeded("Channel id");
-}
-
-fn key_conflicts(row: &MattermostRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
-    let with_token = &[
-        ("server", !row.server.is_empty()),
-        ("channel_id", !row.channel_id.is_empty()),
-    ];
-    found.extend(check_url_or_token(&row.url, &row.token, with_token));
-    found
+    #[serde(default)]
+    token: Secret,
+    #[serde(default, deserialize_with = "parse_web_address")]
+    server: String,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    channel_id: String,
 }
 
 #[derive(Debug)]
@@ -61,6 +54,11 @@ enum Mattermost {
 impl Receiver for MattermostRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        let with_token = [("server", &*self.server), ("channel_id", &self.channel_id)];
+        check_url_or_token(&self.url, &self.token, &with_token)
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {

@@ -14,6 +14,7 @@ mod mask;
 mod message_json;
 pub(crate) mod outbox;
 mod parts;
+pub(crate) mod questions;
 pub(crate) mod receiver_service;
 pub(crate) mod receivers;
 mod row;
@@ -32,13 +33,15 @@ use std::time::Duration;
 
 use alerts::alert::Message;
 use facts::notification::Notification;
+use serde::Deserialize;
 
+use crate::setting::KeyError;
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use health::DeliveryHealth;
 pub(crate) use heartbeat::Heartbeat;
 pub(crate) use mask::SecretMask;
 use receivers::ReceiverRow;
-pub(crate) use secret::{Secret, SecretError, SecretText, secret};
+pub(crate) use secret::{Secret, SecretError, SecretText};
 #[cfg(test)]
 pub(crate) use transport::SIMULATED_SERVER;
 pub(crate) use transport::Transport;
@@ -62,16 +65,16 @@ mod webhook;
 
 /// Generates the `[[receiver.NAME]]` tables of the configuration, one for each service.
 macro_rules! chats {
-    ($($name:literal in $file:ident: $row:ident;)+) => {
-        config_file::keys! {
-            struct ReceiverTables;
-            list
-            $($name => $file: $file::$row;)+
+    ($($file:ident: $row:ident;)+) => {
+        #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+        #[serde(default)]
+        pub(crate) struct ReceiverTables {
+            $(pub(crate) $file: Vec<$file::$row>,)+
         }
 
         /// Returns an empty receiver of each kind.
         pub(crate) fn drafts() -> Vec<draft::Draft> {
-            vec![$(draft::Draft::new::<$file::$row>($name)),+]
+            vec![$(draft::Draft::new::<$file::$row>(stringify!($file))),+]
         }
 
         impl ReceiverTables {
@@ -80,8 +83,7 @@ macro_rules! chats {
                 let mut named = Vec::new();
                 $(for (row, receiver) in self.$file.iter().enumerate() {
                     named.push(ReceiverRow {
-                        kind: $name,
-                        name_key: concat!("receiver.", $name, ".name"),
+                        kind: stringify!($file),
                         row,
                         receiver,
                     });
@@ -93,21 +95,21 @@ macro_rules! chats {
 }
 
 chats! {
-    "slack" in slack: SlackRow;
-    "mattermost" in mattermost: MattermostRow;
-    "rocketchat" in rocketchat: RocketChatRow;
-    "discord" in discord: DiscordRow;
-    "teams" in teams: TeamsRow;
-    "telegram" in telegram: TelegramRow;
-    "matrix" in matrix: MatrixRow;
-    "ntfy" in ntfy: NtfyRow;
-    "gotify" in gotify: GotifyRow;
-    "mail" in mail: MailRow;
-    "proxmox" in proxmox: ProxmoxRow;
-    "alertmanager" in alertmanager: AlertmanagerRow;
-    "pagerduty" in pagerduty: PagerDutyRow;
-    "webhook" in webhook: WebhookRow;
-    "command" in command: CommandRow;
+    slack: SlackRow;
+    mattermost: MattermostRow;
+    rocketchat: RocketChatRow;
+    discord: DiscordRow;
+    teams: TeamsRow;
+    telegram: TelegramRow;
+    matrix: MatrixRow;
+    ntfy: NtfyRow;
+    gotify: GotifyRow;
+    mail: MailRow;
+    proxmox: ProxmoxRow;
+    alertmanager: AlertmanagerRow;
+    pagerduty: PagerDutyRow;
+    webhook: WebhookRow;
+    command: CommandRow;
 }
 
 /// A message to be sent to one receiver.
@@ -170,9 +172,11 @@ pub(crate) struct MailServer {
     pub(crate) login: Option<(String, SecretText)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum MailSecurity {
     /// The connection starts unencrypted and must upgrade to TLS before any data is sent.
+    #[default]
     StartTls,
     /// TLS from the first byte.
     Tls,
@@ -266,6 +270,11 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
 /// The configuration of one receiver: a `[[receiver.NAME]]` table.
 pub(crate) trait Receiver: std::fmt::Debug {
     fn name(&self) -> &str;
+
+    /// Finds the keys that do not go together.
+    fn conflicts(&self) -> Vec<KeyError> {
+        Vec::new()
+    }
 
     /// Loads the secrets and returns a receiver that is ready to send.
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError>;

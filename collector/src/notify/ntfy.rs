@@ -5,39 +5,35 @@
 //! body can be twice that size. Text is plain unless Markdown is requested. Editing (ntfy 2.16) is
 //! not used, because an older server silently posts a new message instead.
 
-use config_file::KeyConflict;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
     PLAIN_BYTES, Tone, bearer_header, is_worth_posting, json_request, lead_line, message_lines,
     plain_lines, set_field, title_and_lead, valid_link,
 };
-use super::row::{missing_keys, parse_name, parse_web_address};
-use super::{
-    Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText, secret,
-};
+use super::row::{parse_name, parse_web_address};
+use super::{Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText};
 
 const TITLE_BYTES: usize = 250;
 const HEADLINE_BYTES: usize = 1_000;
 const LINES_BYTES: usize = 1_500;
 
-config_file::keys! {
-    struct NtfyRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "server" => server: String = "https://ntfy.sh".to_owned(), parse_web_address, Optional("Server (Enter: https://ntfy.sh)");
-    "topic" => topic: Secret = Secret::Unset, secret, IfNeeded("Topic");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct NtfyRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    #[serde(default = "default_server", deserialize_with = "parse_web_address")]
+    server: String,
+    /// A secret, because anyone who knows the topic can read it.
+    topic: Secret,
     /// The access token for a protected topic.
-    "token" => token: Secret = Secret::Unset, secret, Optional("Access token, if the topic is protected");
+    #[serde(default)]
+    token: Secret,
 }
 
-/// Checks the required keys. The topic is a secret, because anyone who knows it can read it.
-fn key_conflicts(row: &NtfyRow) -> Vec<KeyConflict> {
-    missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("server", !row.server.is_empty()),
-        ("topic", row.topic.is_set()),
-    ])
+fn default_server() -> String {
+    "https://ntfy.sh".to_owned()
 }
 
 #[derive(Debug)]

@@ -8,16 +8,17 @@
 use alerts::alert::MessageKind;
 use judge::finding::Severity;
 use proto::hex::to_hex;
+use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
 use super::parts::{
     PLAIN, PLAIN_BYTES, escape_lines_to_fit, escape_to_fit, format_rfc3339, json_request,
     message_lines, set_field, valid_link,
 };
-use super::row::{missing_keys, parse_name, parse_web_address};
+use super::row::{parse_name, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, retry_later, secret,
+    SecretText, outcome_by_status, retry_later,
 };
 
 const SUMMARY_CHARS: usize = 1_024;
@@ -25,21 +26,18 @@ const KEY_BYTES: usize = 255;
 const DETAILS_BYTES: usize = 32_000;
 const WORD_BYTES: usize = 512;
 
-config_file::keys! {
-    struct PagerDutyRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "routing_key" => routing_key: Secret = Secret::Unset, secret, IfNeeded("Integration key (Events API v2)");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct PagerDutyRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    routing_key: Secret,
     /// For accounts in Europe, `https://events.eu.pagerduty.com`.
-    "api" => api: String = "https://events.pagerduty.com".to_owned(), parse_web_address, Optional("API, for Europe https://events.eu.pagerduty.com (Enter: US)");
+    #[serde(default = "default_api", deserialize_with = "parse_web_address")]
+    api: String,
 }
 
-fn key_conflicts(row: &PagerDutyRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("routing_key", row.routing_key.is_set()),
-        ("api", !row.api.is_empty()),
-    ])
+fn default_api() -> String {
+    "https://events.pagerduty.com".to_owned()
 }
 
 #[derive(Debug)]

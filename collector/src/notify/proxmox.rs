@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationSeverity};
 use judge::finding::Severity;
+use serde::Deserialize;
 
 use super::collector_watch::is_about_collector;
 use super::parts::{
@@ -26,9 +27,14 @@ const LINES_BYTES: usize = MAX_TEXT_BYTES - HEADLINE_BYTES - "\n\n".len();
 /// The pause after a failure. Each attempt costs a node about a second of processor time.
 const AFTER_FAILURE: Duration = Duration::from_secs(15);
 
-config_file::keys! {
-    struct ProxmoxRow;
-    "name" => name: String = "proxmox".to_owned(), parse_name;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct ProxmoxRow {
+    #[serde(default = "default_name", deserialize_with = "parse_name")]
+    name: String,
+}
+
+fn default_name() -> String {
+    "proxmox".to_owned()
 }
 
 impl Receiver for ProxmoxRow {

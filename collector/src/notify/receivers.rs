@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use config_file::KeyConflict;
-
 use super::{Chat, Receiver, ReceiverTables, SecretError};
+use crate::setting::KeyError;
 
 /// A receiver that is ready to send.
 #[derive(Debug)]
@@ -20,8 +19,6 @@ pub(crate) struct OpenReceiver {
 /// One configured receiver, with its kind and its position in the configuration.
 pub(crate) struct ReceiverRow<'a> {
     pub(crate) kind: &'static str,
-    /// The configuration key of the receiver's name, such as `receiver.slack.name`.
-    pub(crate) name_key: &'static str,
     /// The index among the receivers of the same kind.
     pub(crate) row: usize,
     pub(crate) receiver: &'a dyn Receiver,
@@ -34,6 +31,11 @@ impl std::fmt::Debug for ReceiverRow<'_> {
 }
 
 impl ReceiverRow<'_> {
+    /// Returns the path of one of its keys, such as `receiver.slack.0.name`.
+    pub(crate) fn key(&self, name: &str) -> String {
+        format!("receiver.{}.{}.{name}", self.kind, self.row)
+    }
+
     fn config_hash(&self) -> String {
         let row = format!("{} {:?}", self.kind, self.receiver);
         let digest = ring::digest::digest(&ring::digest::SHA256, row.as_bytes());
@@ -86,18 +88,19 @@ impl ReceiverTables {
         self.named().iter().map(ReceiverRow::open).collect()
     }
 
-    /// Finds conflicts between rows: receiver names that are used twice.
-    pub(crate) fn conflicts(&self) -> Vec<KeyConflict> {
+    /// Finds the conflicts within each receiver, and names that are used twice.
+    pub(crate) fn errors(&self) -> Vec<KeyError> {
         let mut found = Vec::new();
         let mut kinds = BTreeMap::new();
         for named in self.named() {
-            let name = named.receiver.name();
-            if name.is_empty() {
-                continue;
+            for conflict in named.receiver.conflicts() {
+                found.push(KeyError::new(named.key(&conflict.key), conflict.why));
             }
-            if let Some(other) = kinds.insert(name.to_owned(), named.kind) {
+
+            let name = named.receiver.name();
+            if let Some(other) = kinds.insert(name, named.kind) {
                 let why = format!("{name:?} is already used by a [[receiver.{other}]]");
-                found.push(KeyConflict::new(named.name_key, why).in_row(named.row));
+                found.push(KeyError::new(named.key("name"), why));
             }
         }
         found

@@ -6,7 +6,7 @@
 //! thus no colour. A backslash escapes only a few characters; links and mentions are disabled with
 //! a zero-width space.
 
-use config_file::KeyConflict;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use alerts::alert::MessageLine;
@@ -16,13 +16,12 @@ use super::parts::{
     is_worth_posting, json_at, json_body, json_request, lead_line, message_lines, send_mode,
     set_field, title_and_lead, utf16_len, valid_link,
 };
-use super::row::{
-    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
-};
+use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, response_summary, retry_later, secret,
+    SecretText, response_summary, retry_later,
 };
+use crate::setting::KeyError;
 
 const HEADLINE_CHARS: usize = 1_000;
 const TITLE_CHARS: usize = 300;
@@ -46,28 +45,22 @@ const MARKUP: Format = Format {
     size: utf16_len,
 };
 
-config_file::keys! {
-    struct RocketChatRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct RocketChatRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
+    #[serde(default)]
+    url: Secret,
     /// A user's token. Requires `user_id`, `server` and `channel`.
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Personal access token");
-    "user_id" => user_id: String = String::new(), parse_one_line, IfNeeded("User id of that token");
-    "server" => server: String = String::new(), parse_web_address, IfNeeded("Server, as https://HOST");
-    "channel" => channel: String = String::new(), parse_one_line, IfNeeded("Channel, such as #alerts");
-}
-
-fn key_conflicts(row: &RocketChatRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
-    let with_token = &[
-        ("user_id", !row.user_id.is_empty()),
-        ("server", !row.server.is_empty()),
-        ("channel", !row.channel.is_empty()),
-    ];
-    found.extend(check_url_or_token(&row.url, &row.token, with_token));
-    found
+    #[serde(default)]
+    token: Secret,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    user_id: String,
+    #[serde(default, deserialize_with = "parse_web_address")]
+    server: String,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    channel: String,
 }
 
 #[derive(Debug)]
@@ -84,6 +77,15 @@ enum RocketChat {
 impl Receiver for RocketChatRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        let with_token = [
+            ("user_id", &*self.user_id),
+            ("server", &self.server),
+            ("channel", &self.channel),
+        ];
+        check_url_or_token(&self.url, &self.token, &with_token)
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {

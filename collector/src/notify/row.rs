@@ -1,9 +1,9 @@
 //! Parsers and checks that the configuration rows of several receivers share.
 
-use config_file::value::{invalid_value, text};
-use config_file::{KeyConflict, Parsed, Value};
+use serde::{Deserialize as _, Deserializer};
 
 use super::{Secret, SecretError, SecretText};
+use crate::setting::{KeyError, must_be, parse_text};
 
 const MAX_NAME_CHARS: usize = 64;
 /// The minimum length of a part of a secret URL that is also masked on its own.
@@ -74,105 +74,76 @@ fn check_web_address(text: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-/// Parses a non-secret URL and removes trailing slashes. An empty string means unset. Credentials
-/// are rejected, because they would be printed.
-pub(super) fn parse_web_address(value: &Value<'_>) -> Parsed<String> {
+/// Parses a non-secret URL and removes trailing slashes. Credentials are rejected, because they
+/// would be printed.
+pub(super) fn parse_web_address<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     const ALLOWED: &str =
         "an address in quotes that begins with https:// or http://, with no password in it";
-    let address = text(value, ALLOWED)?;
-    if address.is_empty() {
-        return Ok(String::new());
-    }
-    let url = reqwest::Url::parse(address).ok();
-    let is_good = check_web_address(address).is_ok()
-        && url.is_some_and(|url| {
-            url.username().is_empty() && url.password().is_none() && url.query().is_none()
-        });
-    if is_good {
-        Ok(address.trim_end_matches('/').to_owned())
-    } else {
-        Err(invalid_value(ALLOWED, "something else"))
-    }
+    parse_text(input, ALLOWED, |address| {
+        check_web_address(address).ok()?;
+        let url = reqwest::Url::parse(address).ok()?;
+        let is_plain =
+            url.username().is_empty() && url.password().is_none() && url.query().is_none();
+        is_plain.then(|| address.trim_end_matches('/').to_owned())
+    })
 }
 
 /// Parses a receiver's name, which is used in routes and in the log.
-pub(super) fn parse_name(value: &Value<'_>) -> Parsed<String> {
+pub(super) fn parse_name<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     const ALLOWED: &str = "a name in quotes: at most 64 letters, digits and -";
-    let name = text(value, ALLOWED)?;
-    let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
-        && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-    if is_name {
-        Ok(name.to_owned())
-    } else {
-        Err(invalid_value(ALLOWED, format_args!("{name:?}")))
+    parse_text(input, ALLOWED, |name| {
+        let is_name = (1..=MAX_NAME_CHARS).contains(&name.len())
+            && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
+        is_name.then(|| name.to_owned())
+    })
+}
+
+/// Parses a service's name, id or channel: one line without surrounding whitespace.
+pub(super) fn parse_one_line<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
+    match toml::Value::deserialize(input)? {
+        toml::Value::String(line) if is_one_line(&line) => Ok(line),
+        // Ids such as that of a Telegram chat look like numbers.
+        toml::Value::Integer(number) => Ok(number.to_string()),
+        _ => Err(must_be("one line of 1 to 256 characters in quotes")),
     }
 }
 
-/// Parses a service's name, id or channel: one line without surrounding whitespace. An empty string
-/// means unset.
-pub(super) fn parse_one_line(value: &Value<'_>) -> Parsed<String> {
-    const ALLOWED: &str = "one line of at most 256 characters in quotes";
-    // Ids such as that of a Telegram chat look like numbers.
-    if let Some(number) = value.as_integer() {
-        return Ok(number.to_string());
-    }
-
-    let word = text(value, ALLOWED)?;
-    let is_word = word.trim() == word && word.len() <= 256 && !word.chars().any(char::is_control);
-    if is_word {
-        Ok(word.to_owned())
-    } else {
-        Err(invalid_value(ALLOWED, format_args!("{word:?}")))
-    }
-}
-
-pub(super) fn parse_bool(value: &Value<'_>) -> Parsed<bool> {
-    const ALLOWED: &str = "true or false";
-    value
-        .as_bool()
-        .ok_or_else(|| invalid_value(ALLOWED, "something else"))
-}
-
-/// Returns a conflict for each key that is not set.
-pub(super) fn missing_keys(keys: &[(&'static str, bool)]) -> Vec<KeyConflict> {
-    conflicts_for_unset(keys, "is missing")
+fn is_one_line(text: &str) -> bool {
+    text.trim() == text && (1..=256).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
 /// Returns a conflict if only one of `user` and `password` is set.
-pub(super) fn check_user_and_password(user: &str, password: &Secret) -> Option<KeyConflict> {
-    let missing_key = match (user.is_empty(), password.is_set()) {
-        (true, true) => "user",
-        (false, false) => "password",
-        _ => return None,
-    };
+pub(super) fn check_user_and_password(user: &str, password: &Secret) -> Vec<KeyError> {
     let why = "is missing: `user` and `password` go together";
-    Some(KeyConflict::new(missing_key, why))
-}
-
-fn conflicts_for_unset(keys: &[(&'static str, bool)], why: &str) -> Vec<KeyConflict> {
-    let unset = keys.iter().filter(|(_, is_set)| !is_set);
-    unset.map(|(key, _)| KeyConflict::new(key, why)).collect()
+    match (user.is_empty(), password.is_set()) {
+        (true, true) => vec![KeyError::new("user", why)],
+        (false, false) => vec![KeyError::new("password", why)],
+        _ => Vec::new(),
+    }
 }
 
 /// Checks that exactly one of `url` (a webhook) and `token` is set. A token also requires the keys
-/// in `with_token`.
+/// in `with_token`, which are given with their values.
 pub(super) fn check_url_or_token(
     url: &Secret,
     token: &Secret,
-    with_token: &[(&'static str, bool)],
-) -> Vec<KeyConflict> {
-    match (url.is_set(), token.is_set()) {
-        (true, true) => vec![KeyConflict::new(
-            "url",
-            "conflicts with `token`: set only one of them",
-        )],
-        (false, false) => vec![KeyConflict::new(
-            "token",
-            "is missing: set it, or set `url`",
-        )],
-        (false, true) => conflicts_for_unset(with_token, "is missing: `token` needs it"),
-        (true, false) => Vec::new(),
+    with_token: &[(&str, &str)],
+) -> Vec<KeyError> {
+    if url.is_set() && token.is_set() {
+        let why = "conflicts with `token`: set only one of them";
+        return vec![KeyError::new("url", why)];
     }
+    if !url.is_set() && !token.is_set() {
+        return vec![KeyError::new("token", "is missing: set it, or set `url`")];
+    }
+
+    let mut found = Vec::new();
+    for (key, value) in with_token {
+        if token.is_set() && value.is_empty() {
+            found.push(KeyError::new(*key, "is missing: `token` needs it"));
+        }
+    }
+    found
 }
 
 #[cfg(test)]

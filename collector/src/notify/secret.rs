@@ -3,8 +3,9 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use config_file::value::{invalid_value, text};
-use config_file::{Parsed, Value};
+use serde::{Deserialize, Deserializer};
+
+use crate::setting::parse_text;
 
 /// The size limit of a secret. Real keys and URLs are shorter.
 const MAX_BYTES: usize = 4_096;
@@ -157,29 +158,29 @@ impl Secret {
     }
 }
 
-/// Parses a secret's configuration value. An empty string means unset, so that the example
-/// configuration can list the key.
-pub(crate) fn secret(value: &Value<'_>) -> Parsed<Secret> {
-    const ALLOWED: &str = "a secret in quotes, or better \"file:/absolute/path\", \"env:NAME\" or \"credential:NAME\"";
-    let text = text(value, ALLOWED)?;
+impl<'de> Deserialize<'de> for Secret {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        const ALLOWED: &str = "a secret in quotes, or better \"file:/absolute/path\", \"env:NAME\" or \"credential:NAME\"";
+        parse_text(input, ALLOWED, parse_secret)
+    }
+}
+
+/// An empty text means unset, so that the example configuration can list the key.
+fn parse_secret(text: &str) -> Option<Secret> {
     if text.is_empty() {
-        return Ok(Secret::Unset);
+        return Some(Secret::Unset);
     }
 
     match text.split_once(':') {
-        Some(("file", path)) if path.starts_with('/') => Ok(Secret::File(PathBuf::from(path))),
+        Some(("file", path)) if path.starts_with('/') => Some(Secret::File(PathBuf::from(path))),
         Some(("env", name)) if is_variable_or_credential_name(name) => {
-            Ok(Secret::Environment(name.to_owned()))
+            Some(Secret::Environment(name.to_owned()))
         }
         Some(("credential", name)) if is_variable_or_credential_name(name) => {
-            Ok(Secret::Credential(name.to_owned()))
+            Some(Secret::Credential(name.to_owned()))
         }
-        // Do not quote the value: it may be the secret, with a typo in its prefix.
-        Some(("file" | "env" | "credential", _)) => Err(invalid_value(
-            ALLOWED,
-            "a prefix with an invalid path or name",
-        )),
-        _ => Ok(Secret::Written(text.to_owned())),
+        Some(("file" | "env" | "credential", _)) => None,
+        _ => Some(Secret::Written(text.to_owned())),
     }
 }
 

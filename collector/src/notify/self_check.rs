@@ -33,6 +33,7 @@ pub(super) struct SelfCheck {
     pub(super) health: Arc<DeliveryHealth>,
     pub(super) can_write: watch::Receiver<bool>,
     pub(super) has_reload_failed: watch::Receiver<bool>,
+    pub(super) has_ignored_settings: bool,
     pub(super) policy: watch::Receiver<Arc<Policy>>,
 }
 
@@ -122,6 +123,7 @@ impl SelfCheck {
                 .store_error(views)
                 .map(|why| cut(&why, MAX_ERROR_CHARS)),
             has_reload_failed: *self.has_reload_failed.borrow(),
+            has_ignored_settings: self.has_ignored_settings,
             ..CollectorRecord::default()
         };
 
@@ -284,6 +286,7 @@ mod tests {
             health: Arc::default(),
             can_write: watch::channel(true).1,
             has_reload_failed: watch::channel(false).1,
+            has_ignored_settings: false,
             policy: watch::channel(policy).1,
         }
     }

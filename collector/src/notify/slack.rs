@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use alerts::alert::MessageLine;
-use config_file::KeyConflict;
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -19,13 +19,12 @@ use super::parts::{
     is_worth_posting, json_at, json_body, json_request, message_lines, send_mode, set_field,
     title_and_lead, utf16_len, valid_link,
 };
-use super::row::{
-    SecretUrl, check_url_or_token, missing_keys, parse_name, parse_one_line, parse_web_address,
-};
+use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, outcome_by_status, response_summary, retry_later, secret,
+    SecretText, outcome_by_status, response_summary, retry_later,
 };
+use crate::setting::KeyError;
 
 const HEADER_CHARS: usize = 150;
 const SECTION_CHARS: usize = 3_000;
@@ -48,28 +47,24 @@ const PLAIN_TEXT: Format = Format {
     size: utf16_len,
 };
 
-config_file::keys! {
-    struct SlackRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct SlackRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
     /// The URL of an incoming webhook.
-    "url" => url: Secret = Secret::Unset, secret, Optional("URL of an incoming webhook (Enter: use a token instead)");
+    #[serde(default)]
+    url: Secret,
     /// An app's token, `xoxb-…`, with the scope `chat:write`.
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("App token with the scope chat:write (xoxb-...)");
-    "channel" => channel: String = String::new(), parse_one_line, IfNeeded("Channel, such as #alerts");
-    "api" => api: String = "https://slack.com/api".to_owned(), parse_web_address;
+    #[serde(default)]
+    token: Secret,
+    #[serde(default, deserialize_with = "parse_one_line")]
+    channel: String,
+    #[serde(default = "default_api", deserialize_with = "parse_web_address")]
+    api: String,
 }
 
-fn key_conflicts(row: &SlackRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[("name", !row.name.is_empty())]);
-    let with_token = &[("channel", !row.channel.is_empty())];
-    found.extend(check_url_or_token(&row.url, &row.token, with_token));
-    found.extend(missing_keys(&[("api", !row.api.is_empty())]));
-    if row.url.is_set() && !row.channel.is_empty() {
-        let why = "conflicts with `url`: an incoming webhook has its own channel";
-        found.push(KeyConflict::new("channel", why));
-    }
-    found
+fn default_api() -> String {
+    "https://slack.com/api".to_owned()
 }
 
 #[derive(Debug)]
@@ -85,6 +80,15 @@ enum Slack {
 impl Receiver for SlackRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        let mut found = check_url_or_token(&self.url, &self.token, &[("channel", &self.channel)]);
+        if self.url.is_set() && !self.channel.is_empty() {
+            let why = "conflicts with `url`: an incoming webhook has its own channel";
+            found.push(KeyError::new("channel", why));
+        }
+        found
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {

@@ -6,31 +6,28 @@
 //! is given. Text goes into text runs, which do not parse Markdown. Messages cannot be edited. A
 //! phone notification only shows that there is a card, not its text.
 
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
     PLAIN_BYTES, Tone, escape_lines_to_fit, escape_to_fit, is_worth_posting, json_at, json_body,
     json_request, message_lines, set_field, valid_link,
 };
-use super::row::{SecretUrl, missing_keys, parse_name};
+use super::row::{SecretUrl, parse_name};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    outcome_by_status, retry_later, secret,
+    outcome_by_status, retry_later,
 };
 
 /// The size limit of the headline before JSON escaping, which at most doubles it.
 const HEADLINE_BYTES: usize = 2_000;
 const LINES_BYTES: usize = 8_000;
 
-config_file::keys! {
-    struct TeamsRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "url" => url: Secret = Secret::Unset, secret, IfNeeded("Webhook URL, from the Workflows app");
-}
-
-fn key_conflicts(row: &TeamsRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())])
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct TeamsRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    url: Secret,
 }
 
 #[derive(Debug)]

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::parts::{
@@ -13,10 +14,10 @@ use super::parts::{
     json_at, json_body, json_request, json_seconds, message_lines, send_mode, set_field, utf16_len,
     valid_link,
 };
-use super::row::{missing_keys, parse_name, parse_one_line, parse_web_address};
+use super::row::{parse_name, parse_one_line, parse_web_address};
 use super::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
-    SecretText, response_summary, retry_later, secret,
+    SecretText, response_summary, retry_later,
 };
 
 const HEADLINE_CHARS: usize = 1_000;
@@ -24,31 +25,23 @@ const HEADLINE_CHARS: usize = 1_000;
 /// Telegram's 4,096 characters.
 const LINES_CHARS: usize = 3_000;
 
-config_file::keys! {
-    struct TelegramRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "token" => token: Secret = Secret::Unset, secret, IfNeeded("Bot token, from @BotFather");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct TelegramRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    token: Secret,
     /// A number, or `@channel`.
-    "chat_id" => chat_id: String = String::new(), parse_one_line, IfNeeded("Chat id: a number, or @channel");
-    /// The topic, in a group that has topics.
-    "topic_id" => topic_id: Option<u32> = None, parse_topic_id;
-    "api" => api: String = "https://api.telegram.org".to_owned(), parse_web_address;
+    #[serde(deserialize_with = "parse_one_line")]
+    pub(crate) chat_id: String,
+    /// The topic, in a group that has topics. 0 means none.
+    #[serde(default)]
+    topic_id: u32,
+    #[serde(default = "default_api", deserialize_with = "parse_web_address")]
+    api: String,
 }
 
-/// Parses a topic id. 0 means unset, so that the example configuration can list the key.
-fn parse_topic_id(value: &config_file::Value<'_>) -> config_file::Parsed<Option<u32>> {
-    let number = config_file::value::whole_number(value, "the topic", &(0..=u32::MAX))?;
-    Ok((number > 0).then_some(number))
-}
-
-fn key_conflicts(row: &TelegramRow) -> Vec<config_file::KeyConflict> {
-    missing_keys(&[
-        ("name", !row.name.is_empty()),
-        ("token", row.token.is_set()),
-        ("chat_id", !row.chat_id.is_empty()),
-        ("api", !row.api.is_empty()),
-    ])
+fn default_api() -> String {
+    "https://api.telegram.org".to_owned()
 }
 
 #[derive(Debug)]
@@ -81,7 +74,7 @@ impl Receiver for TelegramRow {
             api: self.api.clone(),
             token,
             chat_id: self.chat_id.clone(),
-            topic_id: self.topic_id,
+            topic_id: (self.topic_id > 0).then_some(self.topic_id),
         }))
     }
 }

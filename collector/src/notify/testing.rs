@@ -16,11 +16,15 @@ pub(super) struct Try<R> {
     _row: std::marker::PhantomData<R>,
 }
 
-impl<R: Receiver + config_file::Settings> Try<R> {
+impl<R: Receiver + serde::de::DeserializeOwned> Try<R> {
     #[track_caller]
     pub(super) fn new(row: &str) -> Self {
         let row = format!("name = 'ops'\n{row}");
-        let row: R = config_file::parse(std::path::Path::new("row.toml"), &row).unwrap();
+        let row: R = serde_ignored::deserialize(toml::Deserializer::parse(&row).unwrap(), |key| {
+            panic!("{key}")
+        })
+        .unwrap();
+        assert_eq!(row.conflicts(), []);
         Self {
             chat: row.build_client().unwrap(),
             _row: std::marker::PhantomData,

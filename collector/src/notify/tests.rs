@@ -2,10 +2,8 @@
 //! published limits and against reviewed snapshots.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
 use alerts::alert::{Message, MessageKind};
-use config_file::Settings;
 use expect_test::{expect, expect_file};
 use judge::finding::Severity;
 use judge::text::{Attribution, PersonAction, Text};
@@ -121,7 +119,8 @@ fn open(name: &str) -> Box<dyn Chat> {
     let (_, row, _) = ROWS.iter().find(|(known, ..)| *known == name).unwrap();
     let kind = name.split('-').next().unwrap();
     let rows = format!("[[{kind}]]\nname = 'ops'\n{row}");
-    let rows: ReceiverTables = config_file::parse(Path::new("rows.toml"), &rows).unwrap();
+    let rows: ReceiverTables = toml::from_str(&rows).unwrap();
+    assert_eq!(rows.errors(), []);
     rows.named()[0].open().unwrap().chat
 }
 
@@ -462,11 +461,11 @@ fn samples_are_marked_as_tests() {
 
 #[test]
 fn every_service_has_a_test_configuration() {
-    for chat in ReceiverTables::TABLES {
+    for chat in drafts() {
         assert!(
-            ROWS.iter().any(|(name, ..)| *name == chat.name),
+            ROWS.iter().any(|(name, ..)| *name == chat.kind),
             "{}",
-            chat.name
+            chat.kind
         );
     }
 }

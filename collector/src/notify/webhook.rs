@@ -7,58 +7,53 @@
 use std::path::PathBuf;
 
 use alerts::alert::MessageKind;
-use config_file::value::{absolute_or_none, invalid_value, text};
-use config_file::{KeyConflict, Parsed, Value};
 use proto::hex::to_hex;
 use ring::hmac;
+use serde::{Deserialize, Deserializer};
 
 use super::message_json::message_json;
-use super::row::{SecretUrl, missing_keys, parse_bool, parse_name};
+use super::row::{SecretUrl, parse_name};
 use super::template::Template;
 use super::{
     Chat, ChatRequest, HttpRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText,
-    secret,
 };
+use crate::setting::{KeyError, parse_optional_path, parse_text};
 
 const MIN_KEY_BYTES: usize = 16;
 const JSON: &str = "application/json; charset=utf-8";
 
-config_file::keys! {
-    struct WebhookRow;
-    check key_conflicts;
-    "name" => name: String = String::new(), parse_name;
-    "url" => url: Secret = Secret::Unset, secret, IfNeeded("URL");
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub(crate) struct WebhookRow {
+    #[serde(deserialize_with = "parse_name")]
+    name: String,
+    url: Secret,
     /// The signing key. If unset, requests are not signed.
-    "key" => key: Secret = Secret::Unset, secret, Optional("Key, if requests are to be signed");
+    #[serde(default)]
+    key: Secret,
     /// Whether to send a message when the description of an open incident changes.
-    "changes" => changes: bool = false, parse_bool;
+    #[serde(default)]
+    changes: bool,
     /// The template for the body. `None` sends the documented JSON.
-    "template" => template: Option<PathBuf> = None, absolute_or_none;
+    #[serde(default, deserialize_with = "parse_optional_path")]
+    template: Option<PathBuf>,
     /// The media type of the template's output.
-    "content_type" => content_type: String = JSON.to_owned(), parse_content_type;
+    #[serde(
+        default = "default_content_type",
+        deserialize_with = "parse_content_type"
+    )]
+    content_type: String,
 }
 
-fn key_conflicts(row: &WebhookRow) -> Vec<KeyConflict> {
-    let mut found = missing_keys(&[("name", !row.name.is_empty()), ("url", row.url.is_set())]);
-    if row.template.is_none() && row.content_type != JSON {
-        let why = "needs `template`: set that, or remove this key";
-        found.push(KeyConflict::new("content_type", why));
-    }
-    found
+fn default_content_type() -> String {
+    JSON.to_owned()
 }
 
-fn parse_content_type(value: &Value<'_>) -> Parsed<String> {
+fn parse_content_type<'de, D: Deserializer<'de>>(input: D) -> Result<String, D::Error> {
     const ALLOWED: &str = "a media type in quotes, such as \"text/plain; charset=utf-8\"";
-    let content_type = text(value, ALLOWED)?;
-    let is_media_type = content_type.contains('/')
-        && content_type
-            .chars()
-            .all(|c| c.is_ascii_graphic() || c == ' ');
-    if is_media_type {
-        Ok(content_type.to_owned())
-    } else {
-        Err(invalid_value(ALLOWED, format_args!("{content_type:?}")))
-    }
+    parse_text(input, ALLOWED, |text| {
+        let is_printable = text.chars().all(|c| c.is_ascii_graphic() || c == ' ');
+        (is_printable && text.contains('/')).then(|| text.to_owned())
+    })
 }
 
 #[derive(Debug)]
@@ -73,6 +68,14 @@ struct Webhook {
 impl Receiver for WebhookRow {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn conflicts(&self) -> Vec<KeyError> {
+        if self.template.is_none() && self.content_type != JSON {
+            let why = "needs `template`: set that, or remove this key";
+            return vec![KeyError::new("content_type", why)];
+        }
+        Vec::new()
     }
 
     fn build_client(&self) -> Result<Box<dyn Chat>, SecretError> {

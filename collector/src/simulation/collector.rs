@@ -77,7 +77,8 @@ pub(super) fn node_name(node: Node) -> NodeName {
 impl Collector {
     pub(super) fn new(site: &Site, faults: Faults, seed: u64) -> Self {
         let text = CONFIG.to_owned() + &site.switch_declarations() + &qdevice_declaration(site);
-        let config = config_file::parse(Path::new("collector.toml"), &text).unwrap();
+        let config = Config::parse(Path::new("collector.toml"), &text).unwrap();
+        assert!(config.ignored.is_empty(), "{:?}", config.ignored);
         Self {
             config: Arc::new(config),
             nodes: site.nodes().map(node_name).collect(),
@@ -249,6 +250,7 @@ async fn serve(
         health: Arc::default(),
         can_write: can_write.subscribe(),
         has_reload_failed: watch::channel(false).1,
+        has_ignored_settings: false,
         state_dir: None,
         collector_id: COLLECTOR_ID.to_owned(),
         member: String::new(),

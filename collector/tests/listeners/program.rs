@@ -207,18 +207,34 @@ fn bad_arguments_or_configuration_fail_early() {
     );
     expect!["the configuration is valid"]
         .assert_eq(done(&config, &["check-config"]).split(':').next().unwrap());
-    std::fs::write(&config, "lsiten = 3\n").unwrap();
+    std::fs::write(&config, "listen = 3\n").unwrap();
     for command in ["check-config", "run"] {
         let refused = collector(&config, &[command]);
         assert_eq!(refused.status.code(), Some(3));
         let why = complained(&refused);
         assert!(
-            why.contains("collector.toml:1: ")
-                && why.contains("`lsiten`")
-                && why.contains("`listen`"),
+            why.contains("collector.toml:1: ") && why.contains("`listen`"),
             "{why}"
         );
     }
+}
+
+#[test]
+fn unknown_key_fails_the_check_but_not_the_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = place_of(&dir.path().join("state"), dir.path());
+    let text = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(&config, format!("lsiten = 3\n{text}")).unwrap();
+    let message = "collector.toml:1: `lsiten` is an unknown key";
+
+    let refused = collector(&config, &["check-config"]);
+    assert_eq!(refused.status.code(), Some(3));
+    assert!(complained(&refused).contains(message));
+
+    done(&config, &["init", "--address", "localhost"]);
+    let mut running = Running::start(&config);
+    running.line(message);
+    running.line(LISTENING_ON);
 }
 
 #[test]

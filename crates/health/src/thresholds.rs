@@ -10,7 +10,7 @@ macro_rules! thresholds {
     ($($(#[$doc:meta])* $name:ident: $kind:ty = $default:expr;)+) => {
         /// Every threshold, with its unit in its name.
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(default, deny_unknown_fields)]
+        #[serde(default)]
         pub struct Thresholds {
             $($(#[$doc])* pub $name: $kind,)+
             #[serde(skip)]
@@ -23,23 +23,8 @@ macro_rules! thresholds {
             }
         }
 
-        impl Thresholds {
-            /// The names of the thresholds, as keys in `collector.toml`.
-            pub const KEYS: &'static [&'static str] = &[$(stringify!($name)),+];
-
-            /// Sets the threshold named `key`. Returns `false` if there is no such threshold.
-            pub fn set(&mut self, key: &str, value: u32) -> bool {
-                match key {
-                    $(stringify!($name) => self.$name = value,)+
-                    _ => return false,
-                }
-                true
-            }
-        }
-
         /// Thresholds for one node or one of its interfaces. The last matching override wins.
         #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(deny_unknown_fields)]
         pub struct Override {
             /// The node that the override applies to. `None` matches all nodes.
             pub node: Option<NodeName>,
@@ -49,19 +34,6 @@ macro_rules! thresholds {
         }
 
         impl Override {
-            /// The configuration keys of an override: `node`, `interface`, and the name of each
-            /// threshold.
-            pub const KEYS: &'static [&'static str] = &["node", "interface", $(stringify!($name)),+];
-
-            /// Sets the threshold named `key`. Returns `false` if there is no such threshold.
-            pub fn set(&mut self, key: &str, value: u32) -> bool {
-                match key {
-                    $(stringify!($name) => self.$name = Some(value),)+
-                    _ => return false,
-                }
-                true
-            }
-
             /// Returns whether the override sets no threshold.
             pub fn is_empty(&self) -> bool {
                 true $(&& self.$name.is_none())+

@@ -52,8 +52,8 @@ fn page(name: &str, file: &ManualFile) -> Roff {
     roff.control("SH", ["SYNOPSIS"]).text([roman(file.path)]);
     roff.control("SH", ["DESCRIPTION"]);
     roff.text([roman(format!(
-        "The file is TOML, and optional. Every key is shown below with its default. An unknown key or an invalid \
-         value is an error that names the line. {}",
+        "The file is TOML, and optional. Every key is shown below with its default. An invalid value is an error \
+         that names the line. An unknown key is reported, and does not prevent a start. {}",
         file.applies
     ))]);
     roff.control("SH", ["KEYS"]).control("nf", []);

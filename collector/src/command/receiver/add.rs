@@ -85,9 +85,7 @@ fn apply_setting(draft: &mut Draft, setting: &str) -> anyhow::Result<()> {
         "-" => prompt::read_value(key, key.name)?,
         value => value.to_owned(),
     };
-    draft
-        .set(key, &value)
-        .map_err(|why| anyhow!("`{}` {why}", key.name))
+    draft.set(key, &value).map_err(|error| anyhow!(error))
 }
 
 /// Returns the receiver's name, which must not be taken. If the draft has none, assigns the first
@@ -111,11 +109,7 @@ fn choose_name(draft: &mut Draft, taken: &[&str]) -> anyhow::Result<String> {
 }
 
 fn check_complete(draft: &Draft) -> anyhow::Result<()> {
-    let mut problems = Vec::new();
-    for conflict in draft.conflicts() {
-        problems.push(format!("`{}` {}", conflict.key, conflict.why));
-    }
-
+    let problems = Vec::from_iter(draft.conflicts().iter().map(ToString::to_string));
     ensure!(
         problems.is_empty(),
         "{}. Give settings as KEY=VALUE, or run this in a terminal to be asked",
@@ -148,7 +142,7 @@ fn send_test_alert(file: &ConfigText, name: &str) -> anyhow::Result<bool> {
 /// Sends the test alert in the child process of [`send_test_alert`]. The configuration arrives on
 /// standard input.
 pub(super) fn run_test_child(name: &str) -> anyhow::Result<()> {
-    let config: Config = config_file::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
+    let config = Config::parse(Path::new("-"), &io::read_to_string(io::stdin())?)?;
     switch_to_state_dir_owner(&config)?;
 
     let receiver = config.receivers.find(name)?.open()?;
@@ -181,7 +175,7 @@ pub(super) fn run_test_child(name: &str) -> anyhow::Result<()> {
 
 fn print_added_receiver(before: &ConfigText, name: &str) -> anyhow::Result<()> {
     print(format!("Added {name} to {}.", before.path.display()))?;
-    if before.lacks_route(name) {
+    if before.config.lacks_route(name) {
         print("No route led to it, so it got one for all warnings and critical alerts.")?;
     }
     if before.has_only_filtered_routes_to(name) {

@@ -45,8 +45,9 @@ fn remove_receiver(config_file: &ConfigArg, name: &str) -> anyhow::Result<()> {
     let file = ConfigText::open(config_file.config.as_deref())?;
     let mut routes = String::new();
     let file = file.change(|file| {
-        routes = file.text_of_routes_only_to(name)?;
-        file.without_receiver(name)
+        let rest;
+        (rest, routes) = file.without_receiver(name)?;
+        Ok(rest)
     })?;
 
     print(format!(

@@ -3,11 +3,11 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::{Context as _, bail, ensure};
-use config_file::{DeclaredKey, Question};
 
 use crate::exit::note;
-use crate::notify::draft::{Draft, is_secret};
+use crate::notify::draft::Draft;
 use crate::notify::drafts;
+use crate::notify::questions::{Key, Question, ValueKind};
 
 const KINDS_PER_LINE: usize = 8;
 
@@ -62,7 +62,7 @@ pub(super) fn ask_until_complete(draft: &mut Draft, mut round: Round) -> anyhow:
         if round == Round::Correction {
             note("Enter keeps the value in brackets, and - removes it.");
         }
-        for key in draft.keys {
+        for key in draft.keys.clone() {
             if should_ask_for(draft, key, round) {
                 ask_for_value(draft, key)?;
             }
@@ -71,17 +71,17 @@ pub(super) fn ask_until_complete(draft: &mut Draft, mut round: Round) -> anyhow:
         let Some(conflict) = draft.conflicts().into_iter().next() else {
             return Ok(());
         };
-        note(format!("`{}` {}", conflict.key, conflict.why));
+        note(conflict);
         round = Round::Correction;
     }
 }
 
-fn should_ask_for(draft: &Draft, key: &DeclaredKey, round: Round) -> bool {
+fn should_ask_for(draft: &Draft, key: Key, round: Round) -> bool {
     let is_needed = draft
         .conflicts()
         .iter()
         .any(|conflict| conflict.key == key.name);
-    let is_optional = matches!(key.question, Some(Question::Optional(_)));
+    let is_optional = matches!(key.question, Question::Optional(_));
     let is_answered = key.name != "name" && draft.shown(key).is_some();
 
     match round {
@@ -93,10 +93,10 @@ fn should_ask_for(draft: &Draft, key: &DeclaredKey, round: Round) -> bool {
 
 /// Prompts for one setting until the answer is valid. An empty answer keeps the value, and `-`
 /// removes it.
-fn ask_for_value(draft: &mut Draft, key: &DeclaredKey) -> anyhow::Result<()> {
+fn ask_for_value(draft: &mut Draft, key: Key) -> anyhow::Result<()> {
     let mut question = match key.question {
-        Some(Question::IfNeeded(text) | Question::Optional(text)) => text.to_owned(),
-        None => key.name.to_owned(),
+        Question::IfNeeded(text) | Question::Optional(text) => text.to_owned(),
+        Question::Never => key.name.to_owned(),
     };
     if let Some(value) = draft.shown(key) {
         question += &format!(" [{value}]");
@@ -111,7 +111,7 @@ fn ask_for_value(draft: &mut Draft, key: &DeclaredKey) -> anyhow::Result<()> {
             }
             typed => match draft.set(key, typed) {
                 Ok(()) => return Ok(()),
-                Err(why) => note(format!("`{}` {why}", key.name)),
+                Err(error) => note(error),
             },
         }
     }
@@ -122,8 +122,8 @@ pub(super) fn ask_whether_to_retry() -> anyhow::Result<bool> {
     Ok(!answer.trim().starts_with(['n', 'N']))
 }
 
-pub(super) fn read_value(key: &DeclaredKey, question: &str) -> anyhow::Result<String> {
-    if is_secret(key) && io::stdin().is_terminal() {
+pub(super) fn read_value(key: Key, question: &str) -> anyhow::Result<String> {
+    if key.kind == ValueKind::Secret && io::stdin().is_terminal() {
         let secret = rpassword::prompt_password(format!("{question} (hidden): "));
         return secret.context("cannot read the answer; nothing was changed");
     }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
+use serde::Deserialize;
 
 use crate::incident::Fault;
 use facts::name::NodeName;
@@ -42,7 +43,8 @@ pub struct Route {
 }
 
 /// Selects which incidents share a message.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Grouping {
     /// No grouping: one thread per incident.
     #[default]

@@ -79,6 +79,8 @@ pub struct CollectorRecord {
     /// The members that are down. Only the store knows them.
     pub members_down: BTreeSet<String>,
     pub has_reload_failed: bool,
+    /// Whether the collector started with keys or names in its configuration that it does not know.
+    pub has_ignored_settings: bool,
     /// Whether any cluster is known. Until then no route can match one.
     pub has_clusters: bool,
     /// The patterns in the routes' `clusters` that match no cluster.

@@ -55,6 +55,8 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     }
     if collector.has_reload_failed {
         add(CollectorPart::Configuration, OwnFault::ReloadFailed);
+    } else if collector.has_ignored_settings {
+        add(CollectorPart::Configuration, OwnFault::SettingsIgnored);
     }
     for pattern in &collector.unmatched_routes {
         add(

@@ -24,6 +24,7 @@ pub enum OwnFault {
     MemberDown,
     /// The error itself is left out, because it can quote a secret from the file.
     ReloadFailed,
+    SettingsIgnored,
     RouteUnmatched(String),
     Receiver(FailingReceiver),
     /// The nodes whose agents are newer than the collector, by their version.

@@ -30,10 +30,10 @@ pub struct CollectorMachine {
 
 /// A switch that the operator named, with the node ports and the servers that are plugged into it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct DeclaredSwitch {
     pub name: String,
     /// Empty if LLDP knows the switch by this name.
+    #[serde(default)]
     pub ports: Vec<PortPattern>,
     /// Storage ids and addresses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -42,7 +42,6 @@ pub struct DeclaredSwitch {
 
 /// A service that the cluster depends on, and the place where it runs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
 pub struct Dependency {
     pub service: SharedService,
     pub on: ServicePlace,

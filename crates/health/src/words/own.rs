@@ -27,8 +27,10 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
         ),
         OwnFault::MemberDown => Words::new(format!("{at} is down or cannot reach the store"), "the other members take over its clusters")
             .fix("Run `systemctl status quorate-collector` on that member."),
-        OwnFault::ReloadFailed => Words::new("the collector could not reload its configuration", "the old settings stay in use, and a restart would fail")
+        OwnFault::ReloadFailed => Words::new("the collector could not reload its configuration", "the old settings stay in use, and a restart can fail")
             .fix("`quorate-collector check-config` shows the mistake. Fix it, and reload again."),
+        OwnFault::SettingsIgnored => Words::new("the collector ignores a part of its configuration", "a key or a name is mistyped, or from another version")
+            .fix("`quorate-collector check-config` shows it. Correct or remove it, and restart the collector."),
         OwnFault::RouteUnmatched(pattern) => unmatched_route(pattern),
         OwnFault::Receiver(failure) if failure.is_disabled => Words::new(format!("{at} is disabled"), &failure.why)
             .fix("Make the file readable for the user quorate, or fix the setting and reload. Alerts for this receiver wait."),

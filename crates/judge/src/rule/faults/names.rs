@@ -213,7 +213,9 @@ pub(super) fn rule_of(problem: &Problem<'_>) -> Option<RuleId> {
             OwnFault::Agent(_) | OwnFault::Departed => AGENT_PROBLEM,
             OwnFault::StoreFails { .. } => COLLECTOR_STORE,
             OwnFault::MemberDown => COLLECTOR_MEMBER,
-            OwnFault::ReloadFailed | OwnFault::RouteUnmatched(_) => COLLECTOR_CONFIG,
+            OwnFault::ReloadFailed | OwnFault::SettingsIgnored | OwnFault::RouteUnmatched(_) => {
+                COLLECTOR_CONFIG
+            }
             OwnFault::Receiver(_) => COLLECTOR_RECEIVER,
             OwnFault::Outdated(_) | OwnFault::Renewals(_) => COLLECTOR_UPKEEP,
             OwnFault::Panicked { .. } => COLLECTOR_BUG,

@@ -97,8 +97,14 @@ fn reports_failed_reload_and_unmatched_route() {
         record.unmatched_routes = ["pev".to_owned()].into();
     });
     expect![[r#"
-        warning the configuration: the collector could not reload its configuration: the old settings stay in use, and a restart would fail
+        warning the configuration: the collector could not reload its configuration: the old settings stay in use, and a restart can fail
         warning route for pev: the route for "pev" matches no known cluster"#]].assert_eq(&fixture.sentences(COLLECTOR_CONFIG));
+}
+
+#[test]
+fn reports_ignored_settings() {
+    let fixture = collector(|record| record.has_ignored_settings = true);
+    expect!["warning the configuration: the collector ignores a part of its configuration: a key or a name is mistyped, or from another version"].assert_eq(&fixture.sentences(COLLECTOR_CONFIG));
 }
 
 #[test]
