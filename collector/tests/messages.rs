@@ -104,7 +104,7 @@ fn known(family: Family, json: String) -> Vec<u8> {
         state: Some(v1::fact::State::Known(known)),
     };
     let facts = vec![fact];
-    encode_message(Message::Report(v1::Report { revision: 1, facts }))
+    encode_message(Message::Report(v1::Report { facts }))
 }
 
 fn encode_message(message: Message) -> Vec<u8> {

@@ -231,8 +231,7 @@ async fn viewer_sees_what_an_agent_reports() {
     };
     assert_eq!(welcome.heartbeat_ms, 2_000);
     let facts = vec![corosync()];
-    line.send(FromAgent::Report(v1::Report { revision: 1, facts }))
-        .await;
+    line.send(FromAgent::Report(v1::Report { facts })).await;
     line.send(events(&[1, 2])).await;
     let Ok(FromCollector::EventsKept(kept)) = line.receive().await else {
         panic!("not kept");
@@ -391,8 +390,7 @@ async fn oversized_message_ends_its_stream() {
         problems: vec![],
     }));
     let facts = vec![fact];
-    line.send(FromAgent::Report(v1::Report { revision: 1, facts }))
-        .await;
+    line.send(FromAgent::Report(v1::Report { facts })).await;
     let refused = line.receive().await.unwrap_err();
     assert_eq!(refused.code(), Code::OutOfRange, "{refused:?}");
 }

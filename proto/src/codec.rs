@@ -183,7 +183,7 @@ mod tests {
     #[test]
     fn rejects_message_with_too_many_fields() {
         let facts = vec![v1::Fact::default(); 200_000];
-        let report = v1::Report { revision: 1, facts };
+        let report = v1::Report { facts };
         check(Said::Report(report), false);
         let problems = vec![v1::Problem::default(); 200_000];
         let known = v1::Known {
@@ -231,7 +231,6 @@ mod tests {
         };
         let report = |facts| {
             agent_message::Message::Report(Report {
-                revision: 1,
                 facts: vec![Fact::default(); facts],
             })
         };

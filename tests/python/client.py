@@ -147,8 +147,8 @@ def stream(args, pb, address, key, chain, trust, ask):
                     "heartbeat_ms": answer.welcome.heartbeat_ms,
                     "epoch": answer.welcome.authority.epoch,
                 }
-                outgoing.put(message(pb, report=pb.fleet.Report(revision=1, facts=[fact])))
-                heartbeat = pb.fleet.Heartbeat(number=1, unix_ms=time.time_ns() // 1_000_000, revision=1)
+                outgoing.put(message(pb, report=pb.fleet.Report(facts=[fact])))
+                heartbeat = pb.fleet.Heartbeat(number=1, unix_ms=time.time_ns() // 1_000_000)
                 outgoing.put(message(pb, heartbeat=heartbeat))
                 event = pb.fleet.Event(number=1, passed=pb.fact.Absent())
                 outgoing.put(message(pb, events=pb.fleet.Events(spool_id=spool, events=[event])))

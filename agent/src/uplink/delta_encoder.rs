@@ -130,6 +130,11 @@ impl DeltaEncoder {
     pub(super) fn ages(&self, boottime_ms: u64) -> (Vec<i32>, Vec<u32>) {
         let (mut families, mut ages_s) = (Vec::new(), Vec::new());
         for (family, slot) in &self.families {
+            // The collector has an outdated value, which must not look fresh if the stream ends
+            // before the change arrives.
+            if slot.has_due_change(SendDelay::AtOnce) {
+                continue;
+            }
             let age_ms = boottime_ms.saturating_sub(slot.latest.read_at_boottime_ms);
             families.push(i32::from(family_to_wire(*family)));
             ages_s.push(u32::try_from(age_ms.div_ceil(1000)).unwrap_or(u32::MAX));

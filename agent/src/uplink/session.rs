@@ -33,8 +33,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const TIMEOUT_HEARTBEATS: u32 = 15;
 /// The maximum number of unanswered heartbeats to remember.
 const MAX_UNANSWERED: usize = 64;
-/// The minimum time between full reports, however often the collector asks.
-const BETWEEN_REPORTS: Duration = Duration::from_secs(1);
 /// Maximum number of the collector's probe requests that can be in progress at once.
 pub const MAX_PROBES: usize = 8;
 
@@ -85,10 +83,8 @@ pub struct Session {
     hello: v1::Hello,
     encoder: DeltaEncoder,
     outbox: EventQueue,
-    revision: u64,
-    /// A full report is pending, and is sent once the rate limit allows.
-    is_report_wanted: bool,
-    report_not_before: Duration,
+    /// Whether the full report was sent. Only changes follow it.
+    has_reported: bool,
     heartbeats: Heartbeats,
     answers: VecDeque<v1::ProbeAnswer>,
     open_probes: usize,
@@ -119,9 +115,7 @@ impl Session {
             hello,
             encoder: DeltaEncoder::default(),
             outbox,
-            revision: 0,
-            is_report_wanted: false,
-            report_not_before: Duration::ZERO,
+            has_reported: false,
             heartbeats: Heartbeats {
                 every: HEARTBEAT,
                 due: now.monotonic,
@@ -205,10 +199,6 @@ impl Session {
                 .handle_heartbeat_answer(answer.number, now)
                 .map(|()| None),
             FromCollector::EventsKept(kept) => self.handle_kept(&kept).map(Some),
-            FromCollector::SendReport(_) => {
-                self.is_report_wanted = true;
-                Ok(None)
-            }
             FromCollector::Probe(probe) => Ok(self.handle_probe(probe)),
         }
     }
@@ -217,8 +207,8 @@ impl Session {
         matches!(self.stage, SessionStage::Welcome)
     }
 
-    /// Accepts the collector's `Welcome`: resumes after its last stored event, adopts its timing,
-    /// and schedules a full report.
+    /// Accepts the collector's `Welcome`: resumes after its last stored event, and adopts its
+    /// timing.
     fn handle_welcome(
         &mut self,
         welcome: v1::Welcome,
@@ -243,7 +233,6 @@ impl Session {
         self.heartbeats.due = now.monotonic + self.heartbeats.every;
         let silence = Duration::from_millis(welcome.silence_ms.into());
         self.silence = (silence > self.heartbeats.every).then_some(silence.min(TIMEOUT));
-        self.is_report_wanted = true;
         Ok(Effect::Welcomed(welcome))
     }
 
@@ -317,10 +306,10 @@ impl Session {
             SessionStage::New => true,
             SessionStage::Greeted => false,
             SessionStage::Welcome => {
-                self.is_report_due(now)
+                !self.has_reported
                     || now.monotonic >= self.heartbeats.due
                     || !self.answers.is_empty()
-                    || (self.revision > 0 && self.encoder.has_due_change(now.monotonic))
+                    || self.encoder.has_due_change(now.monotonic)
                     || self.outbox.has_batch()
             }
         }
@@ -333,8 +322,7 @@ impl Session {
             return silence;
         }
 
-        let report = self.is_report_wanted.then_some(self.report_not_before);
-        [report, self.encoder.wakes_at(), self.outbox.wakes_at()]
+        [self.encoder.wakes_at(), self.outbox.wakes_at()]
             .into_iter()
             .flatten()
             .fold(silence.min(self.heartbeats.due), Duration::min)
@@ -359,22 +347,20 @@ impl Session {
     /// Returns the most urgent pending message. Signs of life go first, and events last, because
     /// there can be many.
     fn next_of_open_stream(&mut self, now: ClockReading) -> Option<Message> {
-        if self.is_report_due(now) {
-            return Some(Message::Report(self.report(now)));
+        if !self.has_reported {
+            self.has_reported = true;
+            let facts = self.encoder.report(now.monotonic);
+            return Some(Message::Report(v1::Report { facts }));
         }
         if now.monotonic >= self.heartbeats.due {
             return Some(Message::Heartbeat(self.heartbeat(now)));
         }
 
-        if self.revision > 0 && self.encoder.has_due_change(now.monotonic) {
+        if self.encoder.has_due_change(now.monotonic) {
             let only_measures = !self.encoder.has_urgent_change();
             let facts = self.encoder.changes(now.monotonic);
             if !facts.is_empty() {
-                let base = self.revision;
-                self.revision += 1;
                 return Some(Message::Delta(v1::Delta {
-                    base,
-                    revision: self.revision,
                     facts,
                     only_measures,
                 }));
@@ -387,20 +373,6 @@ impl Session {
             return Some(Message::ProbeAnswer(answer));
         }
         self.outbox.take_batch().map(Message::Events)
-    }
-
-    fn is_report_due(&self, now: ClockReading) -> bool {
-        self.is_report_wanted && now.monotonic >= self.report_not_before
-    }
-
-    fn report(&mut self, now: ClockReading) -> v1::Report {
-        self.is_report_wanted = false;
-        self.report_not_before = now.monotonic + BETWEEN_REPORTS;
-        self.revision += 1;
-        v1::Report {
-            revision: self.revision,
-            facts: self.encoder.report(now.monotonic),
-        }
     }
 
     /// Builds the next heartbeat, and schedules the one after it.
@@ -430,7 +402,6 @@ impl Session {
         v1::Heartbeat {
             number: beats.number,
             unix_ms: now.unix_ms,
-            revision: self.revision,
             round_trip_us: u32::try_from(beats.round_trip.as_micros()).unwrap_or(u32::MAX),
             unanswered_ms: u32::try_from(unanswered.as_millis()).unwrap_or(u32::MAX),
             aged,

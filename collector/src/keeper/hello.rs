@@ -177,7 +177,7 @@ fn parse_version(version: &str) -> Option<(u64, u64, u64)> {
 }
 
 /// Quotes untrusted text: truncates it and escapes unprintable characters.
-pub(super) fn quoted(text: &str) -> String {
+fn quoted(text: &str) -> String {
     const MAX_CHARS: usize = 80;
     format!("{:?}", text.chars().take(MAX_CHARS).collect::<String>())
 }

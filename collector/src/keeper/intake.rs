@@ -3,15 +3,15 @@
 //! This runs in the stream's task, not in the actor: parsing time grows with untrusted input, and
 //! other streams must not wait for it.
 //!
-//! A fact that cannot be parsed becomes `Failed` with the reason, and the stream continues. A delta
-//! with the wrong base revision is dropped, and a full report is requested once.
+//! A fact that cannot be parsed becomes `Failed` with the reason, and the stream continues. An
+//! invalid message ends the stream. Nothing may be skipped instead: the next heartbeat would confirm
+//! the outdated value.
 
 use std::error::Error as _;
 use std::sync::Arc;
 
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
-use facts::text::is_unprintable;
 use prost::Message as _;
 use proto::fact::{BadFact, ReadFact};
 use proto::v1;
@@ -22,7 +22,7 @@ use v1::event::Event;
 use super::Now;
 use super::compact::compact;
 use super::fact_limits::{FactSizes, MAX_FACTS, memory_bytes};
-use super::hello::{MAX_NUMBER, check_uptime, quoted};
+use super::hello::{MAX_NUMBER, check_uptime};
 use super::late_events::LateEventKind;
 use super::recorded::RecordedEvent;
 use super::refusal::StreamRefusal;
@@ -37,9 +37,6 @@ pub struct ArrivedMessage {
     /// The node's uptime when it sent the message.
     pub boottime_ms: u64,
     pub decoded: DecodedMessage,
-    /// The reason to request a full report, if any.
-    #[serde(skip)]
-    pub ask_report: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -52,7 +49,7 @@ pub enum DecodedMessage {
         id: u64,
         answer: Result<String, ReadError>,
     },
-    /// An unknown message from a newer agent, or a delta that does not apply.
+    /// An unknown message from a newer agent.
     Nothing,
 }
 
@@ -83,8 +80,7 @@ pub struct HeartbeatMessage {
     pub unix_ms: i64,
     pub round_trip_us: u32,
     pub unanswered_ms: u32,
-    /// The age of each kind of fact, in seconds. Empty unless the collector has the same revision
-    /// of the facts as the agent.
+    /// The age of each kind of fact, in seconds. Empty before the stream's full report.
     pub ages_s: Vec<(Family, u32)>,
     #[serde(default, deserialize_with = "super::recorded::dropped")]
     pub dropped: Option<v1::Dropped>,
@@ -121,10 +117,8 @@ impl TryFrom<RecordedEvent> for NewEvent {
 pub struct Intake {
     version: String,
     spool: SpoolId,
-    /// The revision of the agent's facts that was received last. `None` until a full report
-    /// arrives.
-    revision: Option<u64>,
-    is_asked: bool,
+    /// Until the full report, the collector has only the facts of an earlier stream.
+    has_report: bool,
     sizes: FactSizes,
 }
 
@@ -133,8 +127,7 @@ impl Intake {
         Self {
             version,
             spool,
-            revision: None,
-            is_asked: false,
+            has_report: false,
             sizes: FactSizes::default(),
         }
     }
@@ -146,17 +139,16 @@ impl Intake {
         at: Now,
     ) -> Result<ArrivedMessage, StreamRefusal> {
         let boottime_ms = check_uptime(message.boottime_ms)?;
-        let mut ask_report = None;
         let decoded = match message.message {
             Some(Message::Hello(_)) => return Err(StreamRefusal::SecondHello),
             Some(Message::Report(report)) => {
                 DecodedMessage::Facts(self.decode_report(report, boottime_ms)?)
             }
             Some(Message::Delta(delta)) => {
-                self.decode_delta(delta, boottime_ms, &mut ask_report)?
+                DecodedMessage::Facts(self.decode_delta(delta, boottime_ms)?)
             }
             Some(Message::Heartbeat(heartbeat)) => {
-                DecodedMessage::Heartbeat(self.decode_heartbeat(&heartbeat, &mut ask_report)?)
+                DecodedMessage::Heartbeat(self.decode_heartbeat(&heartbeat)?)
             }
             Some(Message::Events(events)) => DecodedMessage::Events(self.decode_events(events)?),
             Some(Message::ProbeAnswer(answer)) => DecodedMessage::Answer {
@@ -167,14 +159,15 @@ impl Intake {
                     None => Err(malformed("the answer is empty")),
                 },
             },
-            // A message that is still `Packed` here was compressed twice.
-            Some(Message::Packed(_)) | None => DecodedMessage::Nothing,
+            Some(Message::Packed(_)) => {
+                return Err(StreamRefusal::field("packed", "it is compressed twice"));
+            }
+            None => DecodedMessage::Nothing,
         };
         Ok(ArrivedMessage {
             at,
             boottime_ms,
             decoded,
-            ask_report,
         })
     }
 
@@ -184,8 +177,7 @@ impl Intake {
         sent_ms: u64,
     ) -> Result<FactsMessage, StreamRefusal> {
         check_fact_count("report.facts", &report.facts)?;
-        self.revision = Some(report.revision);
-        self.is_asked = false;
+        self.has_report = true;
         self.sizes.clear();
         let mut facts = FactsMessage {
             is_whole: true,
@@ -197,34 +189,16 @@ impl Intake {
         Ok(facts)
     }
 
-    /// Decodes the facts that changed. If the delta builds on another revision than ours, drops it
-    /// and sets `ask` to the reason for requesting a full report.
     fn decode_delta(
         &mut self,
         delta: v1::Delta,
         sent_ms: u64,
-        ask: &mut Option<String>,
-    ) -> Result<DecodedMessage, StreamRefusal> {
+    ) -> Result<FactsMessage, StreamRefusal> {
         check_fact_count("delta.facts", &delta.facts)?;
-        if delta.revision <= delta.base {
-            let why = format!(
-                "{} must be greater than base, {}",
-                delta.revision, delta.base
-            );
-            return Err(StreamRefusal::field("delta.revision", why));
+        if !self.has_report {
+            return Err(StreamRefusal::field("delta", "a report must come first"));
         }
 
-        if self.revision != Some(delta.base) {
-            let why = format!(
-                "a delta builds on revision {}, {}",
-                delta.base,
-                self.describe_own_revision()
-            );
-            self.request_report(ask, why);
-            return Ok(DecodedMessage::Nothing);
-        }
-
-        self.revision = Some(delta.revision);
         let mut facts = FactsMessage {
             only_measures: delta.only_measures,
             ..FactsMessage::default()
@@ -232,7 +206,7 @@ impl Intake {
         for fact in delta.facts {
             self.add_fact(fact, sent_ms, &mut facts);
         }
-        Ok(DecodedMessage::Facts(facts))
+        Ok(facts)
     }
 
     /// Decodes one fact into `facts`. One that is of an unknown kind or too large is counted.
@@ -295,13 +269,7 @@ impl Intake {
         }
     }
 
-    /// Validates a heartbeat. If its revision shows a missed update, sets `ask` to the reason for
-    /// requesting a full report.
-    fn decode_heartbeat(
-        &mut self,
-        wire: &v1::Heartbeat,
-        ask: &mut Option<String>,
-    ) -> Result<HeartbeatMessage, StreamRefusal> {
+    fn decode_heartbeat(&self, wire: &v1::Heartbeat) -> Result<HeartbeatMessage, StreamRefusal> {
         if wire.aged.len() != wire.age_s.len() {
             let why = format!("{} ages of {} families", wire.age_s.len(), wire.aged.len());
             return Err(StreamRefusal::field("heartbeat.age_s", why));
@@ -311,20 +279,8 @@ impl Intake {
             return Err(StreamRefusal::field("heartbeat.unix_ms", why));
         }
 
-        let is_same = self.revision == Some(wire.revision);
-        // A different revision means a missed update, unless the agent has not sent its first
-        // report yet.
-        if !is_same && self.revision.is_some() {
-            let why = format!(
-                "a heartbeat is of revision {}, {}",
-                wire.revision,
-                self.describe_own_revision()
-            );
-            self.request_report(ask, why);
-        }
-
         let mut ages_s = Vec::new();
-        if is_same {
+        if self.has_report {
             for (number, age_s) in wire.aged.iter().zip(&wire.age_s) {
                 if let Ok(family) = proto::fact::family(*number) {
                     ages_s.push((family, *age_s));
@@ -353,22 +309,6 @@ impl Intake {
         }
 
         wire.events.into_iter().map(check_event).collect()
-    }
-
-    /// Requests a full report, at most once until it arrives.
-    fn request_report(&mut self, ask: &mut Option<String>, why: String) {
-        if !self.is_asked {
-            self.is_asked = true;
-            *ask = Some(quote_if_unprintable(why));
-        }
-        self.revision = None;
-    }
-
-    fn describe_own_revision(&self) -> String {
-        match self.revision {
-            Some(revision) => format!("but the collector has revision {revision}"),
-            None => "but the collector has no report yet".to_owned(),
-        }
     }
 }
 
@@ -436,14 +376,5 @@ fn failed_fact(family: Family, error: ReadError, read_at_boottime_ms: u64) -> De
         fact,
         is_understood: false,
         bytes,
-    }
-}
-
-/// Quotes a message if it has unprintable characters from untrusted input.
-fn quote_if_unprintable(why: String) -> String {
-    if why.chars().any(is_unprintable) {
-        quoted(&why)
-    } else {
-        why
     }
 }

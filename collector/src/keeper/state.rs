@@ -214,9 +214,6 @@ impl KeeperState {
         self.node_mut(&name)
             .note_message(arrived.at, arrived.boottime_ms);
         self.mark_changed(&name);
-        if let Some(why) = arrived.ask_report {
-            self.send(stream, Message::SendReport(v1::SendReport { why }));
-        }
 
         match arrived.decoded {
             DecodedMessage::Facts(facts) if facts.only_measures => {

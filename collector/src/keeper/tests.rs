@@ -100,15 +100,14 @@ fn neighbours(ports: &[&str]) -> String {
     serde_json::to_string(&all).unwrap()
 }
 
-fn report(revision: u64, facts: Vec<v1::Fact>) -> FromAgent {
-    FromAgent::Report(v1::Report { revision, facts })
+fn report(facts: Vec<v1::Fact>) -> FromAgent {
+    FromAgent::Report(v1::Report { facts })
 }
 
-fn heartbeat(number: u64, revision: u64) -> v1::Heartbeat {
+fn heartbeat(number: u64) -> v1::Heartbeat {
     v1::Heartbeat {
         number,
         unix_ms: 1_700_000_000_000,
-        revision,
         ..v1::Heartbeat::default()
     }
 }
@@ -322,14 +321,6 @@ impl KeeperHarness {
         .collect()
     }
 
-    fn asked_reports(&self) -> Vec<&str> {
-        let asked = self.sent.iter().filter_map(|(_, message)| match message {
-            ToAgent::SendReport(ask) => Some(ask.why.as_str()),
-            _ => None,
-        });
-        asked.collect()
-    }
-
     /// Returns what the rules know about a node's agent.
     fn agent(&mut self, node: &str) -> AgentRecord {
         self.state.refresh(self.now);
@@ -391,7 +382,7 @@ fn invalid_message_ends_the_stream() {
     let end_of = |message: FromAgent| {
         let mut harness = KeeperHarness::new();
         let stream = harness.open(hello("pve-01"));
-        harness.say(stream, report(1, vec![]));
+        harness.say(stream, report(vec![]));
         harness.say(stream, message);
         assert_eq!(harness.ended.len(), 1);
         harness.ended.remove(0).1
@@ -406,23 +397,22 @@ fn invalid_message_ends_the_stream() {
             FromAgent::Heartbeat(v1::Heartbeat {
                 aged: vec![1, 2],
                 age_s: vec![1],
-                ..heartbeat(1, 1)
+                ..heartbeat(1)
             }),
         ),
         (
             "heartbeat.unix_ms",
             FromAgent::Heartbeat(v1::Heartbeat {
                 unix_ms: i64::MAX,
-                ..heartbeat(1, 1)
+                ..heartbeat(1)
             }),
         ),
+        ("packed", FromAgent::Packed(vec![1])),
         (
-            "delta.revision",
+            "delta.facts",
             FromAgent::Delta(v1::Delta {
                 only_measures: false,
-                base: 1,
-                revision: 1,
-                facts: vec![],
+                facts: vec![v1::Fact::default(); super::fact_limits::MAX_FACTS + 1],
             }),
         ),
         ("events.number", events([0])),
@@ -450,7 +440,7 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
         ..strange
     };
     let good = known(v1::Family::Lldp, "[]", UP_MS);
-    harness.say(stream, report(1, vec![bad, strange, good]));
+    harness.say(stream, report(vec![bad, strange, good]));
     assert!(harness.ended.is_empty());
     let node = harness.node("pve-01");
     let failed = node.facts[&Family::Links].fact.clone();
@@ -489,7 +479,7 @@ fn newer_agents_stay_connected_and_get_one_finding() {
                 ..known(v1::Family::Lldp, "{}", UP_MS)
             });
         }
-        harness.say(stream, report(1, facts));
+        harness.say(stream, report(facts));
         assert!(
             harness.node(node).facts[&Family::Lldp]
                 .fact
@@ -517,7 +507,7 @@ fn reading_dated_in_the_future_is_rejected() {
     let stream = harness.open(hello("pve-01"));
     harness.say(
         stream,
-        report(1, vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
+        report(vec![known(v1::Family::Lldp, "[]", UP_MS + 500)]),
     );
     let fact = harness.node("pve-01").facts[&Family::Lldp].fact.clone();
     let why = &fact.read_state().failed.unwrap().detail;
@@ -527,11 +517,9 @@ fn reading_dated_in_the_future_is_rejected() {
     );
 }
 
-fn delta(base: u64, ports: &[&str]) -> FromAgent {
+fn delta(ports: &[&str]) -> FromAgent {
     FromAgent::Delta(v1::Delta {
         only_measures: false,
-        base,
-        revision: base + 1,
         facts: vec![known(v1::Family::Lldp, &neighbours(ports), UP_MS)],
     })
 }
@@ -552,36 +540,51 @@ fn consecutive_deltas_are_applied_in_order() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a", "b"]), UP_MS);
-    harness.say(stream, report(7, vec![fact]));
-    harness.say(stream, delta(7, &["a", "c"]));
-    harness.say(stream, delta(8, &["c"]));
+    harness.say(stream, report(vec![fact]));
+    harness.say(stream, delta(&["a", "c"]));
+    harness.say(stream, delta(&["c"]));
     assert_eq!(ports(&mut harness).unwrap(), ["c"]);
-    assert!(harness.asked_reports().is_empty());
 }
 
 #[test]
-fn mismatched_delta_triggers_one_request_for_a_full_report() {
+fn delta_before_the_report_ends_the_stream() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let fact = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
-    harness.say(stream, report(7, vec![fact.clone()]));
-    for base in [5, 6, 7] {
-        harness.say(stream, delta(base, &[]));
-    }
-    assert_eq!(harness.asked_reports().len(), 1);
+    harness.say(stream, report(vec![fact]));
+
+    let stream = harness.open(hello("pve-01"));
+    harness.say(stream, delta(&[]));
+    let (ended, refusal) = harness.ended.last().unwrap();
+    assert_eq!((*ended, refused_field(refusal)), (stream, Some("delta")));
     assert_eq!(ports(&mut harness).unwrap(), ["a"]);
-    harness.say(stream, report(9, vec![fact]));
-    harness.say(stream, delta(9, &[]));
-    assert!(ports(&mut harness).unwrap().is_empty());
 }
 
 #[test]
-fn heartbeat_refreshes_facts_of_the_same_revision() {
+fn unusable_delta_leaves_no_old_value() {
+    let too_large = format!("[{}{{}}]", "{},".repeat(100_000));
+    for (json, read_at_ms) in [("[1]", UP_MS), ("[]", UP_MS + 500), (&too_large, UP_MS)] {
+        let mut harness = KeeperHarness::new();
+        let stream = harness.open(hello("pve-01"));
+        let fact = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
+        harness.say(stream, report(vec![fact]));
+
+        let delta = v1::Delta {
+            facts: vec![known(v1::Family::Lldp, json, read_at_ms)],
+            only_measures: false,
+        };
+        harness.say(stream, FromAgent::Delta(delta));
+        assert_eq!(ports(&mut harness), None);
+    }
+}
+
+#[test]
+fn heartbeat_refreshes_only_facts_of_its_own_stream() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     harness.say(
         stream,
-        report(1, vec![known(v1::Family::Lldp, "[]", UP_MS - 3_000)]),
+        report(vec![known(v1::Family::Lldp, "[]", UP_MS - 3_000)]),
     );
     assert_eq!(harness.age("pve-01", Family::Lldp), 3_000);
     harness.advance(5_000);
@@ -589,18 +592,14 @@ fn heartbeat_refreshes_facts_of_the_same_revision() {
     let aged = v1::Heartbeat {
         aged: vec![v1::Family::Lldp.into()],
         age_s: vec![2],
-        ..heartbeat(1, 1)
+        ..heartbeat(1)
     };
     harness.say(stream, FromAgent::Heartbeat(aged.clone()));
     assert_eq!(harness.age("pve-01", Family::Lldp), 2_000);
     harness.advance(4_000);
-    let other = v1::Heartbeat {
-        revision: 2,
-        ..aged
-    };
-    harness.say(stream, FromAgent::Heartbeat(other));
+    let next = harness.open(hello("pve-01"));
+    harness.say(next, FromAgent::Heartbeat(aged));
     assert_eq!(harness.age("pve-01", Family::Lldp), 6_000);
-    assert_eq!(harness.asked_reports().len(), 1);
 }
 
 #[test]
@@ -609,19 +608,15 @@ fn delay_never_makes_facts_look_younger() {
         let mut harness = KeeperHarness::new();
         harness.set(50_000);
         let stream = harness.open(hello("pve-01"));
-        harness.say(stream, report(1, vec![]));
+        harness.say(stream, report(vec![]));
         for number in 1..=5 {
             harness.advance(2_000);
-            harness.say_late(
-                stream,
-                FromAgent::Heartbeat(heartbeat(number, 0)),
-                late_ms % 5,
-            );
+            harness.say_late(stream, FromAgent::Heartbeat(heartbeat(number)), late_ms % 5);
         }
         harness.advance(3_000);
         // Read and sent at the same moment, `late_ms` ago.
         let read_at = UP_MS + harness.now.mono_ms - late_ms;
-        let message = report(1, vec![known(v1::Family::Lldp, "[]", read_at)]);
+        let message = report(vec![known(v1::Family::Lldp, "[]", read_at)]);
         harness.say_late(stream, message, late_ms);
         let age = harness.age("pve-01", Family::Lldp);
         assert!(
@@ -635,10 +630,7 @@ fn delay_never_makes_facts_look_younger() {
 fn reboot_discards_facts() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
-    harness.say(
-        stream,
-        report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
-    );
+    harness.say(stream, report(vec![known(v1::Family::Lldp, "[]", UP_MS)]));
     harness.open(hello("pve-01"));
     assert!(!harness.node("pve-01").facts.is_empty());
     let mut booted = hello("pve-01");
@@ -671,7 +663,7 @@ fn three_missed_heartbeats_make_a_node_silent() {
     );
     harness.advance(1);
     assert_eq!(harness.node("pve-01").connection, ConnectionState::Silent);
-    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1)));
     assert_eq!(
         harness.node("pve-01").connection,
         ConnectionState::Connected
@@ -692,7 +684,7 @@ fn agent_that_receives_no_answers_is_reported() {
     let stream = harness.open(hello("pve-01"));
     let deaf = v1::Heartbeat {
         unanswered_ms: 34_500,
-        ..heartbeat(9, 0)
+        ..heartbeat(9)
     };
     harness.say(stream, FromAgent::Heartbeat(deaf));
     assert!(harness.agent("pve-01").is_unanswered);
@@ -700,7 +692,7 @@ fn agent_that_receives_no_answers_is_reported() {
         harness.node("pve-01").connection,
         ConnectionState::Connected
     );
-    harness.say(stream, FromAgent::Heartbeat(heartbeat(10, 0)));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(10)));
     assert!(!harness.agent("pve-01").is_unanswered);
 }
 
@@ -709,7 +701,7 @@ fn heartbeats_are_answered_every_ten_seconds() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     for number in 1..=11 {
-        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
         harness.advance(2_000);
     }
     let answered: Vec<u64> = harness
@@ -730,7 +722,7 @@ fn clock_skew_is_measured_and_reported() {
     let ahead = v1::Heartbeat {
         unix_ms: harness.now.unix_ms + 2_490,
         round_trip_us: 20_000,
-        ..heartbeat(1, 0)
+        ..heartbeat(1)
     };
     harness.say(stream, FromAgent::Heartbeat(ahead));
     assert_eq!(harness.node("pve-01").skew_ms, Some(2_500));
@@ -749,7 +741,7 @@ fn slow_round_trip_does_not_distort_skew() {
             let sent = v1::Heartbeat {
                 unix_ms: harness.now.unix_ms + skew_ms,
                 round_trip_us,
-                ..heartbeat(number, 0)
+                ..heartbeat(number)
             };
             harness.say(stream, FromAgent::Heartbeat(sent));
             assert_eq!(harness.node("pve-01").skew_ms, Some(skew_ms));
@@ -761,11 +753,11 @@ fn slow_round_trip_does_not_distort_skew() {
 fn queueing_delay_is_not_skew() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
-    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 0)));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1)));
     harness.advance(10_000);
     let late = v1::Heartbeat {
         unix_ms: harness.now.unix_ms - 4_000,
-        ..heartbeat(2, 0)
+        ..heartbeat(2)
     };
     harness.say_late(stream, FromAgent::Heartbeat(late), 4_000);
     assert_eq!(harness.node("pve-01").skew_ms, Some(0));
@@ -931,10 +923,7 @@ fn unwritable_ledger_stops_acknowledgements_but_not_facts() {
         harness.say(stream, events(number * 100 + 1..=number * 100 + 100));
     }
     assert!(harness.state.wants(stream, harness.now));
-    harness.say(
-        stream,
-        report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
-    );
+    harness.say(stream, report(vec![known(v1::Family::Lldp, "[]", UP_MS)]));
     assert!(!harness.node("pve-01").facts.is_empty());
     assert_eq!(harness.acknowledged_events(stream), [0]);
     assert!(harness.view().ledger_error.is_some());
@@ -982,7 +971,7 @@ fn writer_with_higher_ledger_epoch_takes_over_the_cluster() {
     for number in 1..=8 {
         harness.say(stream, events([number]));
         harness.advance(1_000);
-        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
     }
     assert_eq!(harness.view().claim, crate::authority::Claim::Superseded);
     assert!(!harness.view().is_authority());
@@ -1082,7 +1071,7 @@ fn question_gets_an_answer_or_an_error() {
         .unwrap();
     for number in 1..=6 {
         harness.advance(5_000);
-        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 0)));
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
     }
     let (node, seconds) = (name("pve-01"), 30);
     assert_eq!(

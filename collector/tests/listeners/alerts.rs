@@ -98,7 +98,6 @@ async fn incident(
         number += 1;
         line.send(Message::Heartbeat(v1::Heartbeat {
             number,
-            revision: 1,
             ..v1::Heartbeat::default()
         }))
         .await;
@@ -114,8 +113,7 @@ async fn incident(
 /// Reports a degraded bond, and returns the number of its incident.
 pub(crate) async fn open_incident(fixture: &Fixture, cert: &ClientCert, line: &Line) -> u64 {
     let facts = vec![bond_with_one_port()];
-    line.send(Message::Report(v1::Report { revision: 1, facts }))
-        .await;
+    line.send(Message::Report(v1::Report { facts })).await;
     incident(fixture, cert, line, |open| open.mute.is_none())
         .await
         .number

@@ -3951,7 +3951,7 @@ pub mod agent_message {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CollectorMessage {
-    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 4, 5")]
+    #[prost(oneof = "collector_message::Message", tags = "1, 2, 3, 5")]
     pub message: ::core::option::Option<collector_message::Message>,
 }
 /// Nested message and enum types in `CollectorMessage`.
@@ -3964,8 +3964,6 @@ pub mod collector_message {
         HeartbeatAnswer(super::HeartbeatAnswer),
         #[prost(message, tag = "3")]
         EventsKept(super::EventsKept),
-        #[prost(message, tag = "4")]
-        SendReport(super::SendReport),
         #[prost(message, tag = "5")]
         Probe(super::Probe),
     }
@@ -4020,23 +4018,15 @@ pub struct Welcome {
     #[prost(uint32, tag = "7")]
     pub silence_ms: u32,
 }
-/// A snapshot of all facts. Sent after Welcome, and whenever the collector requests it.
+/// A snapshot of all facts. Sent after Welcome, before any Delta.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Report {
-    /// The revision of the report within this stream. Deltas refer to it.
-    #[prost(uint64, tag = "1")]
-    pub revision: u64,
     #[prost(message, repeated, tag = "2")]
     pub facts: ::prost::alloc::vec::Vec<Fact>,
 }
-/// The changes since the previous revision.
+/// The changes since the previous Report or Delta.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Delta {
-    /// The revision that this delta applies to. A receiver at another revision sends SendReport.
-    #[prost(uint64, tag = "1")]
-    pub base: u64,
-    #[prost(uint64, tag = "2")]
-    pub revision: u64,
     /// The complete new value of each changed family.
     #[prost(message, repeated, tag = "3")]
     pub facts: ::prost::alloc::vec::Vec<Fact>,
@@ -4054,9 +4044,6 @@ pub struct Heartbeat {
     /// The node's wall clock in Unix milliseconds, used to measure clock skew.
     #[prost(int64, tag = "2")]
     pub unix_ms: i64,
-    /// The current revision, after all deltas sent so far.
-    #[prost(uint64, tag = "3")]
-    pub revision: u64,
     /// The round-trip time of the last answered heartbeat. 0 if none was answered yet.
     #[prost(uint32, tag = "4")]
     pub round_trip_us: u32,
@@ -4065,7 +4052,8 @@ pub struct Heartbeat {
     #[prost(uint32, tag = "5")]
     pub unanswered_ms: u32,
     /// Parallel lists of families and the seconds since each was last read, rounded up. Sent with
-    /// every fifth heartbeat.
+    /// every fifth heartbeat. They confirm the values sent so far on this stream, so a family with a
+    /// pending change of state is left out.
     #[prost(enumeration = "Family", repeated, tag = "6")]
     pub aged: ::prost::alloc::vec::Vec<i32>,
     #[prost(uint32, repeated, tag = "7")]
@@ -4150,12 +4138,6 @@ pub struct EventsKept {
     pub spool_id: ::prost::alloc::vec::Vec<u8>,
     #[prost(uint64, tag = "2")]
     pub up_to: u64,
-}
-/// Requests a full report.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SendReport {
-    #[prost(string, tag = "1")]
-    pub why: ::prost::alloc::string::String,
 }
 /// A query to the node, from a fixed list. None of them changes the node.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -102,7 +102,7 @@ pub(super) struct Agent {
 #[derive(Debug, Default)]
 struct Course {
     waiting: VecDeque<v1::AgentMessage>,
-    revision: u64,
+    has_reported: bool,
     heartbeats: u64,
     sent: VecDeque<(u64, Instant)>,
     round_trip: Duration,
@@ -164,7 +164,7 @@ impl Agent {
                     }
                 }
             }
-            if course.revision > 0 {
+            if course.has_reported {
                 self.tally.lost(course.answered);
                 pause = FIRST_PAUSE;
             }
@@ -314,10 +314,6 @@ impl Agent {
                 self.keep(kept.up_to);
                 self.send_events(course)?;
             }
-            Some(Answer::SendReport(_)) => {
-                self.tally.report_asked_for();
-                self.report(course)?;
-            }
             Some(Answer::Probe(probe)) => {
                 let answer = v1::ProbeAnswer {
                     id: probe.id,
@@ -362,9 +358,8 @@ impl Agent {
     }
 
     fn report(&self, course: &mut Course) -> Result<()> {
-        course.revision += 1;
+        course.has_reported = true;
         let report = v1::Report {
-            revision: course.revision,
             facts: report::sent(&self.facts, boottime_ms()?),
         };
         course.waiting.push_back(message(Said::Report(report))?);
@@ -403,7 +398,6 @@ impl Agent {
             age_s,
             number: course.heartbeats,
             unix_ms: unix_ms()?,
-            revision: course.revision,
             round_trip_us: u32::try_from(course.round_trip.as_micros()).unwrap_or(u32::MAX),
             dropped: (self.left_out > 0).then_some(v1::Dropped {
                 events: 0,
@@ -484,12 +478,9 @@ impl Agent {
         only_measures: bool,
     ) -> Result<()> {
         let delta = v1::Delta {
-            base: course.revision,
-            revision: course.revision + 1,
             facts: change.into_iter().collect(),
             only_measures,
         };
-        course.revision += 1;
         self.counted.deltas += 1;
         course.waiting.push_back(message(Said::Delta(delta))?);
         Ok(())

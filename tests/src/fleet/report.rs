@@ -130,7 +130,7 @@ pub(super) fn pack(message: v1::AgentMessage) -> v1::AgentMessage {
             return false;
         };
         let [own, other] = [report, known].map(|of| of.facts.iter().map(|fact| &fact.state));
-        known.revision == report.revision && own.eq(other)
+        own.eq(other)
     };
     let mut known = PACKED.lock().unwrap_or_else(PoisonError::into_inner);
     known.retain(|(plain, _)| plain.boottime_ms + 1_000 > message.boottime_ms);

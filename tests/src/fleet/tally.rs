@@ -47,7 +47,6 @@ struct Counts {
     events_kept: u64,
     deltas: u64,
     deltas_left_out: u64,
-    reports_asked_for: u64,
     round_trips_us: Vec<u32>,
     errors: BTreeMap<String, u64>,
 }
@@ -81,7 +80,6 @@ impl Tally {
             events_kept: 0,
             deltas: 0,
             deltas_left_out: 0,
-            reports_asked_for: 0,
             round_trips_us: Vec::new(),
             errors: BTreeMap::new(),
         };
@@ -176,10 +174,6 @@ impl Tally {
         print(&json!({"event": "flapped", "node": node, "link": link, "carrier": carrier}));
     }
 
-    pub(super) fn report_asked_for(&self) {
-        self.counts().reports_asked_for += 1;
-    }
-
     pub(super) fn add(&self, counted: &mut Counted) {
         let Counted {
             events_made,
@@ -256,7 +250,6 @@ impl Counts {
             "events_kept": self.events_kept,
             "deltas": self.deltas,
             "deltas_left_out": self.deltas_left_out,
-            "reports_asked_for": self.reports_asked_for,
         })
     }
 }

@@ -151,9 +151,9 @@ impl Thief {
 
     async fn report(&self, facts: Vec<v1::Fact>) -> Result<()> {
         let (sender, _heard) = self.stream(fastrand::u128(..)).await?;
-        for revision in 1..=MESSAGES {
+        for _ in 0..MESSAGES {
             let facts = facts.clone();
-            let report = v1::Report { revision, facts };
+            let report = v1::Report { facts };
             sender.send(message(Said::Report(report))?).await?;
         }
         Ok(())

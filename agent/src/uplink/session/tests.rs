@@ -176,14 +176,13 @@ fn sends_a_full_report_first_and_then_only_changes() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     let first = report(&mut session, 0.0);
-    assert_eq!((first.revision, first.facts.len()), (1, 1));
+    assert_eq!(first.facts.len(), 1);
     assert!(message(&mut session, 0.0).is_none());
     // An unchanged reading sends nothing.
     session.update_fact(read(neighbours(1), at(1.0)));
     assert!(message(&mut session, 1.0).is_none());
     session.update_fact(read(neighbours(2), at(1.5)));
     let change = delta(&mut session, 1.5);
-    assert_eq!((change.base, change.revision), (1, 2));
     assert_eq!((change.facts.len(), port(&change).as_str()), (1, "2"));
     // Add a new kind of reading, and make an existing one fail.
     session.update_fact(read(Fact::Members(known(Members::default())), at(1.6)));
@@ -233,22 +232,17 @@ fn measurements_are_batched_per_minute() {
 }
 
 #[test]
-fn requested_reports_are_rate_limited() {
+fn heartbeat_does_not_confirm_a_value_that_has_changed() {
     let mut session = open(1, 0);
     session.update_fact(read(neighbours(1), at(0.0)));
     report(&mut session, 0.0);
-    session.update_fact(read(neighbours(2), at(1.0)));
-    let ask = || from_collector(FromCollector::SendReport(v1::SendReport::default()));
-    session.take(ask(), at(1.0)).unwrap();
-    let again = report(&mut session, 1.0);
-    assert_eq!((again.revision, again.facts.len()), (2, 1));
-    session.take(ask(), at(1.1)).unwrap();
-    assert!(message(&mut session, 1.1).is_none());
-    assert_eq!(session.wakes_at(), Duration::from_secs(2));
-    session.update_fact(read(neighbours(3), at(1.2)));
-    let change = delta(&mut session, 1.2);
-    assert_eq!((change.base, change.revision), (2, 3));
-    assert_eq!(report(&mut session, 2.0).revision, 4);
+    for number in 1..5 {
+        heartbeat(&mut session, f64::from(number) * 2.0);
+    }
+
+    session.update_fact(read(neighbours(2), at(9.0)));
+    assert!(heartbeat(&mut session, 10.0).aged.is_empty());
+    assert_eq!(port(&delta(&mut session, 10.0)), "2");
 }
 
 #[test]
@@ -312,7 +306,7 @@ fn regular_heartbeats_carry_reading_ages_and_round_trip_time() {
         let seconds = f64::from(number) * 2.0;
         assert!(message(&mut session, seconds - 0.01).is_none());
         let beat = heartbeat(&mut session, seconds);
-        assert_eq!((beat.number, beat.revision), (u64::from(number), 1));
+        assert_eq!(beat.number, u64::from(number));
         assert_eq!(beat.unix_ms, at(seconds).unix_ms);
         match number {
             5 => assert_eq!(beat.age_s, [10]),

@@ -67,7 +67,6 @@ fn ceph() -> Ceph {
 
 fn report(state: v1::fact::State) -> FromAgent {
     FromAgent::Report(v1::Report {
-        revision: 1,
         facts: vec![v1::Fact {
             family: v1::Family::Ceph.into(),
             read_at_boottime_ms: 1,

@@ -45,7 +45,6 @@ async fn agent_with_logins(
         })),
     };
     let report = v1::Report {
-        revision: 1,
         facts: vec![
             fact(v1::Family::Members, r#"{"nodes":[]}"#),
             fact(v1::Family::Logins, logins),

@@ -146,11 +146,9 @@ fn heartbeat(number: u64) -> FromAgent {
     })
 }
 
-fn delta(base: u64) -> FromAgent {
+fn delta() -> FromAgent {
     FromAgent::Delta(v1::Delta {
         only_measures: false,
-        base,
-        revision: base + 1,
         facts: vec![v1::Fact {
             family: v1::Family::Lldp.into(),
             read_at_boottime_ms: 1,
@@ -180,10 +178,7 @@ async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> 
     let sent = Arc::new(AtomicU64::new(0));
     let counted = Arc::clone(&sent);
     let flooding = tokio::spawn(async move {
-        let report = v1::Report {
-            revision: 1,
-            facts: vec![],
-        };
+        let report = v1::Report { facts: vec![] };
         loud.send(FromAgent::Report(report)).await;
         for number in 1..=MESSAGES {
             assert!(loud.send(flood(number)).await);
@@ -209,7 +204,7 @@ async fn passed_meanwhile(flood: impl Fn(u64) -> FromAgent + Send + 'static) -> 
 
 #[tokio::test(start_paused = true)]
 async fn delta_flood_does_not_delay_other_agents() {
-    let passed = passed_meanwhile(delta).await;
+    let passed = passed_meanwhile(|_| delta()).await;
     assert!(passed < 300, "{passed} went before it");
 }
 
@@ -347,12 +342,9 @@ async fn last_heard_time_is_persisted() {
     let keeper = keeper(Arc::new(Memory::new()), None);
     let mut agent = Agent::connect(&keeper, "pve-01").await;
     agent
-        .send(FromAgent::Report(v1::Report {
-            revision: 1,
-            facts: vec![],
-        }))
+        .send(FromAgent::Report(v1::Report { facts: vec![] }))
         .await;
-    agent.send(delta(1)).await;
+    agent.send(delta()).await;
     let mut views = keeper.views();
     let node = NodeName::new("pve-01").unwrap();
     let view = views

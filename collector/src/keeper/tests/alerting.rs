@@ -66,16 +66,16 @@ fn alerted(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     harness.state.set_policy(policy());
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
-    harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, LASTS_MS);
+    harness.say(stream, report(vec![fact]));
+    goes_on(&mut harness, stream, LASTS_MS);
     (harness, stream)
 }
 
-/// Sends heartbeats with this revision for `ms`.
-fn goes_on(harness: &mut KeeperHarness, stream: StreamId, revision: u64, ms: u64) {
+/// Sends heartbeats for `ms`.
+fn goes_on(harness: &mut KeeperHarness, stream: StreamId, ms: u64) {
     for _ in 0..ms / 2_000 {
         let number = harness.now.mono_ms / 2_000 + 1;
-        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, revision)));
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
         harness.advance(2_000);
     }
 }
@@ -136,8 +136,8 @@ fn alert_stays_pending_until_delivered() {
 fn resolved_alert_is_queued_once_after_the_opening_alert() {
     let (mut harness, stream) = alerted(Arc::new(Memory::new()));
     let facts = repaired(&harness);
-    harness.say(stream, report(2, facts));
-    goes_on(&mut harness, stream, 2, 40_000);
+    harness.say(stream, report(facts));
+    goes_on(&mut harness, stream, 40_000);
     let alerts = harness.view().alerts;
     assert_eq!(
         pending(&alerts, "mail"),
@@ -152,8 +152,8 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
-    harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, LASTS_MS);
+    harness.say(stream, report(vec![fact]));
+    goes_on(&mut harness, stream, LASTS_MS);
     let view = harness.view();
     assert!(!view.are_alerts_kept);
     assert_eq!(pending(&view.alerts, "mail"), [(1, MessageKind::Opened)]);
@@ -180,8 +180,8 @@ fn mute_needs_an_incident_and_delays_its_alerts() {
 
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
-    harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, 30_000);
+    harness.say(stream, report(vec![fact]));
+    goes_on(&mut harness, stream, 30_000);
     let incidents = harness.view().incidents;
     new.incident = incidents
         .open()
@@ -198,9 +198,9 @@ fn mute_needs_an_incident_and_delays_its_alerts() {
     );
     harness.work();
     assert_eq!(harness.alerted, [(2, AlertAnswer::Done)]);
-    goes_on(&mut harness, stream, 1, 100_000);
+    goes_on(&mut harness, stream, 100_000);
     assert_eq!(pending(&harness.view().alerts, "mail"), []);
-    goes_on(&mut harness, stream, 1, 80_000);
+    goes_on(&mut harness, stream, 80_000);
     let alerts = harness.view().alerts;
     assert_eq!(
         pending(&alerts, "mail"),
@@ -222,10 +222,10 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
         read_at_boottime_ms: UP_MS,
         state: Some(v1::fact::State::Failed(ReadError::other("it hangs").into())),
     };
-    harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, 6_000);
+    harness.say(stream, report(vec![fact]));
+    goes_on(&mut harness, stream, 6_000);
     harness.is_stuck = true;
-    goes_on(&mut harness, stream, 1, 6_000);
+    goes_on(&mut harness, stream, 6_000);
     let mut outbox = Outbox::new("mail");
     let next = |harness: &mut KeeperHarness, outbox: &mut Outbox| {
         let next = outbox.next(&[Arc::new(harness.view())]);
@@ -266,8 +266,8 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
     harness.state.set_policy(policy());
     let stream = harness.open(hello("pve-01"));
     let fact = degraded_bond(&harness);
-    harness.say(stream, report(1, vec![fact]));
-    goes_on(&mut harness, stream, 1, LASTS_MS);
+    harness.say(stream, report(vec![fact]));
+    goes_on(&mut harness, stream, LASTS_MS);
     (harness, stream)
 }
 
@@ -294,7 +294,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     assert_ne!(threads[0], threads[1]);
 
     harness.unstick();
-    goes_on(&mut harness, stream, 1, 60_000);
+    goes_on(&mut harness, stream, 60_000);
     let view = harness.view();
     assert!(view.are_alerts_kept && view.leases.is_some());
     assert_eq!(open_bonds(&view), open_bonds(&stored));
@@ -302,8 +302,8 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");
 
     let facts = repaired(&harness);
-    harness.say(stream, report(2, facts));
-    goes_on(&mut harness, stream, 2, 40_000);
+    harness.say(stream, report(facts));
+    goes_on(&mut harness, stream, 40_000);
     let view = harness.view();
     let ended = view.alerts.pending().filter(|one| one.message.kind == Over);
     assert_eq!(Vec::from_iter(ended.map(|one| one.thread())), threads);
@@ -313,8 +313,8 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
 fn fault_that_ends_before_the_ledger_returns_is_still_sent() {
     let (mut harness, stream) = alerted_without_ledger(Arc::new(Memory::new()));
     let facts = repaired(&harness);
-    harness.say(stream, report(2, facts));
-    goes_on(&mut harness, stream, 2, 40_000);
+    harness.say(stream, report(facts));
+    goes_on(&mut harness, stream, 40_000);
     let unsent = pending(&harness.view().alerts, "mail");
     assert_eq!(unsent.len(), 2);
     harness.unstick();
@@ -328,17 +328,17 @@ fn clock_set_back_does_not_delay_a_reminder() {
     let mut policy = Policy::clone(&policy());
     policy.routes[0].repeat_ms = Some(600_000);
     harness.state.set_policy(Arc::new(policy));
-    let reminders = |harness: &mut KeeperHarness, revision, ms| {
+    let reminders = |harness: &mut KeeperHarness, ms| {
         let fact = degraded_bond(harness);
-        harness.say(stream, report(revision, vec![fact]));
-        goes_on(harness, stream, revision, ms);
+        harness.say(stream, report(vec![fact]));
+        goes_on(harness, stream, ms);
         pending_for_mail(&harness.view().alerts) - 1
     };
-    for revision in 2..=10 {
-        assert_eq!(reminders(&mut harness, revision, 60_000), 0);
+    for _ in 0..9 {
+        assert_eq!(reminders(&mut harness, 60_000), 0);
     }
     // The clock stays later than every stored time, so only the keeper can see the jump.
     harness.now.unix_ms -= 480_000;
-    assert_eq!(reminders(&mut harness, 11, 30_000), 0);
-    assert_eq!(reminders(&mut harness, 12, 60_000), 1);
+    assert_eq!(reminders(&mut harness, 30_000), 0);
+    assert_eq!(reminders(&mut harness, 60_000), 1);
 }

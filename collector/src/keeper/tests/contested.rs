@@ -40,9 +40,9 @@ fn rival_collector_stops_leases_but_not_alerts() {
     let alone = r#"{"node_id":1,"quorate":false,"total_votes":1,"expected_votes":3,"quorum":2,
         "members":[{"node_id":1,"votes":1}]}"#;
     let corosync = known(v1::Family::Corosync, alone, UP_MS);
-    harness.say(stream, report(1, vec![corosync]));
+    harness.say(stream, report(vec![corosync]));
     for number in 1..=5 {
-        harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 1)));
+        harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
         harness.advance(2_000);
     }
 

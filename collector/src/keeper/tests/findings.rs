@@ -37,7 +37,7 @@ fn incident_keeps_its_number_across_restarts() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let bond = bond_of(&harness);
-    harness.say(stream, report(1, vec![bond]));
+    harness.say(stream, report(vec![bond]));
     harness.advance(SETTLED_MS);
     let numbers = open(&mut harness);
     assert_eq!(numbers.len(), 1);
@@ -53,7 +53,7 @@ fn incident_keeps_its_number_across_restarts() {
     assert!(again.view().recovering.is_empty());
     let stream = again.open(hello("pve-01"));
     let bond = bond_of(&again);
-    again.say(stream, report(1, vec![bond]));
+    again.say(stream, report(vec![bond]));
     again.advance(SETTLED_MS);
     assert_eq!(open(&mut again), numbers);
     assert!(is_found(&mut again));
@@ -65,13 +65,13 @@ fn unwritten_incident_is_shown_once_the_ledger_fails() {
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
     let bond = bond_of(&harness);
-    harness.say(stream, report(1, vec![bond]));
+    harness.say(stream, report(vec![bond]));
     harness.advance(SETTLED_MS);
     assert!(is_found(&mut harness));
     assert!(open(&mut harness).is_empty());
     assert!(harness.view().steps_waiting > 0);
     // After this long without an answer, the ledger counts as unwritable. The node keeps reporting.
-    harness.say(stream, FromAgent::Heartbeat(heartbeat(1, 1)));
+    harness.say(stream, FromAgent::Heartbeat(heartbeat(1)));
     harness.advance(4_000);
     let unwritten = open(&mut harness);
     assert_eq!(unwritten.len(), 1);
@@ -82,14 +82,14 @@ fn unwritten_incident_is_shown_once_the_ledger_fails() {
 }
 
 /// Reports a healthy bond, or one with a port down.
-fn report_bond(harness: &mut KeeperHarness, stream: StreamId, revision: u64, is_good: bool) {
+fn report_bond(harness: &mut KeeperHarness, stream: StreamId, is_good: bool) {
     let json = if is_good {
         BOND.replace("down", "up")
     } else {
         BOND.to_owned()
     };
     let bond = known(v1::Family::Bonds, &json, UP_MS + harness.now.mono_ms);
-    harness.say(stream, report(revision, vec![bond]));
+    harness.say(stream, report(vec![bond]));
 }
 
 /// Checks that fault ids and subjects map one to one.
@@ -111,7 +111,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
     let ledger = Arc::new(Memory::nasty(1, faults));
     let mut before = KeeperHarness::with(Arc::clone(&ledger), 1);
     let stream = before.open(hello("pve-01"));
-    report_bond(&mut before, stream, 1, false);
+    report_bond(&mut before, stream, false);
     before.advance(TRANSIT_MS);
     assert_eq!(open(&mut before), [1]);
     assert!(
@@ -125,7 +125,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
     let mut harness = KeeperHarness::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
     let stream = harness.open(hello("pve-02"));
-    report_bond(&mut harness, stream, 1, false);
+    report_bond(&mut harness, stream, false);
     harness.say(stream, events(1..=3));
     harness.advance(SETTLED_MS);
     assert_eq!(open(&mut harness), [1, 2]);
@@ -156,9 +156,9 @@ fn incidents_stay_unique_despite_faults() {
         for life in 1..=6 {
             let mut harness = KeeperHarness::with(Arc::clone(&ledger), life);
             let streams = NODES.map(|node| harness.open(hello(node)));
-            for round in 1..=4 {
+            for _ in 0..4 {
                 let which = chance.usize(0..streams.len());
-                report_bond(&mut harness, streams[which], round, chance.bool());
+                report_bond(&mut harness, streams[which], chance.bool());
                 harness.advance(chance.u64(0..9_000));
                 check_numbers(&harness.view().incidents, seed);
             }
@@ -170,7 +170,7 @@ fn incidents_stay_unique_despite_faults() {
         let mut harness = KeeperHarness::with(Arc::clone(&ledger), 99);
         for node in NODES {
             let stream = harness.open(hello(node));
-            report_bond(&mut harness, stream, 1, false);
+            report_bond(&mut harness, stream, false);
         }
         harness.advance(10_000);
         assert_eq!(open(&mut harness).len(), NODES.len(), "seed {seed}");
@@ -181,9 +181,9 @@ fn incidents_stay_unique_despite_faults() {
 #[test]
 fn only_removed_or_revoked_nodes_lose_incidents() {
     let mut harness = KeeperHarness::new();
-    for (revision, node) in (1..).zip(["pve-01", "pve-02", "pve-03"]) {
+    for node in ["pve-01", "pve-02", "pve-03"] {
         let stream = harness.open(hello(node));
-        report_bond(&mut harness, stream, revision, false);
+        report_bond(&mut harness, stream, false);
     }
     harness.advance(SETTLED_MS);
     assert_eq!(open(&mut harness), [1, 2, 3]);
@@ -204,7 +204,7 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
     // After enrolling again, the node's reports count again.
     again.state.enrolled(&name("pve-02"));
     let stream = again.open(hello("pve-02"));
-    report_bond(&mut again, stream, 1, false);
+    report_bond(&mut again, stream, false);
     again.advance(SETTLED_MS);
     assert_eq!(open(&mut again), [2, 3]);
 }
@@ -214,17 +214,12 @@ fn measurements_are_evaluated_at_the_next_rule_run_or_before_a_verdict() {
     for is_asked in [false, true] {
         let mut harness = KeeperHarness::new();
         let stream = harness.open(hello("pve-01"));
-        harness.say(
-            stream,
-            report(1, vec![known(v1::Family::Lldp, "[]", UP_MS)]),
-        );
+        harness.say(stream, report(vec![known(v1::Family::Lldp, "[]", UP_MS)]));
         harness.advance(100);
         let facts = vec![bond_of(&harness)];
         harness.say(
             stream,
             FromAgent::Delta(v1::Delta {
-                base: 1,
-                revision: 2,
                 facts,
                 only_measures: true,
             }),
@@ -235,7 +230,7 @@ fn measurements_are_evaluated_at_the_next_rule_run_or_before_a_verdict() {
             harness.state.refresh(harness.now);
         } else {
             for number in 1..=16 {
-                harness.say(stream, FromAgent::Heartbeat(heartbeat(number, 2)));
+                harness.say(stream, FromAgent::Heartbeat(heartbeat(number)));
                 harness.view();
                 harness.advance(2_000);
             }

@@ -32,7 +32,7 @@ fn away_for_an_hour(harness: &mut KeeperHarness) {
 fn beat(harness: &mut KeeperHarness, stream: StreamId, skew_ms: i64) {
     let heartbeat = v1::Heartbeat {
         unix_ms: harness.now.unix_ms + skew_ms,
-        ..heartbeat(1, 0)
+        ..heartbeat(1)
     };
     harness.say(stream, FromAgent::Heartbeat(heartbeat));
 }
@@ -144,7 +144,7 @@ fn crash_with_the_collector_is_recorded_once() {
 
         for _ in 0..2 {
             let stream = harness.open(hello("pve-01"));
-            harness.say(stream, report(1, facts.clone()));
+            harness.say(stream, report(facts.clone()));
             harness.advance(60_000);
         }
         assert_eq!(late_sentences(&mut harness).len(), count);

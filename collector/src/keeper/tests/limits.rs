@@ -35,10 +35,10 @@ fn huge_facts_do_not_crowd_out_other_nodes() {
         let stolen = harness.open(hello(&format!("pve-{number:02}")));
         let families = [v1::Family::Links, v1::Family::Lldp, v1::Family::Ovs];
         let facts = families.map(|family| heavy(family, 15_000_000));
-        harness.say(stolen, report(1, facts.to_vec()));
+        harness.say(stolen, report(facts.to_vec()));
     }
     let good = known(v1::Family::Lldp, &neighbours(&["a"]), UP_MS);
-    harness.say(honest, report(1, vec![good]));
+    harness.say(honest, report(vec![good]));
     harness.say(honest, events(1..=3));
     assert!(harness.ended.is_empty(), "{:?}", harness.ended);
 
@@ -66,14 +66,14 @@ fn short_json_that_needs_much_memory_is_dropped() {
     let short = vec![r#"{"name":"a","altnames":[]}"#; MANY].join(",");
     let links = known(v1::Family::Links, &format!("[{short}]"), UP_MS);
     let good = known(v1::Family::Lldp, "[]", UP_MS);
-    harness.say(stream, report(1, vec![links, good]));
+    harness.say(stream, report(vec![links, good]));
     let node = harness.node("pve-01");
     expect!["dropped: this family would take 20 MiB of memory, and the limit is 16 MiB"]
         .assert_eq(&failed(&node, Family::Links));
     assert!(node.facts[&Family::Lldp].fact.read_state().known);
 
     let many = vec![v1::Fact::default(); MANY];
-    harness.say(stream, report(2, many));
+    harness.say(stream, report(many));
     let (_, refusal) = harness.ended.pop().unwrap();
     assert_eq!(refused_field(&refusal), Some("report.facts"));
 }

@@ -42,9 +42,8 @@ struct Collector {
     /// Events received but not yet on disk.
     fresh: Vec<u64>,
     is_open: bool,
-    revision: u64,
+    has_report: bool,
     facts: BTreeMap<Family, Stands>,
-    asked: bool,
 }
 
 impl Collector {
@@ -63,29 +62,23 @@ impl Collector {
         self.facts.insert(family(fact.family).unwrap(), stands);
     }
 
-    fn take(&mut self, message: v1::AgentMessage, random: &mut Random) -> Option<FromCollector> {
+    fn take(&mut self, message: v1::AgentMessage) -> Option<FromCollector> {
         match message.message.unwrap() {
             Message::Hello(_) => {
                 // A new stream may follow a collector crash, so forget everything that is not on
                 // disk.
                 self.fresh.clear();
                 self.facts.clear();
-                (self.revision, self.asked, self.is_open) = (0, false, true);
+                (self.has_report, self.is_open) = (false, true);
                 return welcome(self.up_to()).message;
             }
             Message::Report(report) => {
                 self.facts.clear();
-                (self.revision, self.asked) = (report.revision, false);
+                self.has_report = true;
                 report.facts.into_iter().for_each(|fact| self.whole(fact));
             }
             Message::Delta(delta) => {
-                // Occasionally the collector loses its state.
-                if delta.base != self.revision || random.one_in(20) {
-                    self.revision = 0;
-                    let ask = !std::mem::replace(&mut self.asked, true);
-                    return ask.then(|| FromCollector::SendReport(v1::SendReport::default()));
-                }
-                self.revision = delta.revision;
+                assert!(self.has_report);
                 delta.facts.into_iter().for_each(|fact| self.whole(fact));
             }
             Message::Events(events) => {
@@ -186,7 +179,7 @@ impl SimulatedUplink {
 
     fn deliver(&mut self) {
         if let Some(message) = self.to_collector.pop_front() {
-            let answer = self.collector.take(message, &mut self.random);
+            let answer = self.collector.take(message);
             self.to_agent.extend(answer);
         }
     }

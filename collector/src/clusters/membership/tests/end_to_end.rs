@@ -67,7 +67,6 @@ struct Agent {
     intake: Intake,
     letters: MailboxSender,
     received: mpsc::Receiver<ToAgent>,
-    revision: u64,
     boottime_ms: u64,
 }
 
@@ -102,13 +101,11 @@ impl Agent {
             intake,
             letters: keeper.open(greeting, to_agent).await.unwrap(),
             received,
-            revision: 0,
             boottime_ms,
         }
     }
 
     async fn report(&mut self, reported: &NodeReport, keeper: &Keeper) {
-        self.revision += 1;
         let node = node(reported);
         let facts = node.facts.values().map(|aged| {
             let read = proto::fact::ReadFact {
@@ -118,7 +115,6 @@ impl Agent {
             read.to_wire().unwrap()
         });
         let report = v1::Report {
-            revision: self.revision,
             facts: facts.collect(),
         };
         let message = v1::AgentMessage {
