@@ -233,7 +233,7 @@ impl Collector {
 }
 
 /// Returns the bound address and its listener. `key` is the address's key in the configuration.
-fn bind_port(
+pub(crate) fn bind_port(
     key: &'static str,
     address: SocketAddr,
 ) -> Result<(SocketAddr, TcpListener), ServeError> {

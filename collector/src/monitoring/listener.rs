@@ -17,10 +17,9 @@ use super::health;
 use super::metrics::{self, MetricSources, MetricsHandler};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::backlog::Backlog;
-use crate::serve::ServeError;
+use crate::serve::{ServeError, bind_port};
+use crate::tls_listener::accept::serve_plain;
 use crate::tls_listener::connections::Connections;
-use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{PAUSE, bind, is_connection_error};
 
 /// The most open connections, from all addresses together.
 const MAX_CONNECTIONS: usize = 64;
@@ -40,16 +39,8 @@ pub(crate) struct HttpListener {
 impl HttpListener {
     /// Binds the address, so that errors show before serving starts.
     pub(crate) fn bind(address: SocketAddr) -> Result<Self, ServeError> {
-        let bound = bind(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
-        let (bound, listener) = bound.map_err(|source| ServeError::Bind {
-            key: "http.listen",
-            address,
-            source,
-        })?;
-        Ok(Self {
-            listener,
-            address: bound,
-        })
+        let (address, listener) = bind_port("http.listen", address)?;
+        Ok(Self { listener, address })
     }
 
     /// Serves requests for as long as the future is polled.
@@ -65,45 +56,27 @@ impl HttpListener {
 
     async fn accept(self, router: Router, refusals: Arc<Refusals>) {
         let connections = Connections::new(MAX_CONNECTIONS, MAX_PER_ADDRESS);
-        let backlog = Arc::default();
-        loop {
-            match self.listener.accept().await {
-                Ok((tcp, address)) => {
-                    let connection = HttpConnection {
-                        address,
-                        connections: Arc::clone(&connections),
-                        backlog: Arc::clone(&backlog),
-                        refusals: Arc::clone(&refusals),
-                    };
-                    tokio::spawn(connection.serve_one_request(tcp, router.clone()));
-                }
-                Err(error) if is_connection_error(&error) => {}
-                Err(error) => {
-                    tracing::error!("cannot accept a connection at `http.listen`: {error}");
-                    sleep(PAUSE).await;
-                }
-            }
-        }
+        let handler = ConnectionHandler {
+            router,
+            backlog: Arc::default(),
+            refusals: Arc::clone(&refusals),
+        };
+        let serve = |tcp, address| handler.clone().serve_one_request(tcp, address);
+        serve_plain(&self.listener, &connections, &refusals, serve).await;
     }
 }
 
-struct HttpConnection {
-    address: SocketAddr,
-    connections: Arc<Connections>,
+/// The state that all connections share.
+#[derive(Clone)]
+struct ConnectionHandler {
+    router: Router,
     backlog: Arc<Backlog>,
     refusals: Arc<Refusals>,
 }
 
-impl HttpConnection {
-    async fn serve_one_request(self, tcp: TcpStream, router: Router) {
-        let refuse = |reason, more: &str| self.refusals.refuse(reason, self.address, more);
-        let owner = source(self.address).to_string();
-        let (_entry, closed, evicted) = self.connections.enter(owner, self.address, None);
-        if let Some(evicted) = evicted {
-            self.refusals
-                .refuse(RefusalReason::TooManyConnections, evicted, "");
-        }
-
+impl ConnectionHandler {
+    async fn serve_one_request(self, tcp: TcpStream, address: SocketAddr) {
+        let refuse = |reason, more: &str| self.refusals.refuse(reason, address, more);
         let mut http = http1::Builder::new();
         http.timer(TokioTimer::new())
             .header_read_timeout(HEAD_TIMEOUT)
@@ -111,8 +84,8 @@ impl HttpConnection {
             .max_headers(MAX_HEADERS)
             .keep_alive(false);
 
-        let backlog = self.backlog.register(self.address);
-        let (io, service) = (backlog.io(tcp), backlog.service(router));
+        let backlog = self.backlog.register(address);
+        let (io, service) = (backlog.io(tcp), backlog.service(self.router));
         tokio::select! {
             ended = http.serve_connection(TokioIo::new(io), service) => match ended {
                 Err(error) if error.is_timeout() => refuse(RefusalReason::Unfinished, ""),
@@ -121,7 +94,6 @@ impl HttpConnection {
                 // A client that hung up will retry.
                 Ok(()) | Err(_) => {}
             },
-            _ = closed => {}
             reason = backlog.over_limit() => refuse(reason, ""),
             () = sleep(CONNECTION_TIMEOUT) => refuse(RefusalReason::Unfinished, ""),
         }

@@ -22,6 +22,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::codegen::tokio_stream::Stream;
 use tonic::transport::server::Connected;
 
+use super::accept::next_connection;
 use super::connections::{ConnectionEntry, Connections};
 use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
 use crate::authorization::peer::{Peer, UnauthenticatedClient};
@@ -45,9 +46,6 @@ const MAX_ESTABLISHED: usize = 256;
 /// The maximum number of handshakes per address and minute. One agent that is refused retries ten
 /// times per minute.
 const MAX_PER_MINUTE: u32 = 12_000;
-/// The pause after an `accept` error that affects all connections, such as a lack of file
-/// descriptors or memory.
-pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
 /// A connection that waits for its handshake, with its arrival time.
 type WaitingClient = (TcpStream, SocketAddr, Instant);
@@ -259,20 +257,14 @@ pub fn open<H: Admission>(
 impl<H: Admission> TlsListener<H> {
     /// Accepts TCP connections forever, and queues them for their handshakes.
     async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
+        let drop_oldest_handshake = || {
+            let oldest = self.handshakes().drop_oldest();
+            self.evict(oldest);
+        };
         loop {
-            match listener.accept().await {
-                Ok((tcp, address)) => {
-                    if queue.try_send((tcp, address, Instant::now())).is_err() {
-                        self.refusals.refuse(RefusalReason::GaveWay, address, "");
-                    }
-                }
-                Err(error) if is_connection_error(&error) => {}
-                Err(error) => {
-                    tracing::error!("cannot accept a connection: {error}");
-                    let oldest = self.handshakes().drop_oldest();
-                    self.evict(oldest);
-                    sleep(PAUSE).await;
-                }
+            let (tcp, address) = next_connection(&listener, drop_oldest_handshake).await;
+            if queue.try_send((tcp, address, Instant::now())).is_err() {
+                self.refusals.refuse(RefusalReason::GaveWay, address, "");
             }
         }
     }
@@ -414,17 +406,6 @@ impl<H: Admission> TlsListener<H> {
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-/// Whether an accept(2) error concerns only the new connection and not the listener.
-pub(crate) fn is_connection_error(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        io::ErrorKind::ConnectionAborted
-            | io::ErrorKind::ConnectionReset
-            | io::ErrorKind::ConnectionRefused
-            | io::ErrorKind::Interrupted
-    )
 }
 
 /// Maps a handshake error to a refusal reason and details for the log.

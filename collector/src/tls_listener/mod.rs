@@ -5,6 +5,7 @@
 //! and does not limit handshakes in flight. So this module performs the handshakes and passes
 //! established connections to tonic.
 
+pub(crate) mod accept;
 pub mod connections;
 pub(crate) mod handshakes;
 pub mod listener;

@@ -21,12 +21,12 @@ use tonic::transport::server::Connected as _;
 
 use super::plain_http::BrowserAdmission;
 use crate::authorization::peer::UnauthenticatedClient;
-use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::authorization::refusal::Refusals;
 use crate::backlog::Backlog;
 use crate::serve::ServeError;
+use crate::tls_listener::accept::serve_plain;
 use crate::tls_listener::connections::Connections;
-use crate::tls_listener::handshakes::source;
-use crate::tls_listener::listener::{self, Connection, PAUSE, is_connection_error};
+use crate::tls_listener::listener::{self, Connection};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MAX_CONNECTIONS: usize = 2_048;
@@ -87,7 +87,8 @@ impl WebListener {
             is_http2_only: false,
         };
         let Some(tls) = tls else {
-            return accept_plain(&self.listener, &handler, &connections).await;
+            let serve = |tcp, address| handler.clone().serve(tcp, address);
+            return serve_plain(&self.listener, &connections, &refusals, serve).await;
         };
         let mut incoming = listener::open(self.listener, tls, admission, connections, refusals);
         while let Some(Ok(connection)) = incoming.next().await {
@@ -112,43 +113,6 @@ pub(super) async fn serve_members(
     while let Some(connection) = connections.recv().await {
         let address = connection.connect_info().address;
         tokio::spawn(handler.clone().serve(connection, address));
-    }
-}
-
-async fn accept_plain(
-    listener: &TcpListener,
-    handler: &ConnectionHandler,
-    connections: &Arc<Connections>,
-) {
-    loop {
-        let (tcp, address) = match listener.accept().await {
-            Ok(accepted) => accepted,
-            Err(error) if is_connection_error(&error) => continue,
-            Err(error) => {
-                tracing::error!("cannot accept a connection at `web.listen`: {error}");
-                sleep(PAUSE).await;
-                continue;
-            }
-        };
-
-        let (entry, closed, evicted) =
-            connections.enter(source(address).to_string(), address, None);
-        if let Some(evicted) = evicted {
-            handler
-                .refusals
-                .refuse(RefusalReason::TooManyConnections, evicted, "");
-        }
-
-        // If this fails, responses only have more latency.
-        let _ = tcp.set_nodelay(true);
-        let serving = handler.clone().serve(tcp, address);
-        tokio::spawn(async move {
-            let _entry = entry;
-            tokio::select! {
-                () = serving => {}
-                _ = closed => {}
-            }
-        });
     }
 }
 
