@@ -371,8 +371,6 @@ impl ProbeQuestion {
                     .map_err(|error| refusal_from_error(&error))
             }
             v1::probe::Question::CephOkToStop(ceph) => Self::parse_ceph(ceph),
-            // This probe is answered in the `uplink` module, not here.
-            v1::probe::Question::WhoDecides(_) => Err(ProbeRefusal::Unknown),
         }
     }
 

@@ -6,10 +6,6 @@
 
 use proto::v1;
 
-/// The epoch of a member that watches a cluster without having taken it over in the store. Every
-/// decider's epoch is higher.
-pub(crate) const STAND_IN_EPOCH: u64 = 0;
-
 /// Whether this collector is the only one in charge of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Claim {

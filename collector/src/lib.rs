@@ -10,7 +10,6 @@ mod command;
 mod config;
 pub mod declarations;
 mod exit;
-mod failover;
 pub mod grpc;
 mod health;
 pub mod identity;

@@ -346,8 +346,9 @@ async fn impersonation_is_refused_without_disturbing_others() {
         .await
         .unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
+    let (_messages, none) = mpsc::channel(1);
     let refused = FleetClient::new(channel.clone())
-        .get_decider(v1::GetDeciderRequest::default())
+        .stream(ReceiverStream::new(none))
         .await;
     assert_eq!(refused.unwrap_err().code(), Code::Unauthenticated);
 

@@ -207,13 +207,6 @@ impl Enrolment for Shared {
 impl Fleet for Shared {
     type StreamStream = Pin<Box<dyn Stream<Item = Result<v1::CollectorMessage, Status>> + Send>>;
 
-    async fn get_decider(
-        &self,
-        _: Request<v1::GetDeciderRequest>,
-    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        Ok(Response::new(v1::GetDeciderResponse::default()))
-    }
-
     async fn stream(
         &self,
         request: Request<Streaming<v1::AgentMessage>>,

@@ -21,7 +21,6 @@ use tonic::{Status, Streaming};
 use super::backoff::Backoff;
 use super::context::UplinkContext;
 use super::session::{Effect, ProtocolError, Session};
-use super::who_decides;
 use crate::clock::ClockReading;
 use crate::exit::panic_message;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
@@ -297,14 +296,8 @@ impl CollectorLink {
             None => {}
             Some(Effect::Probe(probe)) => {
                 let (prober, answer) = (self.shared.prober.clone(), background.answer.clone());
-                let enrolled = Arc::clone(&stream.enrolled);
                 background.tasks.spawn(async move {
-                    let found = match &probe.question {
-                        Some(v1::probe::Question::WhoDecides(at)) => {
-                            who_decides::answer(probe.id, &at.address, enrolled).await
-                        }
-                        _ => prober.answer(probe).await,
-                    };
+                    let found = prober.answer(probe).await;
                     // Ignore send errors: the stream that requested the probe may have ended.
                     let _ = answer.send(found).await;
                 });

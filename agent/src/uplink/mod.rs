@@ -12,7 +12,6 @@ mod session;
 mod supervisor;
 #[cfg(test)]
 mod tests;
-mod who_decides;
 
 use std::path::PathBuf;
 

@@ -7,7 +7,6 @@ CREATE TABLE head (
     last_place BIGINT,
     last_incident BIGINT,
     last_fault BIGINT,
-    decider TEXT DEFAULT '',
     PRIMARY KEY (cluster)
 );
 

@@ -2,4 +2,4 @@
 
 CREATE TABLE collector (id TEXT, format BIGINT);
 CREATE TABLE identity_change (number BIGINT PRIMARY KEY, body TEXT, mac BYTEA);
-CREATE TABLE pulse (member TEXT PRIMARY KEY, run BIGINT, counter BIGINT);
+CREATE TABLE owner (cluster TEXT COLLATE "C" PRIMARY KEY, member TEXT, wanted_by TEXT);

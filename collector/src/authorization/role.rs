@@ -78,7 +78,6 @@ pub const MATRIX: &[Row] = &[
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Fleet/Stream", [OwnNode, No, No, No]),
-    ("quorate.v1.Fleet/GetDecider", [OwnNode, No, No, No]),
     (
         "quorate.v1.Gate/Check",
         [No, OwnCluster, OwnCluster, OwnCluster],

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerts::alert::{AlertTransition, Policy};
+use alerts::alert::Policy;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::text::error_chain;
@@ -16,8 +16,6 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::placement::ClusterPlacement;
-use super::redirects::RedirectCounts;
-use crate::authority::STAND_IN_EPOCH;
 use crate::declarations::Declarations;
 use crate::identity::member::CollectorMember;
 use crate::keeper::handle::ClustersWithPendingAlerts;
@@ -82,11 +80,10 @@ pub struct Keepers {
     /// Signals that a cluster's pending alerts changed.
     alert_news: watch::Sender<ClustersWithPendingAlerts>,
     tick_permits: Arc<Semaphore>,
-    /// The alerts of stand-ins that have stopped, until the delivery service takes them.
-    stand_in_alerts: Arc<Mutex<Vec<AlertTransition>>>,
     /// Signals that this collector took over or lost a cluster.
     moves: watch::Sender<()>,
-    pub(crate) redirects: Mutex<RedirectCounts>,
+    /// The clusters whose agents were sent to another member.
+    redirected: Mutex<BTreeSet<ClusterId>>,
     /// Signals that a collector was added to or removed from the group.
     other_members: watch::Sender<()>,
     /// The handle to each running cluster. Not behind a mutex: if thousands of agents connected at
@@ -127,9 +124,8 @@ impl Keepers {
             policy: Mutex::default(),
             alert_news: watch::Sender::default(),
             tick_permits: Arc::new(Semaphore::new(TICKS_PER_ROUND)),
-            stand_in_alerts: Arc::default(),
             moves: watch::Sender::default(),
-            redirects: Mutex::default(),
+            redirected: Mutex::default(),
             other_members: watch::Sender::default(),
             keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
@@ -236,11 +232,7 @@ impl Keepers {
 
         let member_epoch = self.member_epoch(cluster)?;
         // Load before locking, so that other clusters do not wait.
-        let snapshot = match member_epoch {
-            // Do not make the agent wait for a store that is known to be down.
-            Some(STAND_IN_EPOCH) => Err("the store cannot be reached".to_owned()),
-            _ => self.read_snapshot(cluster).await,
-        };
+        let snapshot = self.read_snapshot(cluster).await;
         let remembered = self.read_last_heard_times(cluster).await;
         let mut keepers = self.keepers.write().await;
         if let Some(keeper) = keepers.get(cluster) {
@@ -281,14 +273,10 @@ impl Keepers {
     }
 
     /// Returns the cluster's keeper for a connecting agent, or an error that redirects the agent to
-    /// a member that was alive after it connected.
-    ///
-    /// If PostgreSQL is down and the agent returns after a redirect, this member stands in: it
-    /// sends alerts, but records and grants nothing.
+    /// a member that held the cluster's lock after it connected.
     pub(crate) async fn keeper_or_live_decider(
         &self,
         cluster: &ClusterId,
-        node: &NodeName,
     ) -> Result<Keeper, KeepersError> {
         if let Some(placement) = &self.placement {
             let connected_at = Instant::now();
@@ -297,34 +285,18 @@ impl Keepers {
                 now.store_error.is_some() || now.has_live_decider(cluster, connected_at)
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
-
-            self.record_redirect_or_stand_in(cluster, node).await;
         }
-        self.keeper(cluster).await
+
+        let keeper = self.keeper(cluster).await;
+        if matches!(keeper, Err(KeepersError::Elsewhere(_))) {
+            self.redirected.lock().await.insert(cluster.clone());
+        }
+        keeper
     }
 
-    /// Records that an agent came for another member's cluster. Stands in for that member if the
-    /// agent was redirected before and the store is down.
-    async fn record_redirect_or_stand_in(&self, cluster: &ClusterId, node: &NodeName) {
-        let Some(placement) = self.placement() else {
-            return;
-        };
-        let Some(placed) = placement.clusters.get(cluster) else {
-            return;
-        };
-        if placed.is_own {
-            return;
-        }
-
-        let mut redirects = self.redirects.lock().await;
-        let has_returned = redirects.record_redirect(cluster, placed.epoch, node);
-        drop(redirects);
-
-        if has_returned && placement.store_error.is_some() {
-            tracing::warn!(%cluster, %node, "standing in for the decider until the store is back");
-            self.place(|placement| placement.stand_in(cluster)).await;
-            self.redirects.lock().await.forget(cluster);
-        }
+    /// Returns the clusters whose agents were sent to another member since the last call.
+    pub(super) async fn take_redirected(&self) -> BTreeSet<ClusterId> {
+        std::mem::take(&mut *self.redirected.lock().await)
     }
 
     /// Waits until the local identity.db has the changes that other members have made so far. It
@@ -333,7 +305,7 @@ impl Keepers {
         if let Some(placement) = &self.placement {
             let (asked, mut placements) = (Some(Instant::now()), placement.subscribe());
             let pulse =
-                placements.wait_for(|now| now.store_error.is_some() || now.caught_up_to >= asked);
+                placements.wait_for(|now| now.store_error.is_some() || now.read_at >= asked);
             drop(timeout(CONFIRM_TIMEOUT, pulse).await);
         }
     }
@@ -370,15 +342,7 @@ impl Keepers {
         let has_moved = |id: &ClusterId| now.own_epoch(id) != before.own_epoch(id);
         for (cluster, keeper) in keepers.extract_if(.., |id, _| has_moved(id)) {
             tracing::info!(%cluster, "handed over");
-            if before.own_epoch(&cluster) == Some(STAND_IN_EPOCH) {
-                let all = Arc::clone(&self.stand_in_alerts);
-                tokio::spawn(async move {
-                    let alerts = keeper.stop_with_unsaved_alerts().await;
-                    all.lock().await.extend(alerts);
-                });
-            } else {
-                tokio::spawn(keeper.stop());
-            }
+            tokio::spawn(keeper.stop());
         }
 
         let members_before = before.members.values().map(|state| &state.member);
@@ -389,12 +353,6 @@ impl Keepers {
         if now.clusters.keys().any(has_moved) {
             self.moves.send_replace(());
         }
-    }
-
-    /// Takes the alerts of stand-ins that have stopped. No ledger has them, so no other keeper will
-    /// deliver or end them.
-    pub(crate) async fn take_stand_in_alerts(&self) -> Vec<AlertTransition> {
-        std::mem::take(&mut *self.stand_in_alerts.lock().await)
     }
 
     /// Asks the database whether this collector is still in charge of the cluster. After a stall it

@@ -2,7 +2,8 @@
 //! its nodes.
 
 pub mod keepers;
+pub(crate) mod locks;
 pub mod membership;
+pub(crate) mod ownership;
 pub(crate) mod placement;
-pub(crate) mod redirects;
 pub mod roster;

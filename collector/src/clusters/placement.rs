@@ -9,8 +9,6 @@ use tokio::time::Instant;
 
 use crate::identity::member::CollectorMember;
 
-use crate::authority::STAND_IN_EPOCH;
-
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClusterPlacement {
     /// This member's name.
@@ -19,8 +17,8 @@ pub(crate) struct ClusterPlacement {
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
     /// The error, if the store is unavailable. The other fields then date from before the error.
     pub(crate) store_error: Option<String>,
-    /// `identity.db` has all changes that other members made before this instant.
-    pub(crate) caught_up_to: Option<Instant>,
+    /// The locks and the identities were read after this instant.
+    pub(crate) read_at: Option<Instant>,
     /// PostgreSQL's `synchronous_standby_names`.
     pub(crate) standbys: String,
 }
@@ -28,16 +26,14 @@ pub(crate) struct ClusterPlacement {
 #[derive(Debug, Clone)]
 pub(crate) struct MemberState {
     pub(crate) member: CollectorMember,
+    /// Whether it holds its own lock.
     pub(crate) is_alive: bool,
-    /// An instant after which this collector is known to have been alive, because it incremented
-    /// its heartbeat counter.
-    pub(crate) lived_after: Option<Instant>,
 }
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PlacedCluster {
     pub(crate) name: String,
-    /// The name of the collector in charge of the cluster; empty until one takes it over.
+    /// The name of the member that holds the cluster's lock; empty while it is free.
     pub(crate) decider: String,
     pub(crate) epoch: u64,
     /// Whether this process took the cluster at this epoch.
@@ -58,49 +54,16 @@ impl ClusterPlacement {
         self.members.get(name).filter(|_| *name != self.own)
     }
 
-    /// Whether this member is in charge of the cluster, or another one that was alive after
-    /// `since`.
+    /// Whether this member owns the cluster, or another one held its lock after `since`.
     pub(super) fn has_live_decider(&self, cluster: &ClusterId, since: Instant) -> bool {
-        if self.own_epoch(cluster).is_some() {
-            return true;
-        }
-        self.decider(cluster)
-            .is_some_and(|decider| decider.lived_after >= Some(since))
+        self.own_epoch(cluster).is_some()
+            || (self.read_at >= Some(since) && self.decider(cluster).is_some())
     }
 
-    /// Returns the addresses at which another member may watch the cluster, the decider's first.
-    /// Without the store, that can be any member.
+    /// Returns the addresses of the other member that owns the cluster.
     pub(crate) fn addresses_for(&self, cluster: &ClusterId) -> Vec<String> {
-        let decider = self.decider(cluster).map(|state| &state.member);
-        let mut addresses = decider.map_or_else(Vec::new, |member| member.addresses.clone());
-
-        if self.store_error.is_some() {
-            for other in self.other_members() {
-                if Some(other) != decider {
-                    addresses.extend_from_slice(&other.addresses);
-                }
-            }
-        }
-        addresses
-    }
-
-    /// Marks the cluster as handled by this member while PostgreSQL is down. Does nothing
-    /// otherwise.
-    pub(crate) fn stand_in(&mut self, cluster: &ClusterId) {
-        if self.store_error.is_some()
-            && let Some(placed) = self.clusters.get_mut(cluster)
-            && !placed.is_own
-        {
-            placed.decider.clone_from(&self.own);
-            placed.epoch = STAND_IN_EPOCH;
-            placed.is_own = true;
-        }
-    }
-
-    /// Returns all members except this one.
-    pub(crate) fn other_members(&self) -> impl Iterator<Item = &CollectorMember> {
-        let members = self.members.values().map(|state| &state.member);
-        members.filter(|member| member.name != self.own)
+        let decider = self.decider(cluster);
+        decider.map_or_else(Vec::new, |state| state.member.addresses.clone())
     }
 
     /// Builds the data for `quorate status`. `is_wanted` filters clusters by id and name.

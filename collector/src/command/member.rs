@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use facts::name::NodeName;
@@ -14,15 +13,12 @@ use serde::Serialize;
 use super::table::table;
 use super::{ConfigArg, ListArgs};
 use crate::backup;
+use crate::clusters::locks::{self, Locks};
 use crate::exit::{note, print, print_json};
-use crate::failover::tables;
 use crate::identity::Identities;
 use crate::identity::member::CollectorMember;
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::SqlAccess;
-
-/// A member raises its counter every second. `member list` waits this long for that.
-const PULSE_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MemberCommand {
@@ -105,8 +101,8 @@ fn list_members(args: &ListArgs) -> Result<()> {
         );
     };
 
-    let probed = match probe_members(&identities, store) {
-        Ok(probed) => Some(probed),
+    let running = match running_members(&identities, store) {
+        Ok(running) => Some(running),
         Err(error) => {
             note(format!("warning: {}", error_chain(error.as_ref())));
             None
@@ -121,10 +117,9 @@ fn list_members(args: &ListArgs) -> Result<()> {
             is_alive: None,
             clusters: None,
         };
-        if let Some(probed) = &probed {
-            let (is_alive, clusters) = probed.get(&row.name).copied().unwrap_or_default();
-            row.is_alive = Some(is_alive);
-            row.clusters = Some(clusters);
+        if let Some(running) = &running {
+            row.is_alive = Some(running.contains_key(&row.name));
+            row.clusters = Some(running.get(&row.name).copied().unwrap_or_default());
         }
         listed.push(row);
     }
@@ -153,29 +148,23 @@ fn table_row(member: MemberRow) -> [String; 4] {
     ]
 }
 
-/// Syncs the identities, and returns for each member whether it is alive and the number of its
-/// clusters. Blocks for a few seconds to see whose heartbeat counter advances.
-fn probe_members(
-    identities: &Identities,
-    store: &Postgres,
-) -> Result<BTreeMap<String, (bool, usize)>> {
-    identities.catch_up()?;
+/// Returns the members that run, each with the number of its clusters.
+fn running_members(identities: &Identities, store: &Postgres) -> Result<BTreeMap<String, usize>> {
+    let (locks, owners) = store.transaction(SqlAccess::Read, |sql| {
+        Ok((Locks::read(sql)?, locks::owners(sql)?))
+    })?;
 
-    let before = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;
-    std::thread::sleep(PULSE_WITHIN);
-    let counters = store.transaction(SqlAccess::Read, tables::heartbeat_counters)?;
-    let deciders = store.transaction(SqlAccess::Read, tables::deciders)?;
-
-    let mut members = BTreeMap::new();
-    for (name, counter) in counters {
-        let clusters = deciders
-            .values()
-            .filter(|(decider, _)| *decider == name)
-            .count();
-        let is_alive = before.get(&name) != Some(&counter);
-        members.insert(name, (is_alive, clusters));
+    let mut running = BTreeMap::new();
+    for member in identities.members()? {
+        if locks.is_running(&member.name) {
+            let clusters = owners
+                .values()
+                .filter(|owner| owner.member == member.name)
+                .count();
+            running.insert(member.name, clusters);
+        }
     }
-    Ok(members)
+    Ok(running)
 }
 
 fn remove_member(args: &RemoveMemberArgs) -> Result<()> {

@@ -8,12 +8,11 @@ use anyhow::{Context as _, Result, ensure};
 use super::ConfigArg;
 use crate::config::Config;
 use crate::exit::{note, print};
-use crate::failover::tables;
 use crate::identity::Identities;
 use crate::identity::member::CollectorMember;
 use crate::ledger::{LEDGER, postgres_schema, sqlite_schema};
 use crate::process::machine::host_name;
-use crate::sql_backend::postgres::Postgres;
+use crate::sql_backend::postgres::{Postgres, synchronous_standbys};
 use crate::sql_backend::sql::SqlAccess;
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
@@ -71,8 +70,8 @@ impl TargetStore {
 
         let asked = server.transaction(SqlAccess::Write, |sql| {
             Ok((
-                tables::owning_collector(sql)?,
-                tables::synchronous_standbys(sql)?,
+                postgres_schema::owning_collector(sql)?,
+                synchronous_standbys(sql)?,
             ))
         });
         let (owner, standbys) = asked?;
@@ -98,7 +97,7 @@ impl TargetStore {
         );
         ensure!(
             self.server
-                .transaction(SqlAccess::Write, tables::can_create_tables)?,
+                .transaction(SqlAccess::Write, postgres_schema::can_create_tables)?,
             "this user cannot create tables in the database: run `ALTER DATABASE quorate OWNER TO quorate` in PostgreSQL, with your names"
         );
         Ok(())
@@ -139,7 +138,7 @@ impl TargetStore {
             }
         };
         let copied = self.server.transaction(SqlAccess::Write, |sql| {
-            tables::create(sql, identities.id())?;
+            postgres_schema::create(sql, identities.id())?;
             postgres_schema::copy_rows(&ledger, sql, progress)
         });
         copied.context("cannot copy the ledger; this collector stays as it was")?;

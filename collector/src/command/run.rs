@@ -22,10 +22,10 @@ use tonic_health::server::HealthReporter;
 use super::ConfigArg;
 use crate::clusters::keepers::Keepers;
 use crate::clusters::membership::MembershipTracker;
+use crate::clusters::ownership;
 use crate::clusters::roster::Roster;
 use crate::config::Config;
 use crate::declarations::Declarations;
-use crate::failover::{hand_over, pulse};
 use crate::grpc::alerts::AlertsService;
 use crate::grpc::gate::GateService;
 use crate::grpc::receivers::Receivers;
@@ -137,7 +137,7 @@ async fn run_collector(
         .add_service(AlertsService::service(Arc::clone(&gate)));
     let (routes, page) = serve_page(page, &collector, routes, gate);
     let changes = collector.changes();
-    let member = run_member(collector.identities(), Arc::clone(&keepers), &ledger);
+    let member = ownership::run(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(configs));
     let ended: anyhow::Result<()> = tokio::select! {
         ended = collector.serve(routes, Arc::clone(&keepers), stop) => ended.map_err(anyhow::Error::from),
@@ -146,7 +146,7 @@ async fn run_collector(
         _ = &mut delivery => bail!("alert delivery stopped"),
         () = watchdog.run() => bail!("the task that reports to systemd stopped"),
         failed = reload_on_sighup(hangup, config_file, &page_url, configs_sender, &reload_failed, &systemd) => failed,
-        () = member => bail!("this member's heartbeat stopped"),
+        () = member => bail!("the task that holds this member's locks stopped"),
         () = page => bail!("the web server stopped"),
         () = http => bail!("the server for /healthz, /readyz and /metrics stopped"),
         () = health::track_ledger(health, ledger.can_write()) => bail!("the task that reports the collector's health stopped"),
@@ -200,15 +200,6 @@ async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result
         Some((_, store)) => LedgerStore::on_postgres(Arc::clone(store))?,
         None => LedgerStore::open(&config.state_dir.join(LEDGER)).await,
     })
-}
-
-/// Runs the background tasks that a member of a replicated collector needs. Never completes on a
-/// standalone collector.
-async fn run_member(identities: Arc<Identities>, keepers: Arc<Keepers>, ledger: &LedgerStore) {
-    tokio::select! {
-        () = pulse::run(identities, &keepers, ledger) => {}
-        () = hand_over::run(Arc::clone(&keepers)) => {}
-    }
 }
 
 /// Builds the Fleet, Query, health and reflection services.

@@ -23,7 +23,6 @@ use crate::authorization::concurrency_limit::ConcurrencyLimit;
 use crate::authorization::peer::{Peer, peer};
 use crate::authorization::refusal::{RefusalReason, Refusals};
 use crate::clusters::keepers::Keepers;
-use crate::clusters::placement::PlacedCluster;
 use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
 use crate::keeper::hello::{self, Greeting};
 use crate::keeper::intake::Intake;
@@ -107,24 +106,6 @@ impl Fleet for FleetService {
         let messages = ReceiverStream::new(from_here).map(|sent| sent.map(|boxed| *boxed));
         Ok(Response::new(Box::pin(messages)))
     }
-
-    /// Tells an agent which member is in charge of its cluster, and at which epoch.
-    async fn get_decider(
-        &self,
-        request: Request<v1::GetDeciderRequest>,
-    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        let (cluster, _) = agent_identity(&peer(&request)?)?;
-        let placement = self.keepers.placement().unwrap_or_default();
-        // Without the store, this member's knowledge of the others may be outdated.
-        let placed = match placement.clusters.get(&cluster) {
-            Some(placed) if placed.is_own || placement.store_error.is_none() => placed.clone(),
-            _ => PlacedCluster::default(),
-        };
-        Ok(Response::new(v1::GetDeciderResponse {
-            member: placed.decider,
-            epoch: placed.epoch,
-        }))
-    }
 }
 
 /// The state of one agent's stream.
@@ -202,7 +183,7 @@ impl AgentStream {
         let mut greeting = hello::check(first, &self.cluster, &self.node, version)?;
         let keeper = self
             .keepers
-            .keeper_or_live_decider(&self.cluster, &self.node)
+            .keeper_or_live_decider(&self.cluster)
             .await
             .map_err(Status::from)?;
 

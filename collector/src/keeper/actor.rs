@@ -182,12 +182,7 @@ impl Actor {
                 biased;
                 Some(granted) = self.tick_queue.permit() => permit = Some(granted),
                 command = commands.recv() => match command {
-                    Some(KeeperCommand::Stop(unsaved)) => {
-                        // Sending fails only if the caller does not want them.
-                        drop(unsaved.send(self.state.take_unsaved_alerts()));
-                        break;
-                    }
-                    None => break,
+                    Some(KeeperCommand::Stop) | None => break,
                     Some(command) => self.handle_command(command),
                 },
                 Some(answer) = answers.recv() => self.handle_ledger_answer(answer),
@@ -316,7 +311,7 @@ impl Actor {
                 self.publish_view();
                 let _ = done.send(());
             }
-            KeeperCommand::Stop(_) => {}
+            KeeperCommand::Stop => {}
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use alerts::alert::{AlertStep, AlertTransition, MuteRequest, Policy};
+use alerts::alert::{AlertStep, MuteRequest, Policy};
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::IdentityRecords;
@@ -90,8 +90,7 @@ pub(super) enum KeeperCommand {
     Ping(oneshot::Sender<()>),
     /// A liveness check that first runs the rules if their findings are outdated.
     Refresh(oneshot::Sender<()>),
-    /// Stops the actor, which answers with the alert changes that it has not tried to save.
-    Stop(oneshot::Sender<Vec<AlertTransition>>),
+    Stop,
 }
 
 /// Creates the channel to an agent, for [`Keeper::open`].
@@ -355,20 +354,8 @@ impl Keeper {
 
     /// Stops the actor and ends its streams.
     pub async fn stop(self) {
-        drop(self.begin_stop().await);
-    }
-
-    /// Like `stop`, and returns the alert changes that the actor has not tried to save.
-    pub(crate) async fn stop_with_unsaved_alerts(self) -> Vec<AlertTransition> {
-        self.begin_stop().await.await.unwrap_or_default()
-    }
-
-    /// Tells the actor to stop, and returns the receiver for its unsaved alert changes.
-    async fn begin_stop(&self) -> oneshot::Receiver<Vec<AlertTransition>> {
         self.is_stopped.store(true, Ordering::Release);
-        let (unsaved, wait) = oneshot::channel();
-        self.send(KeeperCommand::Stop(unsaved)).await;
-        wait
+        self.send(KeeperCommand::Stop).await;
     }
 
     /// Whether both handles belong to the same actor.

@@ -1087,22 +1087,3 @@ fn question_gets_an_answer_or_an_error() {
     let node = name("pve-01");
     assert_eq!(harness.answers[2], Err(QuestionError::Ended { node }));
 }
-
-#[test]
-fn stand_in_never_asks_the_ledger() {
-    let role = CollectorRole {
-        member_epoch: Some(crate::authority::STAND_IN_EPOCH),
-        ..own()
-    };
-    let mut now = KeeperHarness::from(Arc::new(Memory::new()), 1, Snapshot::default()).now;
-    let mut state = KeeperState::new(cluster(), role, VERSION, 1, Snapshot::default());
-    state.ledger_is_unread("it is down", now);
-    for _ in 0..5 {
-        now.mono_ms += 1_000;
-        state.tick(now);
-        while let Some(output) = state.next_output() {
-            assert!(!matches!(output, Output::Ledger(_)));
-        }
-        assert_eq!(state.ledger_error(now).as_deref(), Some("it is down"));
-    }
-}

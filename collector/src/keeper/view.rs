@@ -65,6 +65,11 @@ impl ClusterView {
         self.claim == Claim::Held
     }
 
+    pub(crate) fn has_connected_agent(&self) -> bool {
+        let mut nodes = self.nodes.values();
+        nodes.any(|node| node.connection == ConnectionState::Connected)
+    }
+
     /// Whether this collector sends the cluster's alerts.
     pub(crate) fn sends_alerts(&self) -> bool {
         self.claim != Claim::Superseded

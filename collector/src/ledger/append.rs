@@ -13,8 +13,8 @@ use super::read::{lock_head, spools};
 use super::retention::EventShare;
 use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
-/// Writes a batch of events and changes, unless the ledger has a newer epoch or is not at the
-/// `expected` revision.
+/// Writes a batch of events and changes, unless another member has the cluster, or the ledger has a
+/// newer epoch or is not at the `expected` revision.
 pub(super) fn append(
     sql: &dyn Sql,
     cluster: &ClusterId,
@@ -23,6 +23,10 @@ pub(super) fn append(
     decision: &Decision,
 ) -> SqlResult<AppendOutcome> {
     let cluster = cluster.as_str();
+    if !sql.can_write_cluster(cluster)? {
+        let why = "another member has taken over the cluster".to_owned();
+        return Ok(AppendOutcome::Unknown { why });
+    }
     let head = lock_head(sql, cluster)?;
     if epoch < head.epoch {
         return Ok(AppendOutcome::NotLeader { epoch: head.epoch });

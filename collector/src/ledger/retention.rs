@@ -8,7 +8,7 @@ use std::time::Duration;
 use facts::name::NodeName;
 use rusqlite::{ToSql, params};
 
-use super::read::lock_head;
+use super::read::head;
 use crate::sql_backend::sql::{Sql, SqlResult, number};
 
 /// How many of the newest append records (revision and id) are retained.
@@ -96,9 +96,13 @@ pub(super) fn delete_expired_batch(
     retention: Retention,
     now_unix_ms: i64,
 ) -> SqlResult<u64> {
+    if !sql.can_write_cluster(cluster)? {
+        return Ok(0);
+    }
+
     let max_age_ms = i64::try_from(retention.max_age.as_millis()).unwrap_or(i64::MAX);
     let oldest_ms = now_unix_ms.saturating_sub(max_age_ms);
-    let revision = lock_head(sql, cluster)?.revision.0;
+    let revision = head(sql, cluster)?.revision.0;
 
     let too_old = delete_events(
         sql,
@@ -136,7 +140,9 @@ pub(super) fn shrink_if_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u6
         return Ok(0);
     };
     let cluster: String = row.get(0)?;
-    lock_head(sql, &cluster)?;
+    if !sql.can_write_cluster(&cluster)? {
+        return Ok(0);
+    }
     delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
 }
 

@@ -3,21 +3,17 @@
 //! They take the path of any other: rules, [`IncidentWatch`], the alert planner, the workers. But they
 //! belong to no cluster, and one of them is that the ledger fails. So the rules run on a cluster
 //! without nodes, and the steps stay in memory until they are saved to a file.
-//!
-//! The alerts of a stand-in have no ledger either, so they move here when it stops.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, MessageKind,
-    PendingMessage, Policy, Route,
+    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, Policy, Route,
 };
 use alerts::incident::{Fault, FaultId, IncidentTransition, IncidentWatch};
 use health::cluster::{Cluster, CollectorRecord, Now};
 use health::element::{CollectorPart, Element};
 use judge::finding::{Finding, Severity};
-use judge::text::Text;
 use proto::v1;
 
 use crate::declarations::Declarations;
@@ -90,13 +86,6 @@ impl CollectorWatch {
             .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
     }
 
-    /// Takes over the messages of a stand-in that has stopped, with their keys and threads.
-    pub(super) fn adopt_stand_in_alerts(&mut self, steps: Vec<AlertTransition>, unix_ms: i64) {
-        for step in steps.into_iter().filter(|step| step.message() != 0) {
-            self.record_step(step.step, unix_ms);
-        }
-    }
-
     /// Runs the rules, and decides the incidents and their messages. Returns whether there is a new message.
     pub(super) fn update(&mut self, input: &WatchInput<'_>) -> bool {
         let next_message = self.alerts().next_message();
@@ -116,9 +105,6 @@ impl CollectorWatch {
             self.plan_probe(receiver, input);
         }
 
-        if input.record.store_error.is_none() {
-            self.end_adopted_threads(input);
-        }
         self.drop_removed_receivers(input);
         self.steps.drop_history();
         self.alerts().next_message() != next_message
@@ -195,46 +181,8 @@ impl CollectorWatch {
             unix_ms: input.now.unix_ms,
         };
         let alerts = self.alerts();
-        let mut steps = alert::decide_with_muted(muted, &alerts, policy, &alert_input);
-
-        // The planner does not know the incidents of a stand-in, and would call them resolved.
-        steps.retain(|transition| match &transition.step {
-            AlertStep::Pending(pending) => is_about_collector(&pending.message),
-            _ => true,
-        });
+        let steps = alert::decide_with_muted(muted, &alerts, policy, &alert_input);
         self.steps.decide_alerts(steps);
-    }
-
-    /// Ends the threads of former stand-ins, once a deciding member reports in threads of its own.
-    /// The fault may persist, so this is no RESOLVED.
-    fn end_adopted_threads(&mut self, input: &WatchInput<'_>) {
-        let alerts = self.alerts();
-        for receiver in &input.policy.receivers {
-            for (head, thread) in alerts.threads_of(receiver) {
-                if thread.is_over || is_about_collector(&thread.last) {
-                    continue;
-                }
-
-                let detail = "the store is back; a new alert follows if the problem persists";
-                let headline = format!("handed over: {}", thread.last.text.headline);
-                let pending = PendingMessage {
-                    id: self.alerts().next_message(),
-                    to: BTreeSet::from([receiver.clone()]),
-                    head,
-                    members: BTreeSet::new(),
-                    group: String::new(),
-                    ends_quietly: thread.ends_quietly,
-                    message: Message {
-                        kind: MessageKind::Joined,
-                        text: Text::new(headline, detail),
-                        at_unix_ms: input.now.unix_ms,
-                        quorum: String::new(),
-                        ..Message::clone(&thread.last)
-                    },
-                };
-                self.record_step(AlertStep::Pending(Box::new(pending)), input.now.unix_ms);
-            }
-        }
     }
 
     /// Drops the pending messages of receivers that are no longer configured.

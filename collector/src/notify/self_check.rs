@@ -56,11 +56,6 @@ impl SelfCheck {
 
         let clock = CollectorClock::start();
         loop {
-            let adopted = self.keepers.take_stand_in_alerts().await;
-            if !adopted.is_empty() {
-                own.send_modify(|own| own.adopt_stand_in_alerts(adopted, clock.now().unix_ms));
-            }
-
             self.update(name.trim_end(), &id, &clock).await;
 
             if let Some(file) = &mut file {
@@ -221,18 +216,9 @@ fn write_atomically(path: &Path, json: &[u8]) -> Option<()> {
 
 #[cfg(test)]
 mod tests {
-    use alerts::alert::{AlertStep, MessageKind};
-    use facts::identity::ClusterId;
-    use facts::name::NodeName;
-    use tokio::time::Instant;
-
     use super::*;
-    use crate::clusters::placement::{MemberState, PlacedCluster};
+    use crate::clusters::placement::MemberState;
     use crate::identity::member::CollectorMember;
-    use crate::keeper::CollectorRole;
-    use crate::ledger::testing::Memory;
-    use crate::notify::testing::policy;
-    use crate::wall_clock;
 
     #[test]
     fn only_first_live_member_reports_a_dead_one() {
@@ -243,7 +229,6 @@ mod tests {
                     addresses: Vec::new(),
                 },
                 is_alive: name != "a",
-                lived_after: None,
             };
             (name.to_owned(), state)
         };
@@ -255,79 +240,5 @@ mod tests {
             };
             assert_eq!(is_first_live_member(&placement), is_first);
         }
-    }
-
-    /// Starts a member that stands in for a cluster whose nodes do not report.
-    async fn stand_in(cluster: &ClusterId) -> SelfCheck {
-        let (start, unix_ms) = (Instant::now(), wall_clock::unix_ms());
-        let clock = move || unix_ms + i64::try_from(start.elapsed().as_millis()).unwrap();
-        wall_clock::SIMULATED.set(Some(Box::new(clock)));
-        let role = |_: &ClusterId| CollectorRole {
-            collector: "collector".to_owned(),
-            epoch: 1,
-            member_epoch: None,
-        };
-        let keepers = Keepers::new(Arc::new(Memory::new()), None, "0", 7, role);
-        let keepers = Arc::new(keepers.with_member_mode(true));
-        let policy = Arc::new(policy(&["down", "up"]));
-        keepers.set_policy(Arc::clone(&policy)).await;
-        let placing = keepers.place(|placement| {
-            let placed = PlacedCluster::default();
-            placement.clusters.insert(cluster.clone(), placed);
-            placement.stand_in(cluster);
-        });
-        placing.await;
-        let keeper = keepers.keeper(cluster).await.unwrap();
-        for node in ["pve-01", "pve-02"] {
-            keeper.enrolled(NodeName::new(node).unwrap()).await;
-        }
-        SelfCheck {
-            keepers,
-            health: Arc::default(),
-            can_write: watch::channel(true).1,
-            has_reload_failed: watch::channel(false).1,
-            has_ignored_settings: false,
-            policy: watch::channel(policy).1,
-        }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn alerts_of_a_stand_in_are_delivered_and_ended_after_it_stops() {
-        use MessageKind::{Joined, Opened};
-
-        let cluster = ClusterId::new("00000000-0000-4000-8000-000000000001").unwrap();
-        let check = stand_in(&cluster).await;
-        let (keepers, own) = (&check.keepers, &check.health.collector);
-        tokio::spawn(check.clone().run(None, "collector", "b"));
-        sleep(Duration::from_secs(180)).await;
-        let keeper = keepers.keeper(&cluster).await.unwrap();
-        let alert = Arc::clone(keeper.view().alerts.pending().next().unwrap());
-        let delivered = AlertStep::Delivered {
-            id: alert.id,
-            receiver: "up".to_owned(),
-            receipt: None,
-        };
-        keeper.settled(delivered).await;
-        let pending = || {
-            let alerts = own.borrow().alerts();
-            ["down", "up"].map(|receiver| {
-                let all = alerts.pending_for(receiver);
-                let of_thread = all.filter(|one| one.thread() == alert.thread());
-                Vec::from_iter(of_thread.map(|one| one.message.kind))
-            })
-        };
-
-        // Without the store nobody may be watching, so the thread stays open, even after a restart.
-        keepers.place(|placement| placement.clusters.clear()).await;
-        sleep(CHECK_EVERY * 3).await;
-        own.send_modify(|own| *own = CollectorWatch::from_json(&own.to_json(), 0));
-        assert_eq!(pending(), [vec![Opened], vec![]]);
-
-        keepers
-            .place(|placement| placement.store_error = None)
-            .await;
-        sleep(CHECK_EVERY * 3).await;
-        assert_eq!(pending(), [vec![Opened, Joined], vec![Joined]]);
-        wall_clock::SIMULATED.set(None);
     }
 }

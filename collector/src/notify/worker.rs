@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::backoff::DeliveryBackoff;
-use super::collector_watch::{for_delivery, is_about_collector};
+use super::collector_watch::for_delivery;
 use super::health::DeliveryHealth;
 use super::outbox::{NextMessage, Origin, Outbox};
 use super::receivers::OpenReceiver;
@@ -181,10 +181,6 @@ impl<S: RequestSender> Worker<S> {
             return next.message.mark_as_over();
         }
         let Some(cluster) = &next.cluster else {
-            // Nothing can confirm the message of a former stand-in.
-            if !is_about_collector(&next.message) {
-                next.message.add_age_if_outdated(wall_clock::unix_ms());
-            }
             return;
         };
         let Some(keeper) = self.keepers.running(cluster).await else {

@@ -14,7 +14,7 @@ pub(crate) enum DatabaseEngine {
 
 impl DatabaseEngine {
     /// Runs `work` in a blocking transaction. If the commit returns an error, the outcome is
-    /// unknown.
+    /// unknown. A member writes only in the session that holds its locks.
     pub(crate) fn transaction<T>(
         &self,
         access: SqlAccess,
@@ -22,6 +22,7 @@ impl DatabaseEngine {
     ) -> SqlResult<T> {
         match self {
             Self::Sqlite(file) => file.transaction(access, work),
+            Self::Postgres(server) if access == SqlAccess::Write => server.in_session(work)?,
             Self::Postgres(server) => server.transaction(access, work),
         }
     }

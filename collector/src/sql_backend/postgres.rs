@@ -4,15 +4,16 @@
 //! this module never cancels a statement; it drops a slow connection instead. Each read also
 //! commits a change of its own, which reaches the standby after everything that was read.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
 use std::error::Error as _;
 use std::io;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
-use rusqlite::ToSql;
+use proto::token::fingerprint;
 use rusqlite::types::{ToSqlOutput, Value, ValueRef};
+use rusqlite::{ToSql, params};
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
 use tokio_postgres::config::{LoadBalanceHosts, TargetSessionAttrs};
@@ -32,6 +33,8 @@ const MAX_IDLE: usize = 4;
 /// lose its locks before others take over its clusters.
 const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
     SET idle_in_transaction_session_timeout = '4s'; SET tcp_user_timeout = '4s'";
+/// Makes a member that is frozen or cut off lose its advisory locks.
+const LOCKING_SESSION: &str = "SET idle_session_timeout = '5s'";
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
 
 /// Drives all connections, so that any thread can wait for one.
@@ -50,6 +53,9 @@ pub struct Postgres {
     config: tokio_postgres::Config,
     tls: PostgresTls,
     idle: Mutex<Vec<PostgresConnection>>,
+    /// The connection that holds this member's advisory locks. The mutex is fair, so that a busy
+    /// writer cannot keep the member from looking at the locks.
+    session: tokio::sync::Mutex<Option<PostgresConnection>>,
 }
 
 impl Postgres {
@@ -66,6 +72,7 @@ impl Postgres {
             config,
             tls,
             idle: Mutex::default(),
+            session: tokio::sync::Mutex::default(),
         })
     }
 
@@ -74,38 +81,57 @@ impl Postgres {
         self.tls.is_unverified()
     }
 
-    /// Runs `work` in a transaction on a pooled connection. After an error, all pooled connections
-    /// are dropped.
+    /// Runs `work` in a transaction on a pooled connection.
     pub(crate) fn transaction<T>(
         &self,
         access: SqlAccess,
         work: impl FnOnce(&dyn Sql) -> SqlResult<T>,
     ) -> SqlResult<T> {
-        let (begin, end) = match access {
-            SqlAccess::Read => ("BEGIN ISOLATION LEVEL REPEATABLE READ", END_OF_READ),
-            SqlAccess::Write => ("BEGIN ISOLATION LEVEL READ COMMITTED", "COMMIT"),
-        };
         let connection = match self.take_idle() {
             Some(connection) => connection,
             None => self.connect()?,
         };
-
-        let done = connection.script(begin).and_then(|()| work(&connection));
-        let done = done.and_then(|done| connection.script(end).map(|()| done));
+        let done = connection.transaction(access, work);
 
         let mut idle = self.lock_idle();
-        if done.is_err() {
+        if !connection.is_usable() {
             // Drop the idle connections too: they lead to the same server, which may have failed.
             idle.clear();
         } else if idle.len() < MAX_IDLE {
             idle.push(connection);
         }
+        done?
+    }
+
+    /// Runs `work` in a write transaction of the session that holds this member's locks. If that has
+    /// ended, a new one begins, without locks. The inner error is that of `work`.
+    pub(crate) fn in_session<T, E>(
+        &self,
+        work: impl FnOnce(&dyn Sql) -> Result<T, E>,
+    ) -> SqlResult<Result<T, E>> {
+        let mut session = self.session.blocking_lock();
+        let connection = match session.take().filter(PostgresConnection::is_usable) {
+            Some(connection) => connection,
+            None => {
+                let connection = self.connect()?;
+                connection.script(LOCKING_SESSION)?;
+                connection
+            }
+        };
+
+        let done = connection.transaction(SqlAccess::Write, work);
+        *session = Some(connection).filter(PostgresConnection::is_usable);
         done
+    }
+
+    /// Gives up all locks of this member.
+    pub(crate) fn end_session(&self) {
+        *self.session.blocking_lock() = None;
     }
 
     fn take_idle(&self) -> Option<PostgresConnection> {
         let mut idle = self.lock_idle();
-        idle.retain(|connection| !connection.client.is_closed());
+        idle.retain(PostgresConnection::is_usable);
         idle.pop()
     }
 
@@ -122,6 +148,7 @@ impl Postgres {
                 client: Arc::new(client),
                 socket: tokio::spawn(socket).abort_handle(),
                 prepared: RefCell::default(),
+                has_failed: Cell::new(false),
             })
         });
         let connection = connection.map_err(|error| match error {
@@ -131,6 +158,18 @@ impl Postgres {
         connection.script(SESSION)?;
         Ok(connection)
     }
+}
+
+/// Returns the number of the advisory lock with this name.
+pub(crate) fn lock_key(name: &str) -> i64 {
+    let hash = fingerprint(name.as_bytes());
+    i64::from_be_bytes(hash.first_chunk().copied().unwrap_or_default())
+}
+
+pub(crate) fn synchronous_standbys(sql: &dyn Sql) -> SqlResult<String> {
+    let select = "SELECT current_setting('synchronous_standby_names')";
+    let row = sql.query(select, &[])?.pop();
+    row.map_or(Ok(String::new()), |row| row.get(0))
 }
 
 /// Tells the usual reasons for a failed connection apart.
@@ -160,6 +199,8 @@ struct PostgresConnection {
     client: Arc<Client>,
     socket: AbortHandle,
     prepared: RefCell<HashMap<String, Statement>>,
+    /// Whether a statement has failed. It may still be running.
+    has_failed: Cell<bool>,
 }
 
 impl Drop for PostgresConnection {
@@ -169,6 +210,38 @@ impl Drop for PostgresConnection {
 }
 
 impl PostgresConnection {
+    fn is_usable(&self) -> bool {
+        !self.has_failed.get() && !self.client.is_closed()
+    }
+
+    /// Runs `work`, and commits unless it fails. The inner error is that of `work`.
+    fn transaction<T, E>(
+        &self,
+        access: SqlAccess,
+        work: impl FnOnce(&dyn Sql) -> Result<T, E>,
+    ) -> SqlResult<Result<T, E>> {
+        let (begin, end) = match access {
+            SqlAccess::Read => ("BEGIN ISOLATION LEVEL REPEATABLE READ", END_OF_READ),
+            SqlAccess::Write => ("BEGIN ISOLATION LEVEL READ COMMITTED", "COMMIT"),
+        };
+
+        self.script(begin)?;
+        let done = work(self);
+        if done.is_ok() {
+            self.script(end)?;
+        } else if self.is_usable() {
+            self.script("ROLLBACK")?;
+        }
+        Ok(done)
+    }
+
+    fn run<T: Send + 'static>(
+        &self,
+        work: impl Future<Output = Result<T, tokio_postgres::Error>> + Send + 'static,
+    ) -> SqlResult<T> {
+        wait_for(work).inspect_err(|_| self.has_failed.set(true))
+    }
+
     /// Returns the cached prepared statement, or prepares it with `?1` rewritten to `$1`.
     fn prepare(&self, statement: &str, types: Vec<Type>) -> SqlResult<Statement> {
         if let Some(prepared) = self.prepared.borrow().get(statement) {
@@ -176,7 +249,7 @@ impl PostgresConnection {
         }
         let client = Arc::clone(&self.client);
         let text = statement.replace('?', "$");
-        let prepared = wait_for(async move { client.prepare_typed(&text, &types).await })?;
+        let prepared = self.run(async move { client.prepare_typed(&text, &types).await })?;
         self.prepared
             .borrow_mut()
             .insert(statement.to_owned(), prepared.clone());
@@ -191,7 +264,7 @@ impl Sql for PostgresConnection {
         let statement = self.prepare(statement, types)?;
 
         let client = Arc::clone(&self.client);
-        let rows = wait_for(async move {
+        let rows = self.run(async move {
             let values = Vec::from_iter(values.iter().map(|value| &**value as _));
             client.query(&statement, &values).await
         })?;
@@ -200,12 +273,18 @@ impl Sql for PostgresConnection {
 
     fn script(&self, statements: &str) -> SqlResult<()> {
         let (client, text) = (Arc::clone(&self.client), statements.to_owned());
-        wait_for(async move { client.batch_execute(&text).await })
+        self.run(async move { client.batch_execute(&text).await })
     }
 
     /// Returns `None`: PostgreSQL's files do not shrink when rows are deleted.
     fn used_bytes(&self) -> SqlResult<Option<u64>> {
         Ok(None)
+    }
+
+    /// Succeeds if this session holds the cluster's lock, or if nobody does.
+    fn can_write_cluster(&self, cluster: &str) -> SqlResult<bool> {
+        let select = "SELECT pg_try_advisory_xact_lock(?1)::int::bigint";
+        Ok(self.count(select, params![lock_key(cluster)])? == 1)
     }
 }
 

@@ -61,6 +61,10 @@ pub(crate) trait Sql {
     /// Returns the number of bytes in use, if the engine can tell.
     fn used_bytes(&self) -> SqlResult<Option<u64>>;
 
+    /// Keeps other members from taking the cluster until the transaction ends. Returns `false` if
+    /// one of them has it, and this one must not write.
+    fn can_write_cluster(&self, cluster: &str) -> SqlResult<bool>;
+
     fn execute(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<()> {
         self.query(statement, parameters).map(drop)
     }

@@ -56,6 +56,10 @@ impl Sql for Connection {
         let used = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
         self.count(used, &[]).map(Some)
     }
+
+    fn can_write_cluster(&self, _: &str) -> SqlResult<bool> {
+        Ok(true)
+    }
 }
 
 impl TryFrom<&rusqlite::Row<'_>> for SqlRow {

@@ -491,13 +491,6 @@ impl Fleet for Stub {
     type StreamStream =
         Pin<Box<dyn Stream<Item = Result<v1::CollectorMessage, Status>> + Send + 'static>>;
 
-    async fn get_decider(
-        &self,
-        _: Request<v1::GetDeciderRequest>,
-    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        Ok(Response::new(v1::GetDeciderResponse::default()))
-    }
-
     async fn stream(
         &self,
         request: Request<Streaming<v1::AgentMessage>>,

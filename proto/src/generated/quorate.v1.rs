@@ -4145,7 +4145,7 @@ pub struct Probe {
     /// Chosen by the collector, and repeated in the answer.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "probe::Question", tags = "2, 4, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "probe::Question", tags = "2, 4, 7, 8, 9, 10")]
     pub question: ::core::option::Option<probe::Question>,
 }
 /// Nested message and enum types in `Probe`.
@@ -4156,8 +4156,6 @@ pub mod probe {
         EtcPve(super::EtcPve),
         #[prost(message, tag = "4")]
         CephOkToStop(super::CephOkToStop),
-        #[prost(message, tag = "6")]
-        WhoDecides(super::WhoDecides),
         #[prost(message, tag = "7")]
         NetworkTest(super::NetworkTestStep),
         #[prost(message, tag = "8")]
@@ -4281,23 +4279,6 @@ pub mod probe_answer {
         Failed(super::ReadError),
     }
 }
-/// Call GetDecider at another member. The answer is `\["MEMBER", EPOCH\]`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct WhoDecides {
-    #[prost(string, tag = "1")]
-    pub address: ::prost::alloc::string::String,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetDeciderRequest {}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct GetDeciderResponse {
-    /// Empty if no member decides, or if the collector runs alone.
-    #[prost(string, tag = "1")]
-    pub member: ::prost::alloc::string::String,
-    /// Increases whenever a member takes over the cluster.
-    #[prost(uint64, tag = "2")]
-    pub epoch: u64,
-}
 /// Generated client implementations.
 pub mod fleet_client {
     #![allow(
@@ -4419,31 +4400,6 @@ pub mod fleet_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Fleet", "Stream"));
             self.inner.streaming(req, path, codec).await
         }
-        /// Returns the member that decides for the caller's cluster, as far as this member knows.
-        pub async fn get_decider(
-            &mut self,
-            request: impl tonic::IntoRequest<super::GetDeciderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetDeciderResponse>,
-            tonic::Status,
-        > {
-            self.inner
-                .ready()
-                .await
-                .map_err(|e| {
-                    tonic::Status::unknown(
-                        format!("Service was not ready: {}", e.into()),
-                    )
-                })?;
-            let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Fleet/GetDecider",
-            );
-            let mut req = request.into_request();
-            req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Fleet", "GetDecider"));
-            self.inner.unary(req, path, codec).await
-        }
     }
 }
 /// Generated server implementations.
@@ -4479,14 +4435,6 @@ pub mod fleet_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::AgentMessage>>,
         ) -> std::result::Result<tonic::Response<Self::StreamStream>, tonic::Status>;
-        /// Returns the member that decides for the caller's cluster, as far as this member knows.
-        async fn get_decider(
-            &self,
-            request: tonic::Request<super::GetDeciderRequest>,
-        ) -> std::result::Result<
-            tonic::Response<super::GetDeciderResponse>,
-            tonic::Status,
-        >;
     }
     #[derive(Debug)]
     pub struct FleetServer<T> {
@@ -4606,49 +4554,6 @@ pub mod fleet_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
-                        Ok(res)
-                    };
-                    Box::pin(fut)
-                }
-                "/quorate.v1.Fleet/GetDecider" => {
-                    #[allow(non_camel_case_types)]
-                    struct GetDeciderSvc<T: Fleet>(pub Arc<T>);
-                    impl<T: Fleet> tonic::server::UnaryService<super::GetDeciderRequest>
-                    for GetDeciderSvc<T> {
-                        type Response = super::GetDeciderResponse;
-                        type Future = BoxFuture<
-                            tonic::Response<Self::Response>,
-                            tonic::Status,
-                        >;
-                        fn call(
-                            &mut self,
-                            request: tonic::Request<super::GetDeciderRequest>,
-                        ) -> Self::Future {
-                            let inner = Arc::clone(&self.0);
-                            let fut = async move {
-                                <T as Fleet>::get_decider(&inner, request).await
-                            };
-                            Box::pin(fut)
-                        }
-                    }
-                    let accept_compression_encodings = self.accept_compression_encodings;
-                    let send_compression_encodings = self.send_compression_encodings;
-                    let max_decoding_message_size = self.max_decoding_message_size;
-                    let max_encoding_message_size = self.max_encoding_message_size;
-                    let inner = self.inner.clone();
-                    let fut = async move {
-                        let method = GetDeciderSvc(inner);
-                        let codec = crate::codec::BoundedCodec::default();
-                        let mut grpc = tonic::server::Grpc::new(codec)
-                            .apply_compression_config(
-                                accept_compression_encodings,
-                                send_compression_encodings,
-                            )
-                            .apply_max_message_size_config(
-                                max_decoding_message_size,
-                                max_encoding_message_size,
-                            );
-                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

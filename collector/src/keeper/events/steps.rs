@@ -86,11 +86,6 @@ impl Events {
         self.steps.decide_alerts(steps);
     }
 
-    /// Takes the alert changes that were not sent to the ledger yet.
-    pub(in crate::keeper) fn take_unsaved_alerts(&mut self) -> Vec<alert::AlertTransition> {
-        self.steps.take_alerts()
-    }
-
     /// Records and returns whether the ledger is unwritable. Once a slow ledger is recorded as
     /// unwritable, no timer is needed to detect that.
     pub(in crate::keeper) fn record_error(&mut self, now: Now) -> bool {

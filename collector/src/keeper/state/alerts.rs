@@ -112,11 +112,6 @@ impl KeeperState {
         }
     }
 
-    /// Takes the alert changes that were not sent to the ledger yet. For a stand-in, these are all.
-    pub(in crate::keeper) fn take_unsaved_alerts(&mut self) -> Vec<AlertTransition> {
-        self.events.take_unsaved_alerts()
-    }
-
     /// Handles a request for a mute or its end. Returns the answer, or `None` if it
     /// will come as an output with the question's number.
     pub fn request_mute_change(

@@ -3,7 +3,6 @@
 use facts::name::NodeName;
 
 use super::{KeeperState, LedgerRequest, Output};
-use crate::authority::STAND_IN_EPOCH;
 use crate::keeper::Now;
 use crate::keeper::refusal::StreamRefusal;
 use crate::ledger::decision::{LedgerRecord, SpoolId};
@@ -66,14 +65,6 @@ impl KeeperState {
         let Some(request) = self.events.next_request(now) else {
             return;
         };
-
-        // The ledger can answer although this member cannot use the store. A stand-in that read it
-        // would find a higher epoch and stop sending alerts.
-        if self.own.member_epoch == Some(STAND_IN_EPOCH) {
-            let why = self.events.write_error(now).unwrap_or_default();
-            self.events.handle_read_result(Err(why), now);
-            return;
-        }
 
         if matches!(&request, LedgerRequest::Append { decision, .. } if decision.has_steps()) {
             self.rules.schedule.stay_awake(now.mono_ms);

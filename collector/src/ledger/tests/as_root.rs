@@ -1,6 +1,7 @@
 //! Tests of the ledger on a real PostgreSQL cluster of three instances.
 
 use super::*;
+use crate::sql_backend::postgres::lock_key;
 use crate::sql_backend::testing::PostgresTrio;
 
 fn trio() -> PostgresTrio {
@@ -62,4 +63,30 @@ async fn failover_keeps_acknowledged_appends() {
     }
     trio.run("crash $(primary)").unwrap();
     assert!(ledger.snapshot(&cluster(1)).await.is_err());
+}
+
+#[tokio::test]
+#[ignore = "needs root"]
+async fn only_the_lock_holder_appends() {
+    let trio = trio();
+    let ledger = on_postgres(&trio.url());
+    let append = async || {
+        let one = decision(1, vec![event("pve-01", 1, 5)]);
+        ledger.append(&cluster(1), Revision(0), 1, one).await
+    };
+
+    // A pooled connection has no idle timeout, so it keeps the lock on a slow machine.
+    let other = Postgres::new(&trio.url()).unwrap();
+    let call = |function: &str| {
+        let select = format!("SELECT {function}({})", lock_key(cluster(1).as_str()));
+        other
+            .transaction(SqlAccess::Write, |sql| sql.script(&select))
+            .unwrap();
+    };
+    call("pg_advisory_lock");
+    assert!(matches!(append().await, AppendOutcome::Unknown { .. }));
+    assert_eq!(patient_snapshot(&ledger).await.revision, Revision(0));
+
+    call("pg_advisory_unlock");
+    assert_eq!(append().await, AppendOutcome::Ok(Revision(1)));
 }

@@ -45,7 +45,7 @@ impl Message {
     }
 
     /// Adds the age to an old message that no finding confirms.
-    pub fn add_age_if_outdated(&mut self, unix_ms: i64) {
+    fn add_age_if_outdated(&mut self, unix_ms: i64) {
         let age_ms = unix_ms.saturating_sub(self.at_unix_ms);
         if age_ms >= OUTDATED_MS && !self.kind.is_end() {
             self.mark_as_past(&format!("{} ago", format_duration(age_ms)));

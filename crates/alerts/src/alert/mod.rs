@@ -42,7 +42,6 @@ pub use message::{Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, Message
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
-pub use unsent::has_unsent_critical;
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.

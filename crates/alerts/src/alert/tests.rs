@@ -767,13 +767,10 @@ fn weekly_message_is_sent_even_without_alerts() {
 fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     let mut harness = AlertHarness::one();
     harness.delivers = false;
-    let is_unsent = |it: &AlertHarness| has_unsent_critical(&it.alerts, &it.incidents, it.now);
     harness.degrades(1, "pve-01");
     harness.after(MIN);
-    assert!(!is_unsent(&harness));
     harness.opens(2, "bond-degraded", bond("pve-02"), Severity::Critical);
     harness.after(MIN);
-    assert!(is_unsent(&harness));
     let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
     let given_up = unsent::give_up_overdue(&harness.alerts, &harness.incidents, later);
     assert_eq!((harness.alerts.pending().count(), given_up.count()), (2, 1));

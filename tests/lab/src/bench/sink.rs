@@ -116,11 +116,4 @@ impl Fleet for EventSink {
         });
         Ok(Response::new(stream.into()))
     }
-
-    async fn get_decider(
-        &self,
-        _: Request<v1::GetDeciderRequest>,
-    ) -> Result<Response<v1::GetDeciderResponse>, Status> {
-        Err(Status::unimplemented(""))
-    }
 }

@@ -6,15 +6,17 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use super::site::{DATABASE, MemberSite, wait};
+use super::site::{DATABASE, MemberSite, TAKEOVER_WITHIN, wait};
 use crate::{text, wanted};
 
 const MEMBERS: usize = 5;
+/// The real cluster and the simulated ones.
+const CLUSTERS: usize = 9;
 const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
 const PAUSE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-enum MemberFault {
+pub(super) enum MemberFault {
     Killed,
     Paused,
     CutOff,
@@ -23,7 +25,7 @@ enum MemberFault {
 }
 
 impl MemberFault {
-    fn set(self, site: &mut MemberSite, victim: usize, is_broken: bool) {
+    pub(super) fn set(self, site: &mut MemberSite, victim: usize, is_broken: bool) {
         let rack = &mut site.cluster.rack;
         let member = victim
             .checked_sub(1)
@@ -84,6 +86,19 @@ fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
         .collect()
 }
 
+/// Waits until the members that still reach the database hold the locks of all clusters.
+fn wait_for_owners(site: &MemberSite, fault: MemberFault, victim: usize) {
+    let (dead, running) = match fault {
+        MemberFault::PrimaryKilled => ("", MEMBERS),
+        _ => (site.member(victim).station(), MEMBERS - 1),
+    };
+    let is_settled = format!(
+        "SELECT count(*) = {} AND '{dead}' NOT IN (SELECT member FROM owner) FROM pg_locks WHERE locktype = 'advisory'",
+        running + CLUSTERS
+    );
+    wait("an owner for each cluster", || site.sql(&is_settled) == "t");
+}
+
 /// Injects one fault. Returns how long it took until every cluster had a collector member in
 /// charge, and until the real agents had connected to theirs.
 fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Duration, Duration) {
@@ -96,27 +111,19 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     };
     fault.set(site, victim, true);
     let struck = Instant::now();
-    // Record the heartbeat counters. A member counts as alive only if its counter advances after
-    // the fault.
-    let pulses = site.sql("SELECT string_agg(format('(%L, %s)', member, counter), ',') FROM pulse");
-    let dead = if fault == MemberFault::PrimaryKilled {
-        ""
-    } else {
-        site.member(victim).station()
-    };
-    let orphans = format!(
-        "SELECT cluster FROM head JOIN pulse ON member = decider WHERE (member, counter) IN ({pulses}) OR member = '{dead}'"
-    );
-    wait("a decider for each cluster", || {
-        site.sql(&orphans).is_empty()
-    });
+    wait_for_owners(site, fault, victim);
     let decided = struck.elapsed();
-    let decider = site.sql("SELECT decider FROM head WHERE cluster NOT LIKE 'f1ee7%'");
-    site.wait_for_agents(
-        (0..MEMBERS)
-            .find(|number| site.member(*number).station() == decider)
-            .unwrap(),
-    );
+    if matches!(fault, MemberFault::Killed | MemberFault::Paused) {
+        assert!(decided < TAKEOVER_WITHIN, "{fault:?}: {decided:?}");
+    }
+
+    // The agents stay with a member that has only lost the database, until it has it again.
+    if fault == MemberFault::CutFromDatabase {
+        assert_eq!(race(site, [victim; 3]), [""; 0]);
+        holders.extend(race(site, others));
+        fault.set(site, victim, false);
+    }
+    site.wait_for_agents(site.owner());
     let heard = struck.elapsed();
     wait("a lease", || {
         holders.extend(race(site, others));
@@ -125,7 +132,9 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     if fault == MemberFault::Paused {
         thread::sleep(PAUSE.saturating_sub(struck.elapsed()));
     }
-    fault.set(site, victim, false);
+    if fault != MemberFault::CutFromDatabase {
+        fault.set(site, victim, false);
+    }
     // The failed member did not see the lease being granted, but must not allow work on another
     // node.
     let other_node = NODES.into_iter().find(|node| *node != holders[0]).unwrap();
@@ -160,7 +169,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
         store["error"].is_null()
             && status["clusters"]
                 .as_array()
-                .is_some_and(|clusters| clusters.len() == 9)
+                .is_some_and(|clusters| clusters.len() == CLUSTERS)
     });
     (decided, heard)
 }

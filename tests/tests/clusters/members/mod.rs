@@ -7,14 +7,15 @@ mod page;
 mod postgres_guide;
 mod site;
 
-use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_tests::TIMEOUT;
 
 use super::text;
-use site::{MemberSite, wait};
+use failover::MemberFault;
+use site::{MemberSite, TAKEOVER_WITHIN, wait};
 
 #[test]
 #[ignore = "long: needs root"]
@@ -28,7 +29,6 @@ fn database_outage_allows_alerts_but_no_leases() {
     assert_eq!(site.check(), 3, "UNKNOWN from the first moment");
     let begun = site.asking_to_begin(0, "pve-02").output().unwrap();
     assert_eq!(begun.status.code(), Some(3));
-    // If the agents are connected over this switch, a stand-in can take the decider's place.
     site.cluster.rack.kill_switch(1).unwrap();
     wait("the alert", || site.has_alert("switch-down"));
     wait("status to say it", || {
@@ -49,69 +49,58 @@ fn database_outage_allows_alerts_but_no_leases() {
 
 #[test]
 #[ignore = "long: needs root"]
-fn alerts_are_true_while_members_and_store_fail() {
-    let mut site = MemberSite::build(3);
-    let cut = site.deciding();
-    let station = site.member(cut).station();
-    // The member still reaches its receiver, so any alert that it decides on arrives.
-    for link in 0..2 {
-        site.cluster.rack.cut_cable(station, link).unwrap();
-    }
-    let began = Instant::now();
-    site.wait_for_agents((cut + 1) % 3);
-    std::thread::sleep(Duration::from_secs(35).saturating_sub(began.elapsed()));
-    for link in 0..2 {
-        site.cluster.rack.plug_cable(station, link).unwrap();
-    }
-    site.wait_for_agents(cut);
-    assert!(!site.has_alert("cluster-out-of-sight"));
+fn owner_without_database_alerts_and_grants_nothing() {
+    let mut site = MemberSite::build(2);
+    site.wait_for_go(0);
+    let cut = site.owner();
+    MemberFault::CutFromDatabase.set(&mut site, cut, true);
+    wait("the other member to take the lock", || site.owner() != cut);
 
-    let decider = site.deciding();
-    let living = (decider + 1) % 3;
-    let status = super::json(&site.ask(living, &["status", "--json"]));
-    site.postgres.run("crash 1").unwrap();
-    site.kill(decider);
-    // No member that is left has seen this switch working.
-    site.cluster.rack.kill_switch(1).unwrap();
-    // All agents end up at the same member.
-    let stand_in = [living, (decider + 2) % 3];
-    wait("one member to have all agents", || {
-        stand_in
-            .iter()
-            .any(|member| site.connected_agents(*member) == 3)
-    });
-    wait("the alert", || site.has_alert("switch-down"));
-    for member in stand_in {
-        assert_eq!(
-            site.ask(member, &["check", "pve-02"]).status.code(),
-            Some(3)
-        );
+    for member in 0..2 {
+        let check = site.ask(member, &["check", "pve-02"]);
+        assert_eq!(check.status.code(), Some(3), "{}", text(&check));
         let begun = site.asking_to_begin(member, "pve-02").output().unwrap();
-        assert_eq!(begun.status.code(), Some(3));
+        assert_eq!(begun.status.code(), Some(3), "{}", text(&begun));
     }
-    for alert in site.alerts() {
-        let cluster = &alert.body["cluster"];
-        if cluster["id"] == status["clusters"][0]["id"] {
-            assert_eq!(cluster["name"], status["clusters"][0]["name"]);
-        }
-    }
+    // Only the member that is cut off hears the nodes.
+    site.cluster.agents[2]
+        .program()
+        .unwrap()
+        .signal(Signal::SIGSTOP)
+        .unwrap();
+    wait("the alert", || {
+        site.alerts().iter().any(|alert| {
+            alert.body["recorded"] == false && alert.body["summary"].to_string().contains("pve-03")
+        })
+    });
+    site.cluster.agents[2]
+        .program()
+        .unwrap()
+        .signal(Signal::SIGCONT)
+        .unwrap();
 
-    site.cluster.rack.revive_switch(1).unwrap();
+    MemberFault::CutFromDatabase.set(&mut site, cut, false);
+    site.wait_for_go(cut);
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn nobody_takes_over_without_the_database() {
+    let mut site = MemberSite::build(2);
+    let dead = site.owner();
+    let living = 1 - dead;
+    site.postgres.run("crash 1").unwrap();
+    site.kill(dead);
+
+    let check = site.ask(living, &["check", "pve-02"]);
+    assert_eq!(check.status.code(), Some(3), "{}", text(&check));
+    let begun = site.asking_to_begin(living, "pve-02").output().unwrap();
+    assert_eq!(begun.status.code(), Some(3), "{}", text(&begun));
+    assert_eq!(site.connected_agents(living), 0);
+
     site.postgres.run("start 1").unwrap();
     site.wait_for_go(living);
-    wait("the stand-in's alert to end", || {
-        let mut open = BTreeSet::new();
-        for body in site.alerts().into_iter().map(|one| one.body) {
-            let thread = body["thread"].to_string();
-            if body["kind"] == "over" || body["kind"] == "joined" {
-                open.remove(&thread);
-            } else if body["incident"]["rule"] == "switch-down" {
-                open.insert(thread);
-            }
-        }
-        open.is_empty()
-    });
-    assert!(!site.has_alert("cluster-out-of-sight"));
+    assert_eq!(site.owner(), living);
 }
 
 #[test]
@@ -174,9 +163,7 @@ fn members_share_identities_and_reject_forged_ones() {
     second
         .command(rack, &["member", "remove", first.station()])
         .unwrap();
-    wait("the second to decide", || {
-        site.sql("SELECT decider FROM head") == second.station()
-    });
+    wait("the second to decide", || site.owner() == 1);
     postgres_guide::check(&mut site);
 }
 
@@ -200,7 +187,8 @@ fn forged_change_does_not_hide_the_revocation_before_it() {
 #[ignore = "long: needs root"]
 fn unreachable_member_loses_control_of_its_cluster() {
     let site = MemberSite::build(2);
-    let (rack, deaf) = (&site.cluster.rack, site.member(site.deciding()).station());
+    let (rack, owner) = (&site.cluster.rack, site.deciding());
+    let deaf = site.member(owner).station();
     for node in rack.nodes() {
         for link in 0..2 {
             let route = [
@@ -219,9 +207,13 @@ fn unreachable_member_loses_control_of_its_cluster() {
             );
         }
     }
-    wait("the other member to decide", || {
-        site.sql("SELECT decider FROM head") != deaf
-    });
+    wait("the release", || site.owner() != owner);
+    let released = Instant::now();
+    // Each of the two members has its own lock.
+    let locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'";
+    wait("the takeover", || site.sql(locks) == "3");
+    eprintln!("taken over {:.1?} after the release", released.elapsed());
+    assert!(released.elapsed() < TAKEOVER_WITHIN);
     site.wait_for_agents(0);
     // If the member reported this before it was replaced, its successor resolves it.
     let kinds = || {

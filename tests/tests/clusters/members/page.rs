@@ -124,7 +124,7 @@ impl Visitor {
         let words = ["key", "add", "script"];
         let key = site.member(0).command(&site.cluster.rack, &words).unwrap();
         let bearer = format!("Authorization: Bearer {}", between(&key, "Bearer ", '\''));
-        // Any member can stand in, and it knows only the sessions and keys that it fetched before the
+        // A member knows only the sessions and keys that it fetched before the
         // store failed. They arrive in order, and the key is the later one.
         let api = format!("{}/api/v1/status?cluster={CLUSTER_ID}", Self::PAGE);
         for other in &site.others {
@@ -284,13 +284,10 @@ fn fail_over_with_open_page(site: &mut MemberSite) -> usize {
     assert!(holds("window.isTheSame = true"));
 
     let decider = site.deciding();
-    let first = site.sql("SELECT decider FROM head");
     site.kill(decider);
     let killed = Instant::now();
     // By then a page has marked itself as not live, unless it really is.
-    wait("a takeover", || {
-        site.sql("SELECT decider FROM head") != first
-    });
+    wait("a takeover", || site.owner() != decider);
     wait("the page to be live", || holds(IS_LIVE));
     let live = killed.elapsed();
     wait("verdicts on the page", || holds(SHOWS_GO));

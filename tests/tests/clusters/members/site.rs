@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 use quorate_collector::sql_backend::testing::PostgresTrio;
 use quorate_tests::{
@@ -15,6 +16,7 @@ use crate::{ask, json, text};
 
 const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
 pub(super) const DATABASE: &str = "database";
+pub(super) const TAKEOVER_WITHIN: Duration = Duration::from_secs(15);
 
 pub(super) struct MemberSite {
     pub(super) postgres: PostgresTrio,
@@ -47,7 +49,7 @@ pub(super) fn wait(what: &str, mut condition: impl FnMut() -> bool) {
     let ask = || {
         let condition = condition();
         if !condition {
-            std::thread::sleep(std::time::Duration::from_millis(200));
+            std::thread::sleep(Duration::from_millis(200));
         }
         Ok(condition.then_some(()))
     };
@@ -205,6 +207,17 @@ impl MemberSite {
             Ok((0..=self.others.len()).find(|member| status["address"] == self.address(*member)))
         });
         found.unwrap()
+    }
+
+    /// Returns the index of the member that the database names as the real cluster's owner.
+    pub(super) fn owner(&self) -> usize {
+        let owner = self.sql(&format!(
+            "SELECT member FROM owner WHERE cluster = '{CLUSTER_ID}'"
+        ));
+        let mut members = 0..=self.others.len();
+        members
+            .find(|member| self.member(*member).station() == owner)
+            .unwrap()
     }
 
     pub(super) fn connected_agents(&self, asked: usize) -> usize {
