@@ -1,6 +1,6 @@
-//! Polls identity.db for changes while the collector runs.
+//! Polls the identities for changes while the collector runs.
 //!
-//! Commands write revocations and new tokens directly to identity.db. This task applies them, and
+//! Commands write revocations and new tokens directly to the database. This task applies them, and
 //! closes connections with expired certificates.
 
 use std::sync::Arc;
@@ -8,12 +8,12 @@ use std::time::{Duration, Instant};
 
 use facts::text::error_chain;
 use jiff::Timestamp;
-use rusqlite::Connection;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::authorization::refusal::{RefusalReason, Refusals};
+use crate::identity::store::Version;
 use crate::identity::{Identities, IdentityError};
 use crate::tls_listener::connections::Connections;
 use crate::tls_listener::members::OWNER_PREFIX;
@@ -27,7 +27,7 @@ const PACE: Duration = Duration::from_millis(200);
 /// database write, so polling for writes is not enough.
 const TOKEN_PACE: Duration = Duration::from_secs(1);
 
-/// Watches `identity.db` and the certificates of this collector.
+/// Watches the identities and the certificates of this collector.
 #[derive(Debug)]
 pub(crate) struct IdentityWatch {
     pub(crate) identities: Arc<Identities>,
@@ -35,42 +35,27 @@ pub(crate) struct IdentityWatch {
     pub(crate) refusals: Arc<Refusals>,
     /// Whether the enrolment listener should run.
     pub(crate) is_open: watch::Sender<bool>,
-    /// Incremented after each write to identity.db.
+    /// Incremented after each change to the identities.
     pub(crate) changes: watch::Sender<u64>,
 }
 
 /// The state between polls.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct WatchState {
-    database: Connection,
-    version: i64,
+    version: Option<Version>,
     tokens_at: Option<Instant>,
     is_failing: bool,
-    reserving: Option<JoinHandle<()>>,
+    saving: Option<JoinHandle<()>>,
 }
 
 impl IdentityWatch {
-    /// Runs until the collector must restart: the CA was replaced, or a read-only or full disk has
-    /// become writable again, so that writes there would go unnoticed.
+    /// Runs until the collector must restart, because the CA was replaced.
     pub(crate) async fn run(self) -> Result<(), IdentityError> {
-        let mut seen = WatchState {
-            database: self.identities.open_read_connection()?,
-            version: -1,
-            tokens_at: None,
-            is_failing: false,
-            reserving: None,
-        };
-        if self.identities.is_read_only() {
-            tracing::error!(
-                "the state directory is read-only or full: enrolled nodes keep working, but enrolling and revoking fail"
-            );
-        }
-
+        let mut seen = WatchState::default();
         let mut pace = interval(PACE);
         pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             pace.tick().await;
-            self.identities.check_no_restart_needed()?;
             let polled = self.poll_database(&mut seen, Instant::now(), Timestamp::now());
             if matches!(polled, Err(IdentityError::CaReplaced)) {
                 return polled;
@@ -80,7 +65,7 @@ impl IdentityWatch {
             if let Err(error) = &polled
                 && !seen.is_failing
             {
-                tracing::error!("cannot watch identity.db: {}", error_chain(error));
+                tracing::error!("cannot watch the identities: {}", error_chain(error));
             }
             seen.is_failing = polled.is_err();
         }
@@ -99,7 +84,7 @@ impl IdentityWatch {
                 .refuse(RefusalReason::Expired, address, CONNECTION_CLOSED);
         }
 
-        let version = data_version(&seen.database)?;
+        let version = Some(self.identities.version()?);
         let has_changed = version != seen.version;
         if has_changed {
             self.close_revoked_connections()?;
@@ -111,7 +96,7 @@ impl IdentityWatch {
         let is_due = |at| now.saturating_duration_since(at) >= TOKEN_PACE;
         if has_changed || seen.tokens_at.is_none_or(is_due) {
             seen.tokens_at = Some(now);
-            self.reserve_disk_space(seen);
+            self.prepare_for_damage(seen);
 
             let is_open = self.identities.is_enrolment_open(wall)?;
             self.is_open.send_if_modified(|before| {
@@ -123,13 +108,14 @@ impl IdentityWatch {
         Ok(())
     }
 
-    /// Reserves disk space in the background, so that enrolment and revocation do not wait for it.
+    /// Updates the cache and reserves disk space, in the background so that no revocation waits.
     /// Ignores errors: the ledger already reports an unwritable disk.
-    fn reserve_disk_space(&self, seen: &mut WatchState) {
-        if seen.reserving.as_ref().is_none_or(JoinHandle::is_finished) {
+    fn prepare_for_damage(&self, seen: &mut WatchState) {
+        if seen.saving.as_ref().is_none_or(JoinHandle::is_finished) {
             let identities = Arc::clone(&self.identities);
-            seen.reserving = Some(spawn_blocking(move || {
-                drop(identities.reserve_disk_space())
+            seen.saving = Some(spawn_blocking(move || {
+                identities.cache_new_nodes();
+                drop(identities.reserve_disk_space());
             }));
         }
     }
@@ -145,14 +131,4 @@ impl IdentityWatch {
         }
         Ok(())
     }
-}
-
-/// Returns a number that changes whenever another SQLite connection has written to the database.
-fn data_version(database: &Connection) -> Result<i64, IdentityError> {
-    database
-        .query_row("PRAGMA data_version", [], |row| row.get(0))
-        .map_err(|source| IdentityError::Database {
-            doing: "checking for changes",
-            source,
-        })
 }

@@ -125,7 +125,7 @@ impl Collector {
         })
     }
 
-    /// Subscribes to changes of `identity.db`, made by any process.
+    /// Subscribes to changes of the identities, made by any process.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changes.subscribe()
     }

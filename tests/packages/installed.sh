@@ -81,7 +81,7 @@ check "the packages can be downgraded" dpkg -i /packages/one/*.deb
 check "they can be removed" dpkg --remove quorate quorate-agent quorate-collector
 check "removing the agent removes the LLDP drop-in" test ! -e $dropin
 check "the programs are gone" sh -c "! command -v quorate-agent"
-check "configuration and state stay" test -e $agent_toml -a -e $enrolment/chain.pem -a -e $collector/identity.db
+check "configuration and state stay" test -e $agent_toml -a -e $enrolment/chain.pem -a -e $collector/collector.db
 check "they can be purged" dpkg --purge quorate quorate-agent quorate-collector
 check "lldpd is purged, too" dpkg --purge lldpd
 listing >/tmp/after

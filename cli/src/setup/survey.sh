@@ -24,7 +24,7 @@ for package in quorate quorate-agent quorate-collector lldpd; do
 done
 
 # The collector's unit has the same condition.
-is_set_up=$(is test -e /var/lib/quorate/collector/identity.db)
+is_set_up=$(is test -e /var/lib/quorate/collector/ca/key.pem)
 nodes=null
 if [ "$is_set_up" = true ]; then nodes=$(quorate-collector node list --json) || nodes=null; fi
 

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub identity: Identity,
-    /// The certificate's serial number in hex, as stored in identity.db.
+    /// The certificate's serial number in hex, as stored in the database.
     pub serial: String,
     pub address: SocketAddr,
 }

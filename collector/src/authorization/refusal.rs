@@ -50,7 +50,7 @@ reasons! {
     OtherCa "other-ca" = "its certificate is not from this collector's CA",
     Expired "expired" = "its certificate has expired",
     Revoked "revoked" = "its certificate was revoked",
-    /// The client's certificate is signed by our CA, but is not recorded in identity.db.
+    /// The client's certificate is signed by our CA, but is not recorded in the database.
     NotGivenOut "not-given-out" = "this collector has no record of its certificate",
     TlsVersion "tls-version" = "it does not speak TLS 1.3",
     NotTls "not-tls" = "it did not speak TLS properly",

@@ -1,6 +1,7 @@
-//! Writes a backup file with the collector's CA, `identity.db` and ledger (the event database).
+//! Writes a backup file with the collector's CA and database. A member's has its cached identities
+//! instead.
 //!
-//! A backup is a tar archive. SQLite's online backup takes a consistent copy of each database while
+//! A backup is a tar archive. SQLite's online backup takes a consistent copy of the database while
 //! the collector keeps writing. Reports are not included, because nodes send them again. The file
 //! contains the CA's key: anyone who reads it can impersonate any node or person.
 
@@ -20,8 +21,9 @@ use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, OpenFlags};
 
 use self::age::Age;
-use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities};
-use crate::ledger::{LEDGER, LedgerError, sqlite_schema};
+use crate::identity::{CA_DIR, CACHE, Identities};
+use crate::ledger::{LedgerError, sqlite_schema};
+use crate::sql_backend::DATABASE;
 
 /// The number of SQLite pages copied between two progress reports.
 const PAGES_PER_STEP: std::ffi::c_int = 4_096;
@@ -40,7 +42,7 @@ const FALLBACK_TEMP_DIR: &str = "/var/tmp";
 pub enum BackupError {
     #[error("{} already exists: choose another file name", path.display())]
     There { path: PathBuf },
-    #[error("{} is not a collector's state directory: {IDENTITY} is missing", path.display())]
+    #[error("{} is not a collector's state directory: {CA_DIR} is missing", path.display())]
     NoCollector { path: PathBuf },
     #[error("cannot read {}", path.display())]
     Read { path: PathBuf, source: io::Error },
@@ -107,20 +109,16 @@ pub fn write(
     };
 
     let mut tar = tar::Builder::new(&mut pipe);
-    // Copy the identities last, so that every node in the ledger has its certificate.
-    for name in [LEDGER, IDENTITY] {
-        let (from, copy) = (state_dir.join(name), work.path().join(name));
-        if from.exists() {
-            copy_database(&from, &copy, |percent| {
-                progress(BackupProgress {
-                    file: name,
-                    percent,
-                })
-            })?;
-            append_file(&mut tar, &copy, name, now).map_err(failed)?;
-            fs::remove_file(&copy).map_err(failed)?;
-        }
-    }
+    let file = if Identities::has_store(state_dir) {
+        CACHE
+    } else {
+        DATABASE
+    };
+    let copy = work.path().join(file);
+    copy_database(&state_dir.join(file), &copy, |percent| {
+        progress(BackupProgress { file, percent })
+    })?;
+    append_file(&mut tar, &copy, file, now).map_err(failed)?;
     for (name, bytes) in read_ca_files(state_dir)? {
         append_bytes(&mut tar, &bytes, &name, now).map_err(failed)?;
     }
@@ -154,14 +152,14 @@ fn check_paths(state_dir: &Path, to: &Path) -> Result<(), BackupError> {
             path: to.to_owned(),
         });
     }
-    if !state_dir.join(IDENTITY).exists() {
+    if !state_dir.join(CA_DIR).exists() {
         return Err(BackupError::NoCollector {
             path: state_dir.to_owned(),
         });
     }
     // A backup without the ledger would take the place of a good one. A member's is in PostgreSQL.
     if !Identities::has_store(state_dir) {
-        sqlite_schema::existing(&state_dir.join(LEDGER)).map_err(BackupError::NoLedger)?;
+        sqlite_schema::existing(&state_dir.join(DATABASE)).map_err(BackupError::NoLedger)?;
     }
     Ok(())
 }

@@ -13,9 +13,10 @@ use jiff::Timestamp;
 
 use super::age::{self, Age};
 use super::{DIR_MODE, FILE_MODE};
-use crate::identity::{CA_DIR, DATABASE as IDENTITY, Identities, IdentityError};
+use crate::identity::{CA_DIR, CACHE, Identities, IdentityError};
+use crate::ledger::LedgerError;
 use crate::ledger::sql::skip_incident_numbers;
-use crate::ledger::{LEDGER, LedgerError};
+use crate::sql_backend::DATABASE;
 
 /// How many incident numbers a restore skips, to avoid reusing those assigned after the backup.
 pub const SKIPPED_INCIDENT_NUMBERS: u64 = 1_000;
@@ -34,7 +35,7 @@ pub enum RestoreError {
     Write { path: PathBuf, source: io::Error },
     #[error("cannot use the ledger in the backup")]
     Ledger(#[source] LedgerError),
-    #[error("cannot use the CA or identity.db in the backup")]
+    #[error("cannot use the CA or the identities in the backup")]
     Identity(#[source] IdentityError),
 }
 
@@ -49,7 +50,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Sets which member of a replicated collector this machine becomes. With `None`, it replaces
+    /// Sets which member this machine becomes. With `None`, it replaces
     /// the machine that made the backup.
     #[must_use]
     pub fn for_member(self, member: Option<String>) -> Self {
@@ -99,7 +100,7 @@ fn open_decrypted(path: &Path, identity: Option<&Path>) -> io::Result<(Option<Ag
 /// Call this as the directory's owner. Another process of that user can change the directory at any
 /// time, and must not be able to redirect root's writes.
 pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), RestoreError> {
-    for what in [IDENTITY, LEDGER, CA_DIR] {
+    for what in [DATABASE, CACHE, CA_DIR] {
         if state_dir.join(what).symlink_metadata().is_ok() {
             return Err(RestoreError::There {
                 path: state_dir.to_owned(),
@@ -126,8 +127,8 @@ pub fn restore(from: Archive, state_dir: &Path, now: Timestamp) -> Result<(), Re
     })?;
     prepare_restored_state(work.path(), from.member.as_deref(), now)?;
 
-    // Move identity.db into place last, because its presence marks the directory as initialised.
-    for what in [CA_DIR, LEDGER, IDENTITY] {
+    // Move the CA into place last, because its presence marks the directory as initialised.
+    for what in [DATABASE, CACHE, CA_DIR] {
         let unpacked = work.path().join(what);
         if unpacked.exists() {
             fs::rename(&unpacked, state_dir.join(what)).map_err(failed)?;
@@ -145,8 +146,7 @@ fn prepare_restored_state(
     now: Timestamp,
 ) -> Result<(), RestoreError> {
     let identities = Identities::open(dir).map_err(RestoreError::Identity)?;
-    // A member of a replicated collector catches up from the shared database, so it need not skip
-    // any numbers.
+    // A member's database has not been set back, so it need not skip any numbers.
     if let Some(name) = member {
         return identities
             .become_member(name)
@@ -159,8 +159,8 @@ fn prepare_restored_state(
         .raise_epoch_after_restore(now)
         .map_err(RestoreError::Identity)?;
     drop(identities);
-    // This creates the ledger if the backup has none.
-    skip_incident_numbers(&dir.join(LEDGER), SKIPPED_INCIDENT_NUMBERS).map_err(RestoreError::Ledger)
+    skip_incident_numbers(&dir.join(DATABASE), SKIPPED_INCIDENT_NUMBERS)
+        .map_err(RestoreError::Ledger)
 }
 
 /// Unpacks the archive, and rejects entries that do not belong in a backup.
@@ -200,7 +200,7 @@ fn allowed_path(path: &Path) -> Option<PathBuf> {
     }
 
     match names.as_slice() {
-        [name] if [IDENTITY, LEDGER].contains(name) => Some(PathBuf::from(name)),
+        [name] if [DATABASE, CACHE].contains(name) => Some(PathBuf::from(name)),
         [CA_DIR, name] => Some(Path::new(CA_DIR).join(name)),
         _ => None,
     }

@@ -82,7 +82,7 @@ async fn backup_during_writes_restores_consistently() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     let identities = made(&state);
-    let ledger = Arc::new(SqlLedger::open(&state.join(LEDGER)).unwrap());
+    let ledger = Arc::new(SqlLedger::open(&state.join(DATABASE)).unwrap());
     let mut before = Revision(0);
     for number in 1..=300 {
         let appended = ledger.append(&cluster(), before, 1, decision(number)).await;
@@ -116,7 +116,7 @@ async fn backup_during_writes_restores_consistently() {
     let back = Identities::open(&again).unwrap();
     assert_eq!((back.id(), back.ca()), (identities.id(), identities.ca()));
     assert!(back.epoch() > identities.epoch());
-    let ledger = SqlLedger::open(&again.join(LEDGER)).unwrap();
+    let ledger = SqlLedger::open(&again.join(DATABASE)).unwrap();
     let snapshot = ledger.snapshot(&cluster()).await.unwrap();
     assert!(before <= snapshot.revision && snapshot.revision <= last);
     assert_eq!(
@@ -139,7 +139,6 @@ fn backup_and_restore_do_not_overwrite_existing_data() {
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
     assert!(matches!(error, BackupError::NoCollector { .. }), "{error}");
     made(&state);
-    sqlite_schema::open(&state.join(LEDGER)).unwrap();
     fs::write(&file, "mine").unwrap();
     let error = write(&state, &file, None, now(), |_| {}).unwrap_err();
     assert!(matches!(error, BackupError::There { .. }), "{error}");
@@ -172,7 +171,7 @@ fn invalid_backup_is_rejected_without_leftovers() {
     check("no archive");
     fs::write(&file, vec![0; 1_024]).unwrap();
     check("an empty one");
-    for name in ["ledger.db-wal", "ca/deep/key.pem", "etc"] {
+    for name in ["collector.db-wal", "ca/deep/key.pem", "etc"] {
         let mut tar = tar::Builder::new(File::create(&file).unwrap());
         let mut header = tar::Header::new_gnu();
         header.set_size(4);
@@ -189,11 +188,9 @@ fn no_temporary_copies_are_written_to_untrusted_directory() {
     let dir = tempfile::tempdir().unwrap();
     let (state, home) = (dir.path().join("state"), dir.path().join("home"));
     made(&state);
-    let ledger = SqlLedger::open(&state.join(LEDGER)).unwrap();
-    drop(ledger);
     // The test inspects the directory between two steps of the copy, so make the ledger too large
     // for one step.
-    let ledger = rusqlite::Connection::open(state.join(LEDGER)).unwrap();
+    let ledger = rusqlite::Connection::open(state.join(DATABASE)).unwrap();
     let fill = "CREATE TABLE filler (bytes BLOB); INSERT INTO filler VALUES (zeroblob(33554432));";
     ledger.execute_batch(fill).unwrap();
     drop(ledger);
@@ -214,7 +211,7 @@ fn damaged_ledger_fails_the_backup() {
     let dir = tempfile::tempdir().unwrap();
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     made(&state);
-    fs::write(state.join(LEDGER), vec![b'x'; 8_192]).unwrap();
+    fs::write(state.join(DATABASE), vec![b'x'; 8_192]).unwrap();
     write(&state, &file, None, now(), |_| {}).unwrap_err();
     assert!(!file.exists());
 }
@@ -246,7 +243,6 @@ fn encrypted_backup_needs_its_key() {
         dir.path().join("again"),
     );
     let id = made(&state).id().to_owned();
-    sqlite_schema::open(&state.join(LEDGER)).unwrap();
     write(&state, &file, Some(&recipient), now(), |_| {}).unwrap();
     let error = open(&file, None).unwrap_err();
     assert!(error_chain(&error).contains("--identity FILE"));
@@ -265,11 +261,11 @@ fn lost_ledger_fails_the_backup() {
     let (state, file) = (dir.path().join("state"), dir.path().join("backup.tar"));
     made(&state);
 
-    fs::write(state.join(LEDGER), "").unwrap();
+    fs::write(state.join(DATABASE), "").unwrap();
     let emptied = write(&state, &file, None, now(), |_| {});
     assert!(matches!(emptied, Err(BackupError::NoLedger(_))));
 
-    fs::remove_file(state.join(LEDGER)).unwrap();
+    fs::remove_file(state.join(DATABASE)).unwrap();
     let missing = write(&state, &file, None, now(), |_| {});
     assert!(matches!(missing, Err(BackupError::NoLedger(_))));
     assert!(!file.exists());

@@ -299,7 +299,7 @@ impl Keepers {
         std::mem::take(&mut *self.redirected.lock().await)
     }
 
-    /// Waits until the local identity.db has the changes that other members have made so far. It
+    /// Waits until the cached identities have the changes that other members have made so far. It
     /// only waits for the periodic sync, so unauthenticated callers put no load on PostgreSQL.
     pub(crate) async fn caught_up(&self) {
         if let Some(placement) = &self.placement {

@@ -18,9 +18,8 @@ use tokio::time::{Instant, sleep};
 use super::keepers::Keepers;
 use super::locks::{self, Holder, Locks, Owner};
 use super::placement::{ClusterPlacement, MemberState, PlacedCluster};
-use crate::identity::Identities;
 use crate::identity::node::KnownCluster;
-use crate::ledger::postgres_schema;
+use crate::identity::{Identities, IdentityError};
 use crate::ledger::store::LedgerStore;
 use crate::sql_backend::postgres::synchronous_standbys;
 use crate::sql_backend::sql::{Sql, SqlResult};
@@ -116,9 +115,15 @@ impl Ownership {
             .membership()
             .context("this collector is not a member")?;
 
-        // A member that may have missed a revocation must not hold any lock.
-        let caught_up = identities.catch_up().map_err(anyhow::Error::from);
-        let placed = caught_up.and_then(|()| store.in_session(|sql| self.place_all(sql, own))?);
+        let placed = match identities.refresh() {
+            // A cache that cannot be saved is kept in memory.
+            Ok(()) | Err(IdentityError::Cache(_)) => {
+                let placed = store.in_session(|sql| self.place_all(sql, own));
+                placed.map_err(anyhow::Error::from).flatten()
+            }
+            // A member that may have missed a revocation must not hold any lock.
+            Err(error) => Err(error.into()),
+        };
         self.placement = placed.inspect_err(|_| store.end_session())?;
         self.placement.read_at = Some(began);
         Ok(())
@@ -129,11 +134,6 @@ impl Ownership {
         ensure!(
             members.iter().any(|member| member.name == own),
             "the member {own} was removed: stop this collector"
-        );
-        let collector = (self.identities.id().to_owned(), postgres_schema::FORMAT);
-        ensure!(
-            postgres_schema::owning_collector(sql)? == Some(collector),
-            "the database belongs to another collector, or to a newer version of Quorate"
         );
 
         let locks = Locks::read(sql)?;

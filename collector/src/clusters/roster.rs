@@ -1,4 +1,4 @@
-//! Sends each cluster's task the enrolment status of its nodes whenever identity.db changes.
+//! Sends each cluster's task the enrolment status of its nodes whenever the identities change.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::identity::node::{EnrolmentState, KnownCluster, KnownNode};
 use crate::identity::{Identities, IdentityError};
 use crate::keeper::handle::Keeper;
 
-/// The refresh interval while identity.db is unchanged. Needed because expiry warnings depend on
+/// The refresh interval while the identities are unchanged. Needed because expiry warnings depend on
 /// time alone.
 const REFRESH_EVERY: Duration = Duration::from_hours(1);
 /// The pause after each update, multiplied by the number of clusters. Each update lists all nodes,
@@ -35,11 +35,11 @@ pub enum RosterError {
     Aborted,
 }
 
-/// The data in identity.db that the keepers need.
+/// The data in the database that the keepers need.
 type Known = (Vec<KnownNode>, Vec<Expiry>, Option<Timestamp>, Records);
 type Records = BTreeMap<ClusterId, IdentityRecords>;
 
-/// Forwards changes in identity.db to the clusters' tasks, and remembers what it last sent.
+/// Forwards changes to the identities to the clusters' tasks, and remembers what it last sent.
 #[derive(Debug)]
 pub struct Roster {
     identities: Arc<Identities>,

@@ -59,7 +59,7 @@ pub(crate) fn backup(args: &Backup) -> anyhow::Result<()> {
         },
     )?;
 
-    // The backup is valid even if its time cannot be recorded in identity.db, for example on a
+    // The backup is valid even if its time cannot be recorded in the database, for example on a
     // failed disk.
     let recorded = args.config_file.open().and_then(|(_, identities)| {
         identities.record_backup(Timestamp::now())?;

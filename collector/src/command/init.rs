@@ -10,7 +10,6 @@ use crate::config::Config;
 use crate::exit::print;
 use crate::identity::Identities;
 use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
-use crate::ledger::{LEDGER, sqlite_schema};
 use crate::process::machine::host_name;
 
 /// Sets up a new collector: its CA, its id and a first token
@@ -21,7 +20,7 @@ pub(crate) struct Args {
     /// Where the nodes reach this collector: HOST or HOST:PORT; can be repeated. Default: the host name
     #[arg(long = "address", value_name = "ADDRESS", value_parser = parse_address)]
     addresses: Vec<String>,
-    /// Keep the ledger in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
+    /// Keep everything in this empty PostgreSQL database, for several members: `postgres://USER:PASSWORD@HOST/DATABASE`; `-` reads it
     /// from standard input, which keeps the password out of `ps`
     #[arg(long, value_name = "URL")]
     store: Option<String>,
@@ -49,7 +48,6 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 
     let mut identities =
         Identities::init(&config.state_dir, &addresses, now).map_err(add_permission_hint)?;
-    drop(sqlite_schema::open(&config.state_dir.join(LEDGER))?);
     if let Some(store) = store {
         let moved = store.migrate_from_sqlite(&config, identities);
         moved.context(

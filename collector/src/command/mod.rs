@@ -22,10 +22,12 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use facts::identity::ClusterId;
 use facts::text::error_chain;
+use rusqlite::ErrorCode;
 
 use crate::config::Config;
 use crate::exit::{note, print_warning};
 use crate::identity::{Identities, IdentityError};
+use crate::ledger::LedgerError;
 use crate::process::owner;
 
 /// Arguments common to all commands.
@@ -57,15 +59,15 @@ impl ConfigArg {
         Ok(config)
     }
 
-    /// Reads the configuration and opens identity.db. If run as root, permanently switches to the
+    /// Reads the configuration and opens the identities. If run as root, permanently switches to the
     /// collector's user in between.
     fn open(&self) -> anyhow::Result<(Config, Identities)> {
         let config = self.read_as_owner()?;
         let identities = Identities::open(&config.state_dir);
         let identities = identities.map_err(add_permission_hint)?;
-        if let Err(error) = identities.catch_up() {
+        if let Err(error) = identities.refresh() {
             note(format!(
-                "warning: this member may lack changes of the others: {}",
+                "warning: the cached identities may be out of date: {}",
                 error_chain(&error)
             ));
         }
@@ -113,14 +115,14 @@ fn switch_to_state_dir_owner(config: &Config) -> anyhow::Result<()> {
 
 /// Adds a hint to a database error caused by missing permissions.
 fn add_permission_hint(error: IdentityError) -> anyhow::Error {
-    let is_denied = matches!(
-        &error,
-        IdentityError::Open { source, .. } | IdentityError::Database { source, .. }
-            if matches!(
-                source.sqlite_error_code(),
-                Some(rusqlite::ErrorCode::CannotOpen | rusqlite::ErrorCode::ReadOnly | rusqlite::ErrorCode::PermissionDenied)
-            )
-    );
+    let is_denied = match &error {
+        IdentityError::Open { source, .. }
+        | IdentityError::File(LedgerError::Open { source, .. }) => matches!(
+            source.sqlite_error_code(),
+            Some(ErrorCode::CannotOpen | ErrorCode::ReadOnly | ErrorCode::PermissionDenied)
+        ),
+        _ => false,
+    };
     let error = anyhow::Error::new(error);
     if is_denied {
         error.context("run this as the user that the collector runs as, or as root")

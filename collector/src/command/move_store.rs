@@ -1,4 +1,4 @@
-//! `quorate-collector move --to URL`: moves the ledger (the event database) from SQLite to
+//! `quorate-collector move --to URL`: moves the database from SQLite to
 //! PostgreSQL, so that more machines can join this collector as members.
 
 use std::time::{Duration, Instant};
@@ -8,12 +8,14 @@ use anyhow::{Context as _, Result, ensure};
 use super::ConfigArg;
 use crate::config::Config;
 use crate::exit::{note, print};
-use crate::identity::Identities;
-use crate::identity::member::CollectorMember;
-use crate::ledger::{LEDGER, postgres_schema, sqlite_schema};
+use crate::identity::member::{self, CollectorMember};
+use crate::identity::{Identities, IdentityError};
+use crate::ledger::sqlite_schema;
 use crate::process::machine::host_name;
+use crate::sql_backend::DATABASE;
 use crate::sql_backend::postgres::{Postgres, synchronous_standbys};
-use crate::sql_backend::sql::SqlAccess;
+use crate::sql_backend::schema::{self, MIGRATIONS};
+use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult};
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
@@ -36,7 +38,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
             store.owner.as_deref() == Some(identities.id()),
             "this database does not hold this collector: copy it there with pg_dump first"
         );
-        identities.save_store_url(&store.url)?;
+        member::save_store_url(&config.state_dir, &store.url)?;
         return print(
             "This member uses the new URL after a restart. Do the same on the other members.",
         );
@@ -45,7 +47,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
     store.migrate_from_sqlite(&config, identities)?;
     print(format!(
         "This collector is on PostgreSQL now. Start it, and add members with `quorate-collector member add`.\n\
-         You can delete {LEDGER}.moved in {}.",
+         You can delete {DATABASE}.moved in {}.",
         config.state_dir.display()
     ))
 }
@@ -69,10 +71,7 @@ impl TargetStore {
             .context("cannot use this URL; its form is postgres://USER:PASSWORD@HOST/DATABASE")?;
 
         let asked = server.transaction(SqlAccess::Write, |sql| {
-            Ok((
-                postgres_schema::owning_collector(sql)?,
-                synchronous_standbys(sql)?,
-            ))
+            Ok((owning_collector(sql)?, synchronous_standbys(sql)?))
         });
         let (owner, standbys) = asked?;
         if server.is_unverified() {
@@ -83,11 +82,7 @@ impl TargetStore {
                 "warning: PostgreSQL has no synchronous_standby_names: a failover can lose a maintenance or a revocation",
             );
         }
-        Ok(Self {
-            url,
-            server,
-            owner: owner.map(|(id, _)| id),
-        })
+        Ok(Self { url, server, owner })
     }
 
     pub(super) fn check_empty(&self) -> Result<()> {
@@ -97,13 +92,13 @@ impl TargetStore {
         );
         ensure!(
             self.server
-                .transaction(SqlAccess::Write, postgres_schema::can_create_tables)?,
+                .transaction(SqlAccess::Write, can_create_tables)?,
             "this user cannot create tables in the database: run `ALTER DATABASE quorate OWNER TO quorate` in PostgreSQL, with your names"
         );
         Ok(())
     }
 
-    /// Copies the SQLite ledger into this empty database, and makes the collector its first member.
+    /// Copies the SQLite file into this empty database, and makes the collector its first member.
     pub(super) fn migrate_from_sqlite(
         &self,
         config: &Config,
@@ -119,13 +114,13 @@ impl TargetStore {
             name: host_name().context("this machine has no valid host name")?,
             addresses: config.own_addresses(&identities)?.fleet,
         };
-        let path = config.state_dir.join(LEDGER);
+        drop(identities);
+        let path = config.state_dir.join(DATABASE);
         sqlite_schema::existing(&path)?;
-        let ledger = sqlite_schema::open(&path)?;
+        let file = sqlite_schema::open(&path)?;
         // Lock the SQLite file. This fails while another program has it open, and keeps others out
         // from now on.
-        ledger
-            .execute_batch("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")
+        file.execute_batch("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE; COMMIT")
             .context(
                 "the collector runs: stop it first, with `systemctl stop quorate-collector`",
             )?;
@@ -137,15 +132,32 @@ impl TargetStore {
                 note(format!("{rows} rows copied"));
             }
         };
-        let copied = self.server.transaction(SqlAccess::Write, |sql| {
-            postgres_schema::create(sql, identities.id())?;
-            postgres_schema::copy_rows(&ledger, sql, progress)
+        let copied = self.server.try_transaction(SqlAccess::Write, |sql| {
+            schema::migrate(sql, MIGRATIONS)?;
+            schema::copy_rows(&file, sql, progress)?;
+            member::insert_first_member(sql, &member)
         });
-        copied.context("cannot copy the ledger; this collector stays as it was")?;
+        let copied = copied.map_err(IdentityError::from).flatten();
+        copied.context("cannot copy the database; this collector stays as it was")?;
 
-        identities.save_store_url(&self.url)?;
-        identities.become_first_member(&member)?;
-        drop(ledger);
-        Ok(std::fs::rename(&path, path.with_added_extension("moved"))?)
+        member::become_first_member(&config.state_dir, &self.url, &member.name)?;
+        drop(file);
+        std::fs::rename(&path, path.with_added_extension("moved"))?;
+        Ok(Identities::open(&config.state_dir)?.refresh()?)
     }
+}
+
+/// Returns the id of the collector that the database holds.
+fn owning_collector(sql: &dyn Sql) -> SqlResult<Option<String>> {
+    if sql.format()? == 0 {
+        return Ok(None);
+    }
+    let row = sql.first_row("SELECT id FROM collector", &[])?;
+    row.map(|row| row.get(0)).transpose()
+}
+
+/// Whether the user can create tables. Since PostgreSQL 15, `GRANT ALL` on the database is not enough.
+fn can_create_tables(sql: &dyn Sql) -> SqlResult<bool> {
+    let select = "SELECT count(*) WHERE has_schema_privilege(current_schema(), 'CREATE')";
+    Ok(sql.count(select, &[])? == 1)
 }

@@ -1,4 +1,5 @@
-//! `quorate-collector reset-ledger`: replaces a ledger that is lost with an empty one.
+//! `quorate-collector reset-ledger`: replaces a database that is lost with one that has the cached
+//! identities and an empty ledger.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -9,10 +10,12 @@ use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::exit::print;
+use crate::identity::CACHE;
 use crate::identity::audit::AuditActor;
-use crate::ledger::{LEDGER, LedgerError, sqlite_schema};
+use crate::ledger::{LedgerError, sqlite_schema};
+use crate::sql_backend::DATABASE;
 
-/// Replaces a damaged or missing ledger.db with an empty one. First make sure that no node is in maintenance
+/// Replaces a damaged or missing collector.db. Keeps nodes and people, and forgets the rest. First make sure that no node is in maintenance
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
     #[command(flatten)]
@@ -25,8 +28,9 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         identities.membership().is_none(),
         "this collector's ledger is in PostgreSQL: restore that database instead"
     );
+    drop(identities);
 
-    let path = config.state_dir.join(LEDGER);
+    let path = config.state_dir.join(DATABASE);
     match sqlite_schema::existing(&path).and_then(|_| sqlite_schema::open(&path)) {
         Ok(_) => bail!(
             "the ledger {} is in order; nothing was changed",
@@ -39,15 +43,17 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let now = Timestamp::now();
     // Use another name at first, so that a running collector never opens half a ledger.
     let work = tempfile::tempdir_in(&config.state_dir)?;
-    let new = work.path().join(LEDGER);
+    let new = work.path().join(DATABASE);
+    fs::copy(config.state_dir.join(CACHE), &new)
+        .context("cannot copy the cached identities: restore a backup")?;
     drop(sqlite_schema::open(&new)?);
 
-    let old = format!("{LEDGER}.damaged-{}", now.as_second());
+    let old = format!("{DATABASE}.damaged-{}", now.as_second());
     replace_ledger_file(&config.state_dir, &new, &old)
         .with_context(|| format!("cannot replace {}", path.display()))?;
     AuditActor::terminal().log("reset the ledger");
     print(format!(
-        "Created an empty ledger; a running collector uses it within seconds. Maintenance, mutes, accepted \
+        "Created an empty ledger; a running collector uses it within seconds. Nodes and people are kept. Maintenance, mutes, accepted \
          warnings and history are forgotten. What was left of the old ledger is now {old}."
     ))
 }
@@ -55,12 +61,12 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
 /// Renames the ledger and its auxiliary files to `old`, and puts `new` in its place.
 fn replace_ledger_file(state_dir: &Path, new: &Path, old: &str) -> io::Result<()> {
     for suffix in ["", "-wal", "-shm"] {
-        let [from, to] = [LEDGER, old].map(|name| state_dir.join(format!("{name}{suffix}")));
+        let [from, to] = [DATABASE, old].map(|name| state_dir.join(format!("{name}{suffix}")));
         match fs::rename(from, to) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
         }
     }
-    fs::rename(new, state_dir.join(LEDGER))?;
+    fs::rename(new, state_dir.join(DATABASE))?;
     File::open(state_dir)?.sync_all()
 }

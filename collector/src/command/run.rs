@@ -31,10 +31,9 @@ use crate::grpc::gate::GateService;
 use crate::grpc::receivers::Receivers;
 use crate::grpc::routes::routes;
 use crate::health;
-use crate::identity::{Identities, IdentityError};
+use crate::identity::Identities;
 use crate::keeper::CollectorRole;
 use crate::keeper::last_heard::LastHeardFiles;
-use crate::ledger::LEDGER;
 use crate::ledger::retention::Retention;
 use crate::ledger::store::LedgerStore;
 use crate::monitoring::{HttpListener, MetricSources};
@@ -45,7 +44,8 @@ use crate::process::machine;
 use crate::process::running;
 use crate::process::systemd::SystemdWatchdog;
 use crate::recording::{RECORDINGS, Recordings};
-use crate::serve::{Collector, ServeError};
+use crate::serve::Collector;
+use crate::sql_backend::DATABASE;
 use crate::trends::TrendRecorder;
 use crate::web::Web;
 
@@ -59,8 +59,6 @@ pub const TRENDS_NOT_SAVED: &str = "the last minutes of history can be lost: the
 /// delivery.
 const SHUTDOWN_DELIVERY_TIMEOUT: Duration = Duration::from_secs(3);
 const SHUTDOWN_RECORD_DELAY: Duration = Duration::from_millis(100);
-/// Long enough for the ledger to be opened again and written.
-const SHUTDOWN_SAVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long shutdown waits for the latest trends to be saved.
 const SHUTDOWN_TRENDS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Relative to the state directory.
@@ -100,6 +98,7 @@ async fn run_collector(
     let http = config.http.listen.and_then(bind_http);
     let page = open_page(config, &collector, &transport);
     let keepers = Arc::new(build_keepers(config, &collector, Arc::clone(&ledger)));
+    let identities = collector.identities();
     let mut roster = Roster::new(collector.identities(), Arc::clone(&keepers));
     roster.update_keepers().await?;
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
@@ -110,7 +109,6 @@ async fn run_collector(
     let (configs_sender, configs) = mpsc::channel(1);
     configs_sender.try_send(config.delivery_config(&page_url))?;
     let reload_failed = watch::Sender::new(false);
-    let identities = collector.identities();
     let member_name = identities.membership().map_or("", |(name, _)| name);
     let delivery = DeliveryService {
         keepers: Arc::clone(&keepers),
@@ -155,7 +153,8 @@ async fn run_collector(
     };
     finish_delivery(delivery).await;
     save_trends(&keepers).await;
-    save_alerts_on_restart(&keepers, ended).await
+    identities.cache_new_nodes();
+    ended
 }
 
 /// Lets alerts in flight arrive and be recorded, once the configuration channel is closed. Slower
@@ -174,31 +173,10 @@ async fn save_trends(keepers: &Keepers) {
     }
 }
 
-/// Lets the keepers save the alerts that they have only in memory, if the collector restarts because
-/// its disk is writable again. Otherwise these alerts would never be resolved.
-async fn save_alerts_on_restart(
-    keepers: &Keepers,
-    ended: anyhow::Result<()>,
-) -> anyhow::Result<()> {
-    if let Err(error) = &ended
-        && let Some(ServeError::Identity(IdentityError::WritableAgain { .. })) =
-            error.downcast_ref()
-    {
-        let saved = async {
-            for (_, keeper) in keepers.all().await {
-                drop(keeper.views().wait_for(|view| view.are_alerts_kept).await);
-            }
-        };
-        // The ledger may be damaged as well.
-        let _ = timeout(SHUTDOWN_SAVE_TIMEOUT, saved).await;
-    }
-    ended
-}
-
 async fn open_ledger(config: &Config, identities: &Identities) -> anyhow::Result<LedgerStore> {
     Ok(match identities.membership() {
         Some((_, store)) => LedgerStore::on_postgres(Arc::clone(store))?,
-        None => LedgerStore::open(&config.state_dir.join(LEDGER)).await,
+        None => LedgerStore::open(&config.state_dir.join(DATABASE)).await,
     })
 }
 
@@ -285,7 +263,7 @@ fn metric_sources(
 ) -> MetricSources {
     MetricSources {
         keepers: Arc::clone(&delivery.keepers),
-        ledger: config.state_dir.join(LEDGER),
+        ledger: config.state_dir.join(DATABASE),
         can_write: delivery.can_write.clone(),
         connections: collector.connections(),
         refusals: collector.refusals(),

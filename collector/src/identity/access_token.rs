@@ -1,9 +1,7 @@
 //! The secrets that give access to the web UI: login links and sessions for people, keys for
 //! programs.
 //!
-//! Only their hashes are stored. Like all of `identity.db` they are replicated to the other members,
-//! and a writer to PostgreSQL cannot forge one. A session or link is valid only while its person's
-//! certificate is valid.
+//! Only their hashes are stored. A session or link is valid only while its person's certificate is valid.
 
 use std::time::Duration;
 
@@ -11,9 +9,12 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
 use proto::token::fingerprint;
-use rusqlite::{Connection, OptionalExtension as _, params};
+use rusqlite::params;
 
-use super::{DatabaseContext as _, Identities, IdentityError, query_all, random};
+use super::audit::AuditActor;
+use super::store::Change;
+use super::{DatabaseContext as _, Identities, IdentityError, random};
+use crate::sql_backend::sql::Sql;
 
 const SECRET_BYTES: usize = 24;
 const SAVING: &str = "saving an access token";
@@ -78,13 +79,13 @@ impl Identities {
             let sql = "DELETE FROM access_token WHERE not_after_unix_s <= ?1";
             changes.execute(sql, params![now.as_second()]).doing(SAVING)?;
 
-            let sql = "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5)";
+            let sql = "INSERT INTO access_token VALUES (?1, ?2, ?3, ?4, ?5, 1 + (SELECT coalesce(max(number), 0) FROM access_token))";
             changes
                 .execute(sql, params![hash_secret(&secret), kind.as_str(), holder, now.as_second(), not_after])
                 .doing(SAVING)?;
 
-            let sql = "DELETE FROM access_token WHERE rowid IN (
-                           SELECT rowid FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY rowid DESC LIMIT -1 OFFSET ?3)";
+            let sql = "DELETE FROM access_token WHERE kind = ?1 AND holder = ?2 AND number NOT IN (
+                           SELECT number FROM access_token WHERE kind = ?1 AND holder = ?2 ORDER BY number DESC LIMIT ?3)";
             changes.execute(sql, params![kind.as_str(), holder, MAX_PER_HOLDER]).doing(SAVING)
         })?;
         Ok(secret)
@@ -99,14 +100,9 @@ impl Identities {
     ) -> Result<Option<String>, IdentityError> {
         let sql = "SELECT holder FROM access_token WHERE secret_hash = ?1 AND kind = ?2
                    AND (not_after_unix_s IS NULL OR not_after_unix_s > ?3)";
-        self.reader()
-            .query_row(
-                sql,
-                params![hash_secret(secret), kind.as_str(), now.as_second()],
-                |row| row.get(0),
-            )
-            .optional()
-            .doing("looking up an access token")
+        let values = params![hash_secret(secret), kind.as_str(), now.as_second()];
+        let found = self.select(sql, values, "looking up an access token")?;
+        Ok(found.first().map(|row| row.get(0)).transpose()?)
     }
 
     /// Deletes a token and returns whether it existed. If two callers use the same link, only one
@@ -118,39 +114,43 @@ impl Identities {
     ) -> Result<bool, IdentityError> {
         self.free_disk_space_for_login();
         self.write(|changes| {
-            let sql = "DELETE FROM access_token WHERE secret_hash = ?1 AND kind = ?2";
-            let ended = changes.execute(sql, params![hash_secret(secret), kind.as_str()]);
-            ended.map(|ended| ended > 0).doing("ending an access token")
+            let sql =
+                "DELETE FROM access_token WHERE secret_hash = ?1 AND kind = ?2 RETURNING kind";
+            let ended = changes.first_row(sql, params![hash_secret(secret), kind.as_str()]);
+            ended
+                .map(|ended| ended.is_some())
+                .doing("ending an access token")
         })
     }
 
     /// Lists the keys of programs, oldest first.
     pub(crate) fn access_keys(&self) -> Result<Vec<ListedKey>, IdentityError> {
-        let sql = "SELECT holder, made_unix_s FROM access_token WHERE kind = 'api' ORDER BY made_unix_s, rowid";
-        let keys = query_all(&self.reader(), sql, [], |row| {
-            Ok(ListedKey {
+        let sql = "SELECT holder, made_unix_s FROM access_token WHERE kind = 'api' ORDER BY made_unix_s, number";
+
+        let mut keys = Vec::new();
+        for row in self.select(sql, &[], "listing keys")? {
+            keys.push(ListedKey {
                 holder: row.get(0)?,
                 made_unix_s: row.get(1)?,
-            })
-        });
-        keys.doing("listing keys")
+            });
+        }
+        Ok(keys)
     }
 
     /// Deletes all keys with this name, in any cluster, and returns their number.
     pub(crate) fn end_access_keys(&self, name: &str) -> Result<usize, IdentityError> {
-        self.free_reserved_disk_space();
-        self.write(|changes| {
-            let sql =
-                "DELETE FROM access_token WHERE kind = 'api' AND substr(holder, -length(?1)) = ?1";
-            let ended = changes.execute(sql, params![format!("/{name}")]);
-            ended.doing("ending keys")
+        self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
+            let sql = "DELETE FROM access_token
+                       WHERE kind = 'api' AND substr(holder, length(holder) - length(?1) + 1) = ?1 RETURNING kind";
+            let ended = changes.query(sql, params![format!("/{name}")]);
+            Ok((ended.doing("ending keys")?.len(), None))
         })
     }
 }
 
 /// Deletes all login links, sessions, keys and passwords of the web UI.
-pub(super) fn delete_tokens_and_passwords(changes: &Connection) -> Result<(), IdentityError> {
-    let ended = changes.execute_batch("DELETE FROM access_token; DELETE FROM password");
+pub(super) fn delete_tokens_and_passwords(changes: &dyn Sql) -> Result<(), IdentityError> {
+    let ended = changes.script("DELETE FROM access_token; DELETE FROM password");
     ended.doing("ending the access tokens")
 }
 
@@ -226,7 +226,12 @@ mod tests {
         assert!(!is_good(&sessions[0]));
         assert!(sessions[1..].iter().all(is_good));
         let read = |name| std::fs::read(dir.path().join(name)).unwrap();
-        let file = [read("identity.db"), read("identity.db-wal")].concat();
+        let file = [
+            read("collector.db"),
+            read("collector.db-wal"),
+            read("identities.cache"),
+        ]
+        .concat();
         let is_there = |session: &String| {
             let mut windows = file.windows(session.len());
             windows.any(|window| window == session.as_bytes())

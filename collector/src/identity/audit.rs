@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::sync::LazyLock;
 
 use nix::unistd::{User, getuid};
-use rusqlite::Transaction;
 
+use super::store::Change;
 use super::{Identities, IdentityError};
 use crate::authorization::peer::Peer;
+use crate::sql_backend::sql::Sql;
 
 /// The user who runs the command. Must be initialised before root switches to another user.
 static TERMINAL_USER: LazyLock<String> = LazyLock::new(|| {
@@ -80,11 +81,24 @@ impl Identities {
     pub(super) fn write_audited<T, E: From<IdentityError>>(
         &self,
         actor: &AuditActor,
-        work: impl FnOnce(&Transaction<'_>) -> Result<(T, Option<String>), E>,
+        work: impl FnOnce(&dyn Sql) -> Result<(T, Option<String>), E>,
     ) -> Result<T, E> {
-        let (done, did) = self.write(work)?;
+        self.write_as(Change::Ordinary, actor, work)
+    }
+
+    /// Like [`Self::write_audited`], for any kind of change.
+    pub(super) fn write_as<T, E: From<IdentityError>>(
+        &self,
+        change: Change,
+        actor: &AuditActor,
+        work: impl FnOnce(&dyn Sql) -> Result<(T, Option<String>), E>,
+    ) -> Result<T, E> {
+        let ((done, did), cached) = self.store.write(change, work)?;
         if let Some(did) = did {
             actor.log(&did);
+        }
+        if change == Change::Revocation {
+            cached.map_err(|error| IdentityError::RevocationNotCached(Box::new(error)))?;
         }
         Ok(done)
     }

@@ -1,7 +1,7 @@
 //! The collector's certificate authority.
 //!
 //! The key never leaves `ca/key.pem` (mode 0600). Anyone who reads that file can impersonate the
-//! collector. The certificate file next to it is only informational: identity.db is authoritative.
+//! collector. The certificate file next to it is only informational: the database is authoritative.
 //!
 //! Only the certificates of people expire. All others are valid at any time, so that neither a wrong
 //! clock nor years without power lock a node out. They end when they are revoked.

@@ -11,16 +11,18 @@ use facts::shell;
 use facts::shell_command::ShellCommand;
 use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
-use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
+use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::NEVER;
-use super::{DatabaseContext, Identities, IdentityError, password, query_all};
+use super::store::Change;
+use super::{DatabaseContext, Identities, IdentityError, password};
+use crate::sql_backend::sql::{Sql, SqlRow};
 
 /// The lifetime of an operator's or viewer's certificate.
 pub const PERSON_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 
-/// A certificate's record in identity.db.
+/// A certificate's record in the database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredCertificate {
     pub serial: String,
@@ -48,14 +50,9 @@ const COLUMNS: &str = "serial, identity, not_after_unix_s, revoked_unix_s";
 impl Identities {
     /// Looks up a certificate. Returns `None` if this collector did not issue it.
     pub fn certificate(&self, der: &[u8]) -> Result<Option<StoredCertificate>, IdentityError> {
-        let reader = self.reader();
         let sql = format!("SELECT {COLUMNS} FROM certificate WHERE fingerprint = ?1");
-        let mut found = reader
-            .prepare_cached(&sql)
-            .doing("looking up a certificate")?;
-        let found = found.query_row(params![fingerprint(der)], |row| Columns::try_from(row));
-        let found = found.optional().doing("looking up a certificate")?;
-        found.map(parse_certificate).transpose()
+        let found = self.select(&sql, params![fingerprint(der)], "looking up a certificate")?;
+        found.first().map(parse_certificate).transpose()
     }
 
     /// Creates a key and a certificate for a person, and revokes the certificates that it
@@ -82,7 +79,12 @@ impl Identities {
         })?;
         let hash = fingerprint(rcgen::PublicKeyData::der_bytes(&key));
 
-        let issued = self.write_audited(actor, |changes| {
+        let change = if self.overridden_by(identity)?.is_empty() {
+            Change::Ordinary
+        } else {
+            Change::Revocation
+        };
+        let issued = self.write_as(change, actor, |changes| {
             let not_after = now.checked_add(PERSON_LIFETIME).unwrap_or(NEVER);
             let issued = self.signer()?.sign(identity, &key, not_after)?;
             store_certificate(changes, identity, &issued, hash, None, now)?;
@@ -100,7 +102,7 @@ impl Identities {
 
     /// Returns the certificates of operators and viewers, ordered by identity.
     pub fn people(&self) -> Result<Vec<StoredCertificate>, IdentityError> {
-        query_people(&self.reader())
+        self.store.read(query_people)
     }
 
     /// Returns the unrevoked identities that a certificate for `new` replaces: those with the same
@@ -109,20 +111,19 @@ impl Identities {
         &self,
         new: &Identity,
     ) -> Result<BTreeSet<Identity>, IdentityError> {
-        overridden_by(&self.reader(), new)
+        self.store.read(|sql| overridden_by(sql, new))
     }
 
     /// Revokes all certificates of a person and returns how many were revoked.
     pub fn revoke_person(&self, name: &str, now: Timestamp) -> Result<usize, IdentityError> {
-        self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), |changes| {
+        self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
             // Names can contain '_', a wildcard in LIKE, so compare the suffix literally.
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'operator revoke'
                        WHERE revoked_unix_s IS NULL AND identity NOT LIKE 'quorate://%/node/%'
-                         AND substr(identity, -length(?2)) = ?2";
+                         AND substr(identity, length(identity) - length(?2) + 1) = ?2 RETURNING serial";
             let revoked = changes
-                .execute(sql, params![now.as_second(), format!("/{name}")])
-                .doing("revoking a certificate")?;
+                .query(sql, params![now.as_second(), format!("/{name}")])
+                .doing("revoking a certificate")?.len();
             password::delete_for_revoked_people(changes)?;
             let did = format!("revoked the certificates of {name}");
             Ok((revoked, (revoked > 0).then_some(did)))
@@ -132,9 +133,10 @@ impl Identities {
     /// Returns those of the given certificate serials that are revoked or unknown.
     pub fn revoked_among(&self, serials: &[String]) -> Result<Vec<String>, IdentityError> {
         let sql = "SELECT serial FROM certificate WHERE revoked_unix_s IS NULL";
-        let unrevoked: Vec<String> = query_all(&self.reader(), sql, [], |row| row.get(0))
-            .doing("looking for revoked certificates")?;
-        let unrevoked: HashSet<String> = unrevoked.into_iter().collect();
+        let mut unrevoked: HashSet<String> = HashSet::new();
+        for row in self.select(sql, &[], "looking for revoked certificates")? {
+            unrevoked.insert(row.get(0)?);
+        }
 
         let mut revoked = serials.to_vec();
         revoked.retain(|serial| !unrevoked.contains(serial));
@@ -154,19 +156,18 @@ pub(crate) fn new_file_command(person: &Identity) -> ShellCommand {
     command.words("--out FILE")
 }
 
-fn query_people(connection: &Connection) -> Result<Vec<StoredCertificate>, IdentityError> {
+fn query_people(connection: &dyn Sql) -> Result<Vec<StoredCertificate>, IdentityError> {
     let sql = format!(
         "SELECT {COLUMNS} FROM certificate WHERE identity NOT LIKE 'quorate://%/node/%' ORDER BY identity, made_unix_s"
     );
-    let rows = query_all(connection, &sql, [], |row| Columns::try_from(row))
-        .doing("listing certificates")?;
-    rows.into_iter().map(parse_certificate).collect()
+    let rows = connection.query(&sql, &[]).doing("listing certificates")?;
+    rows.iter().map(parse_certificate).collect()
 }
 
 /// Returns the unrevoked identities with the same name as `new`, but other rights in one of its
 /// clusters.
 fn overridden_by(
-    connection: &Connection,
+    connection: &dyn Sql,
     new: &Identity,
 ) -> Result<BTreeSet<Identity>, IdentityError> {
     let mut overridden = BTreeSet::new();
@@ -185,7 +186,7 @@ fn overridden_by(
 }
 
 pub(super) fn store_certificate(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     identity: &Identity,
     issued: &IssuedCertificate,
     key_hash: Fingerprint,
@@ -204,30 +205,29 @@ pub(super) fn store_certificate(
         now.as_second(),
         issued.not_after.as_second()
     ];
-    changes.execute(sql, row).doing("saving a certificate")?;
-    Ok(())
+    changes.execute(sql, row).doing("saving a certificate")
 }
 
 /// Returns the fingerprint of a node's valid certificate. A node has at most one.
 pub(super) fn valid_fingerprint(
-    connection: &Connection,
+    connection: &dyn Sql,
     node: &Identity,
 ) -> Result<Option<Fingerprint>, IdentityError> {
     let sql = "SELECT fingerprint FROM certificate WHERE identity = ?1 AND revoked_unix_s IS NULL";
-    let mut query = connection
-        .prepare_cached(sql)
-        .doing("looking up a certificate")?;
-    let found = query.query_row(params![node.to_string()], |row| row.get(0));
-    found.optional().doing("looking up a certificate")
+    let found = connection.first_row(sql, params![node.to_string()]);
+    match found.doing("looking up a certificate")? {
+        Some(row) => Ok(Some(row.get(0)?)),
+        None => Ok(None),
+    }
 }
 
-/// Revokes all certificates of an identity and returns how many were not revoked before.
+/// Revokes all certificates of an identity.
 pub(super) fn revoke(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     identity: &Identity,
     why: &str,
     now: Timestamp,
-) -> Result<usize, IdentityError> {
+) -> Result<(), IdentityError> {
     changes
         .execute(
             "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = ?2
@@ -237,16 +237,16 @@ pub(super) fn revoke(
         .doing("revoking a certificate")
 }
 
-type Columns = (String, String, i64, Option<i64>);
-
-fn parse_certificate(
-    (serial, identity, not_after, revoked): Columns,
-) -> Result<StoredCertificate, IdentityError> {
+/// Parses a row of [`COLUMNS`].
+fn parse_certificate(row: &SqlRow) -> Result<StoredCertificate, IdentityError> {
     Ok(StoredCertificate {
-        serial,
-        identity: parse_identity(identity)?,
-        not_after: parse_timestamp(not_after)?,
-        revoked: revoked.map(parse_timestamp).transpose()?,
+        serial: row.get(0)?,
+        identity: parse_identity(row.get(1)?)?,
+        not_after: parse_timestamp(row.get(2)?)?,
+        revoked: row
+            .get::<Option<i64>>(3)?
+            .map(parse_timestamp)
+            .transpose()?,
     })
 }
 

@@ -12,7 +12,7 @@ use facts::shell;
 use jiff::Timestamp;
 use proto::token::{JoinToken, fingerprint};
 use proto::v1;
-use rusqlite::{OptionalExtension as _, Transaction, params};
+use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
@@ -22,8 +22,10 @@ use super::node::{
     set_enrolment_state,
 };
 use super::nodelist::{self, MAX_NODES};
+use super::store::Change;
 use super::token::{self, Token, TokenState};
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::sql_backend::sql::Sql;
 
 /// A node that wants to enrol, and its request.
 #[derive(Debug, Clone)]
@@ -104,7 +106,13 @@ impl Identities {
         let identity = Identity::node(cluster.id.clone(), node.clone());
         let actor = AuditActor::remote(identity.to_string(), from);
 
-        self.write_audited(&actor, |changes| {
+        let named = self.store.read(|sql| token::find(sql, &applicant.token))?;
+        let change = match named.and_then(|token| token.replaces) {
+            Some(_) => Change::Revocation,
+            None => Change::Enrolment,
+        };
+
+        self.write_as(change, &actor, |changes| {
             let token = token::find(changes, &applicant.token)?.ok_or(NotEnrolled::UnknownToken)?;
             if let Some(issued) = already_issued(changes, &token, &identity, key, now)? {
                 return Ok((issued, None));
@@ -156,7 +164,7 @@ impl Identities {
 /// Returns the valid certificate that this key already got with this token. A node asks again if
 /// the answer was lost, and that is no further use of the token.
 fn already_issued(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     token: &Token,
     identity: &Identity,
     key: &ProvenKey,
@@ -172,14 +180,17 @@ fn already_issued(
     let sql = "SELECT serial, der FROM certificate
                WHERE identity = ?1 AND token = ?2 AND key_hash = ?3 AND revoked_unix_s IS NULL";
     let values = params![identity.to_string(), token.id, key.hash()];
-    let found = changes.query_row(sql, values, |row| {
-        Ok(IssuedCertificate {
-            serial: row.get(0)?,
-            der: row.get(1)?,
-            not_after: NEVER,
-        })
-    });
-    found.optional().doing("looking for an earlier answer")
+    let Some(row) = changes
+        .first_row(sql, values)
+        .doing("looking for an earlier answer")?
+    else {
+        return Ok(None);
+    };
+    Ok(Some(IssuedCertificate {
+        serial: row.get(0)?,
+        der: row.get(1)?,
+        not_after: NEVER,
+    }))
 }
 
 /// Checks that the token is valid for this cluster and node. This comes first, because later errors
@@ -209,7 +220,7 @@ fn check_token(token: &Token, applicant: &Applicant, now: Timestamp) -> Result<(
 /// Adds the applicant's cluster if it is new. Joining a known cluster needs a token that names it,
 /// because any other token may belong to the owner of another cluster.
 fn check_or_add_cluster(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     token: &Token,
     applicant: &Applicant,
     now: Timestamp,
@@ -248,7 +259,7 @@ fn check_or_add_cluster(
 }
 
 fn check_name_is_free(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     token: &Token,
     identity: &Identity,
     applicant: &Applicant,
@@ -266,25 +277,27 @@ fn check_name_is_free(
     })
 }
 
-fn check_key_is_not_revoked(changes: &Transaction<'_>, key: &ProvenKey) -> Result<(), NotEnrolled> {
-    let sql = "SELECT EXISTS (SELECT 1 FROM certificate WHERE key_hash = ?1 AND revoked_unix_s IS NOT NULL)";
-    let is_revoked = changes.query_row(sql, [key.hash()], |row| row.get(0));
-    if is_revoked.doing("looking for a revoked key")? {
+fn check_key_is_not_revoked(changes: &dyn Sql, key: &ProvenKey) -> Result<(), NotEnrolled> {
+    let sql = "SELECT count(*) FROM certificate WHERE key_hash = ?1 AND revoked_unix_s IS NOT NULL";
+    if changes
+        .count(sql, params![key.hash()])
+        .doing("looking for a revoked key")?
+        > 0
+    {
         return Err(NotEnrolled::RevokedKey);
     }
     Ok(())
 }
 
-fn check_node_limit(changes: &Transaction<'_>, identity: &Identity) -> Result<(), NotEnrolled> {
-    let others: u32 = changes
-        .query_row(
+fn check_node_limit(changes: &dyn Sql, identity: &Identity) -> Result<(), NotEnrolled> {
+    let others = changes
+        .count(
             "SELECT count(*) FROM node
              WHERE cluster = ?1 AND name != ?2 AND standing IN ('enrolled', 'left')",
             params![
                 identity.cluster().map(ClusterId::as_str),
                 identity.name().as_str()
             ],
-            |row| row.get(0),
         )
         .doing("counting the nodes of a cluster")?;
     if usize::try_from(others).is_ok_and(|others| others >= MAX_NODES) {
@@ -295,7 +308,7 @@ fn check_node_limit(changes: &Transaction<'_>, identity: &Identity) -> Result<()
 
 /// Counts a use of the token, and binds it to this cluster.
 fn spend_token(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     token: &Token,
     applicant: &Applicant,
 ) -> Result<(), IdentityError> {
@@ -304,6 +317,5 @@ fn spend_token(
             "UPDATE token SET uses_left = uses_left - 1, cluster = ?2 WHERE id = ?1 AND uses_left > 0",
             params![token.id, applicant.cluster.id.as_str()],
         )
-        .doing("counting a use of a token")?;
-    Ok(())
+        .doing("counting a use of a token")
 }

@@ -5,9 +5,10 @@
 
 use facts::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
+use rusqlite::params;
 
 use super::certificate::{new_file_command, parse_identity, parse_timestamp};
-use super::{DatabaseContext, Identities, IdentityError, query_all};
+use super::{Identities, IdentityError};
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
 
@@ -109,15 +110,11 @@ impl Identities {
         now: Timestamp,
         soon: Timestamp,
     ) -> Result<Vec<(String, Timestamp)>, IdentityError> {
-        let values = [now.as_second(), soon.as_second()];
-        let rows = query_all(&self.reader(), sql, values, |row| {
-            <(String, i64)>::try_from(row)
-        })
-        .doing("listing what expires soon")?;
+        let values = params![now.as_second(), soon.as_second()];
 
         let mut expiring = Vec::new();
-        for (text, until) in rows {
-            expiring.push((text, parse_timestamp(until)?));
+        for row in self.select(sql, values, "listing what expires soon")? {
+            expiring.push((row.get(0)?, parse_timestamp(row.get(1)?)?));
         }
         Ok(expiring)
     }

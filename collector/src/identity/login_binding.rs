@@ -7,10 +7,11 @@ use std::net::SocketAddr;
 
 use facts::identity::{Identity, IdentityName};
 use facts::shell;
-use rusqlite::{Connection, OptionalExtension as _, params};
+use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::sql_backend::sql::Sql;
 
 /// A user of an OpenID provider.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Identities {
         name: &IdentityName,
         user: &ProviderUser,
     ) -> Result<bool, BindingError> {
-        is_bound(&self.reader(), name, user)
+        is_bound(self.store.read(|sql| find_binding(sql, name, user))?, name)
     }
 
     /// Binds the account to this user. Fails if either is bound elsewhere.
@@ -58,7 +59,7 @@ impl Identities {
         let ProviderUser { issuer, subject } = user;
         let actor = AuditActor::remote(account.to_string(), from);
         self.write_audited(&actor, |changes| {
-            if is_bound(changes, name, user)? {
+            if is_bound(find_binding(changes, name, user)?, name)? {
                 return Ok(((), None));
             }
 
@@ -74,29 +75,34 @@ impl Identities {
     /// Removes an account's binding, and returns whether it had one.
     pub(crate) fn unbind(&self, name: &IdentityName) -> Result<bool, IdentityError> {
         self.write_audited(&AuditActor::terminal(), |changes| {
-            let sql = "DELETE FROM login_binding WHERE name = ?1";
-            let removed = changes.execute(sql, params![name.as_str()]);
-            let was_bound = removed.doing("unbinding an account")? > 0;
+            let sql = "DELETE FROM login_binding WHERE name = ?1 RETURNING name";
+            let removed = changes.first_row(sql, params![name.as_str()]);
+            let was_bound = removed.doing("unbinding an account")?.is_some();
             let did = format!("unbound the account {name} from its subject");
             Ok((was_bound, was_bound.then_some(did)))
         })
     }
 }
 
-/// Returns whether the account is bound to this OpenID user. Fails if either is bound elsewhere.
-fn is_bound(
-    connection: &Connection,
+/// Looks for a binding of the account or of the user. Returns its account, and whether it is this
+/// user's.
+fn find_binding(
+    connection: &dyn Sql,
     name: &IdentityName,
     user: &ProviderUser,
-) -> Result<bool, BindingError> {
-    const READING: &str = "looking up the binding of an account";
+) -> Result<Option<(String, bool)>, IdentityError> {
     // A conflict about the requested account comes first.
-    let sql = "SELECT name, issuer = ?2 AND subject = ?3 FROM login_binding
+    let sql = "SELECT name, CAST(CASE WHEN issuer = ?2 AND subject = ?3 THEN 1 ELSE 0 END AS BIGINT) FROM login_binding
                WHERE name = ?1 OR issuer = ?2 AND subject = ?3 ORDER BY name = ?1 DESC LIMIT 1";
-    let values = params![name.as_str(), user.issuer, user.subject];
-    let found = connection.query_row(sql, values, |row| Ok((row.get(0)?, row.get(1)?)));
-    let found: Option<(String, bool)> = found.optional().doing(READING)?;
+    let found = connection.first_row(sql, params![name.as_str(), user.issuer, user.subject]);
+    match found.doing("looking up the binding of an account")? {
+        Some(row) => Ok(Some((row.get(0)?, row.get(1)?))),
+        None => Ok(None),
+    }
+}
 
+/// Returns whether the account is bound to this OpenID user. Fails if either is bound elsewhere.
+fn is_bound(found: Option<(String, bool)>, name: &IdentityName) -> Result<bool, BindingError> {
     match found {
         None => Ok(false),
         Some((_, false)) => Err(BindingError::OtherUser(name.clone())),

@@ -1,5 +1,5 @@
-//! The members of a replicated collector (the machines that share one PostgreSQL database), and
-//! their addresses.
+//! The members of a collector (the machines that share one PostgreSQL database), and their
+//! addresses.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -8,11 +8,18 @@ use proto::hex::to_hex;
 use rusqlite::params;
 
 use super::audit::AuditActor;
-use super::replica::{self, KEY_FILE, URL_FILE};
-use super::{CA_DIR, Identities, IdentityError, ca, random};
+use super::ca::CaError;
+use super::member_key::MemberKey;
+use super::{CA_DIR, DatabaseContext as _, Identities, IdentityError, ca, random, store};
 use crate::addresses::AgentAddresses;
 use crate::sql_backend::postgres::Postgres;
-use crate::sql_backend::sql::{Sql, SqlResult};
+use crate::sql_backend::sql::Sql;
+
+// A member's files in the CA's directory. The one with its name is written last, and marks the
+// machine as a member.
+const NAME_FILE: &str = "store.member";
+const URL_FILE: &str = "store.url";
+const KEY_FILE: &str = "store.key";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CollectorMember {
@@ -21,53 +28,55 @@ pub struct CollectorMember {
     pub addresses: Vec<String>,
 }
 
+/// What makes this machine a member.
+#[derive(Debug)]
+pub(super) struct Membership {
+    name: String,
+    pub(super) server: Arc<Postgres>,
+    pub(super) key: MemberKey,
+}
+
+impl Membership {
+    /// Returns `None` for a standalone collector.
+    pub(super) fn read(state_dir: &Path) -> Result<Option<Self>, IdentityError> {
+        if !Identities::has_store(state_dir) {
+            return Ok(None);
+        }
+        let read = |name| {
+            let path = state_dir.join(CA_DIR).join(name);
+            std::fs::read_to_string(&path).map_err(|source| CaError::Read { path, source })
+        };
+
+        Ok(Some(Self {
+            name: read(NAME_FILE)?.trim().to_owned(),
+            server: Arc::new(Postgres::new(read(URL_FILE)?.trim())?),
+            key: MemberKey::derive(read(KEY_FILE)?.trim())?,
+        }))
+    }
+
+    pub(super) fn check_not_removed(&self, sql: &dyn Sql) -> Result<(), IdentityError> {
+        check_is_member(sql, &self.name)
+    }
+}
+
 impl Identities {
     /// Returns this member's name and the shared store, or `None` for a standalone collector.
     pub(crate) fn membership(&self) -> Option<(&str, &Arc<Postgres>)> {
-        let replica = self.replica.as_ref()?;
-        Some((&replica.member, &replica.store))
+        let membership = self.store.membership.as_ref()?;
+        Some((&membership.name, &membership.server))
     }
 
-    /// Returns whether this machine is a member of a replicated collector, without opening
-    /// identity.db.
+    /// Returns whether this machine is a member, without opening anything.
     pub(crate) fn has_store(state_dir: &Path) -> bool {
-        state_dir.join(CA_DIR).join(KEY_FILE).exists()
-    }
-
-    /// Applies the changes made by other members to the local identity.db.
-    pub(crate) fn catch_up(&self) -> Result<(), IdentityError> {
-        let Some(replica) = &self.replica else {
-            return Ok(());
-        };
-        loop {
-            let position = replica::last_change(&*self.reader())?;
-            let Some(changes) = replica.fetch(&position)? else {
-                // The list in PostgreSQL has lost changes. Any write repairs it.
-                return self.write(|_| Ok(()));
-            };
-            if changes.is_empty() {
-                return Ok(());
-            }
-
-            // A forged change must not roll back the true ones before it, such as a revocation.
-            let forgery = self.write_local(|copy| match replica.apply(copy, &changes) {
-                Err(error @ IdentityError::BrokenList { .. }) => Ok(Some(error)),
-                applied => applied.map(|()| None),
-            })?;
-            if let Some(error) = forgery {
-                return Err(error);
-            }
-
-            if changes.len() < replica::READ_AT_ONCE {
-                return Ok(());
-            }
-        }
+        state_dir.join(CA_DIR).join(NAME_FILE).exists()
     }
 
     pub(crate) fn members(&self) -> Result<Vec<CollectorMember>, IdentityError> {
-        let rows = self
-            .reader()
-            .query("SELECT name, addresses FROM member ORDER BY name", &[])?;
+        let rows = self.select(
+            "SELECT name, addresses FROM member ORDER BY name",
+            &[],
+            "listing members",
+        )?;
 
         let mut members = Vec::new();
         for row in rows {
@@ -99,7 +108,7 @@ impl Identities {
     /// Adds a member, or updates the addresses of an existing one.
     pub(crate) fn add_member(&self, member: &CollectorMember) -> Result<(), IdentityError> {
         self.write_audited(&AuditActor::terminal(), |changes| {
-            upsert_member(&**changes, member)?;
+            upsert_member(changes, member)?;
             Ok(((), Some(format!("added the member {}", member.name))))
         })
     }
@@ -107,62 +116,79 @@ impl Identities {
     /// Removes a member and returns whether it existed.
     pub(crate) fn remove_member(&self, name: &str) -> Result<bool, IdentityError> {
         self.write_audited(&AuditActor::terminal(), |changes| {
-            let sql = "DELETE FROM member WHERE name = ?1 RETURNING 1";
-            let existed = changes.count(sql, params![name])? == 1;
+            let sql = "DELETE FROM member WHERE name = ?1 RETURNING name";
+            let existed = changes
+                .first_row(sql, params![name])
+                .doing("removing a member")?
+                .is_some();
             let did = format!("removed the member {name}");
             Ok((existed, existed.then_some(did)))
         })
     }
 
-    pub(crate) fn save_store_url(&self, url: &str) -> Result<(), IdentityError> {
-        let path = self.state_dir().join(CA_DIR).join(URL_FILE);
-        Ok(ca::write_synced(&path, url, 0o600)?)
-    }
-
-    /// Writes a new key for the replicated changes. Takes effect on the next `open`.
-    pub(super) fn make_store_key(&self) -> Result<(), IdentityError> {
-        let path = self.state_dir().join(CA_DIR).join(KEY_FILE);
-        Ok(ca::write_synced(&path, &to_hex(&random::<32>()?), 0o600)?)
-    }
-
-    /// Turns this standalone collector into the first member of a replicated one, using the
-    /// PostgreSQL URL saved earlier. Takes effect on the next `open`.
-    pub(crate) fn become_first_member(self, member: &CollectorMember) -> Result<(), IdentityError> {
-        self.make_store_key()?;
-        self.write_audited(&AuditActor::terminal(), |changes| {
-            upsert_member(&**changes, member)?;
-            changes.query("INSERT INTO replica VALUES (?1)", params![member.name])?;
-            let did = format!("moved to PostgreSQL, as the member {}", member.name);
-            Ok(((), Some(did)))
-        })
-    }
-
-    /// Makes this identity.db, copied from another member, belong to the member `name`. Takes
+    /// Makes this state directory, copied from another member, that of the member `name`. Takes
     /// effect on the next `open`.
     pub(crate) fn become_member(self, name: &str) -> Result<(), IdentityError> {
-        self.catch_up()?;
-        let member = self
-            .members()?
-            .into_iter()
-            .find(|member| member.name == name);
-        let member = member.ok_or_else(|| IdentityError::NoMember {
-            name: name.to_owned(),
-        })?;
-
-        self.write_local(|copy| {
-            copy.query("UPDATE replica SET member = ?1", params![name])?;
-            copy.script("DELETE FROM address")?;
-            for address in &member.addresses {
-                copy.query("INSERT INTO address (text) VALUES (?1)", params![address])?;
-            }
-            Ok(())
-        })
+        self.refresh()?;
+        self.store.read(|sql| check_is_member(sql, name))?;
+        write_file(self.state_dir(), NAME_FILE, name)
     }
 }
 
-fn upsert_member(changes: &dyn Sql, member: &CollectorMember) -> SqlResult<()> {
-    changes.execute(
-        "INSERT INTO member VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET addresses = ?2",
-        params![member.name, member.addresses.join(" ")],
-    )
+/// Adds the first member to a database that a standalone collector was just copied into.
+pub(crate) fn insert_first_member(
+    sql: &dyn Sql,
+    member: &CollectorMember,
+) -> Result<(), IdentityError> {
+    store::renew_stamp(sql)?;
+    upsert_member(sql, member)
+}
+
+/// Makes a standalone collector use that database. Takes effect on the next `open`.
+pub(crate) fn become_first_member(
+    state_dir: &Path,
+    url: &str,
+    name: &str,
+) -> Result<(), IdentityError> {
+    save_store_url(state_dir, url)?;
+    make_member_key(state_dir)?;
+    write_file(state_dir, NAME_FILE, name)?;
+    AuditActor::terminal().log(&format!("moved to PostgreSQL, as the member {name}"));
+    Ok(())
+}
+
+pub(crate) fn save_store_url(state_dir: &Path, url: &str) -> Result<(), IdentityError> {
+    write_file(state_dir, URL_FILE, url)
+}
+
+/// Writes a new secret by which members know each other. Takes effect on the next `open`.
+pub(super) fn make_member_key(state_dir: &Path) -> Result<(), IdentityError> {
+    write_file(state_dir, KEY_FILE, &to_hex(&random::<32>()?))
+}
+
+fn write_file(state_dir: &Path, name: &str, text: &str) -> Result<(), IdentityError> {
+    Ok(ca::write_synced(
+        &state_dir.join(CA_DIR).join(name),
+        text,
+        0o600,
+    )?)
+}
+
+fn check_is_member(sql: &dyn Sql, name: &str) -> Result<(), IdentityError> {
+    let found = sql.first_row("SELECT name FROM member WHERE name = ?1", params![name]);
+    match found.doing("looking up a member")? {
+        Some(_) => Ok(()),
+        None => Err(IdentityError::NoMember {
+            name: name.to_owned(),
+        }),
+    }
+}
+
+fn upsert_member(changes: &dyn Sql, member: &CollectorMember) -> Result<(), IdentityError> {
+    changes
+        .execute(
+            "INSERT INTO member VALUES (?1, ?2) ON CONFLICT (name) DO UPDATE SET addresses = ?2",
+            params![member.name, member.addresses.join(" ")],
+        )
+        .doing("saving a member")
 }

@@ -1,9 +1,8 @@
 //! The collector's id and CA, and the tokens, certificates and names that it has issued.
 //!
-//! Everything is stored in `identity.db` (SQLite) and `ca/` in the state directory. Commands write
-//! there directly, even while the collector runs, and the collector polls for changes
-//! ([`crate::identity_watch`]). Only the collector's id and CA are cached. Monitoring data
-//! is stored elsewhere.
+//! The CA's key is in `ca/` in the state directory, and all else in the collector's database.
+//! Commands write there directly, even while the collector runs, and the collector polls for changes
+//! ([`crate::identity_watch`]).
 
 pub(crate) mod access_token;
 pub mod audit;
@@ -17,35 +16,32 @@ mod member_key;
 pub mod node;
 pub mod nodelist;
 pub(crate) mod password;
-mod read_only;
-mod replica;
 mod reserve;
 mod revocation;
 mod root;
-mod row_changes;
-mod schema;
+pub(crate) mod store;
 pub mod token;
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
-use rusqlite::{Connection, OpenFlags, Transaction, TransactionBehavior, params};
+use rusqlite::types::FromSql;
+use rusqlite::{ToSql, TransactionBehavior, params};
 use rustls::pki_types::CertificateDer;
 
-use crate::sql_backend::sql::DatabaseError;
-use crate::sql_backend::sqlite::keep_query_plans;
+use crate::ledger::{LedgerError, sqlite_schema};
+use crate::sql_backend::DATABASE;
+use crate::sql_backend::schema::FORMAT;
+use crate::sql_backend::sql::{DatabaseError, Sql, SqlRow};
 use audit::AuditActor;
 use ca::{Ca, CaError};
+use store::{Change, IdentityStore, Version};
 
-/// The database's file name in the state directory.
-pub(crate) const DATABASE: &str = "identity.db";
+/// The cached copy of the identities, in the state directory.
+pub const CACHE: &str = "identities.cache";
 pub(crate) use ca::DIR as CA_DIR;
-/// SQLite's busy timeout: how long to wait for another writer.
-const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
@@ -59,35 +55,38 @@ pub enum IdentityError {
     MadeAlready { path: PathBuf },
     #[error("cannot create {}", path.display())]
     MakeDir { path: PathBuf, source: io::Error },
-    #[error("{} is writable again: the collector must restart to see changes there", path.display())]
-    WritableAgain { path: PathBuf },
+    #[error("cannot lock {}", path.display())]
+    Lock { path: PathBuf, source: io::Error },
+    #[error("{} is read-only", path.display())]
+    ReadOnly { path: PathBuf },
     #[error("cannot open {}", path.display())]
     Open {
         path: PathBuf,
         source: rusqlite::Error,
     },
-    #[error("cannot open {}: the disk is full", path.display())]
-    Full {
-        path: PathBuf,
-        source: rusqlite::Error,
-    },
+    #[error(transparent)]
+    File(#[from] LedgerError),
     #[error(
-        "{} was written by a newer quorate-collector (format {found}; this version reads up to {known}): install \
-         the newer version",
-        path.display()
+        "the database has format {found}, and this quorate-collector writes {FORMAT}: install the version that fits"
     )]
-    Newer {
-        path: PathBuf,
-        found: i64,
-        known: i64,
-    },
-    #[error("identity.db: {doing} failed")]
+    Format { found: u64 },
+    #[error("the database holds no collector")]
+    NoCollector,
+    #[error("the database belongs to another collector")]
+    OtherCollector,
+    #[error("cannot save the cached identities")]
+    Cache(#[source] LedgerError),
+    #[error(
+        "the revocation is in the database but not in the cache, so the key would work again if the database failed. Repeat the command once this is repaired"
+    )]
+    RevocationNotCached(#[source] Box<Self>),
+    #[error("the database: {doing} failed")]
     Database {
         doing: &'static str,
-        source: rusqlite::Error,
+        source: DatabaseError,
     },
     #[error(
-        "identity.db holds {text:?}, which is not a valid {what}: it was changed by hand, or is damaged"
+        "the database holds {text:?}, which is not a valid {what}: it was changed by hand, or is damaged"
     )]
     Damaged { what: &'static str, text: String },
     #[error(transparent)]
@@ -98,18 +97,8 @@ pub enum IdentityError {
     NoRandom,
     #[error("cannot hash a password: {0}")]
     Hash(String),
-    #[error("cannot share the identities with the other members")]
+    #[error("cannot use the identities in the database")]
     Store(#[from] DatabaseError),
-    #[error(
-        "change {number} in the table identity_change is missing or not from a member. Delete any forged rows; \
-         if there are none, set this member up again with `quorate-collector member add`"
-    )]
-    BrokenList { number: i64 },
-    #[error(
-        "the store has lost changes that this member has. Repeat them on another member: `journalctl \
-         QUORATE_AUDIT=true` lists the changes made on each. Then set this member up again with `quorate-collector member add`"
-    )]
-    LostChanges,
     #[error(
         "there is no member {name}: `quorate-collector member add` on another member makes one"
     )]
@@ -123,24 +112,43 @@ trait DatabaseContext<T> {
     fn doing(self, doing: &'static str) -> Result<T, IdentityError>;
 }
 
-impl<T> DatabaseContext<T> for Result<T, rusqlite::Error> {
+impl<T, E: Into<DatabaseError>> DatabaseContext<T> for Result<T, E> {
     fn doing(self, doing: &'static str) -> Result<T, IdentityError> {
-        self.map_err(|source| IdentityError::Database { doing, source })
+        self.map_err(|source| IdentityError::Database {
+            doing,
+            source: source.into(),
+        })
     }
 }
 
-/// The handle to identity.db: the collector's own id and CA, and the certificates and tokens that
-/// it has issued.
+/// The row that identifies this collector.
+#[derive(Debug)]
+struct CollectorRecord {
+    /// The collector's id, a UUID.
+    id: String,
+    epoch: u64,
+    ca: CertificateDer<'static>,
+}
+
+impl CollectorRecord {
+    fn read(sql: &dyn Sql) -> Result<Self, IdentityError> {
+        let row = sql.first_row("SELECT id, epoch, ca FROM collector", &[]);
+        let row = row
+            .doing("reading the collector's id")?
+            .ok_or(IdentityError::NoCollector)?;
+        Ok(Self {
+            id: row.get(0)?,
+            epoch: row.count(1)?,
+            ca: row.get::<Vec<u8>>(2)?.into(),
+        })
+    }
+}
+
+/// The collector's own id and CA, and the certificates and tokens that it has issued.
 #[derive(Debug)]
 pub struct Identities {
-    own: schema::CollectorRecord,
-    path: PathBuf,
-    /// The state of the file, if it could only be opened for reading. Later writes are then invisible.
-    read_only: Option<read_only::Stamp>,
-    writer: Mutex<Connection>,
-    /// A separate connection, so that certificate lookups do not wait for a writer.
-    reader: Mutex<Connection>,
-    replica: Option<replica::IdentityReplica>,
+    own: CollectorRecord,
+    store: IdentityStore,
 }
 
 impl Identities {
@@ -150,64 +158,70 @@ impl Identities {
         addresses: &[String],
         now: Timestamp,
     ) -> Result<Self, IdentityError> {
+        let made_already = || IdentityError::MadeAlready {
+            path: state_dir.to_owned(),
+        };
+        // A collector that has lost its database must keep its CA.
+        if state_dir.join(CACHE).exists() || Self::has_store(state_dir) {
+            return Err(made_already());
+        }
         create_private_dir(state_dir)?;
-        let path = state_dir.join(DATABASE);
-        create_private_file(&path)?;
-        let mut writer = connect(&path, OpenFlags::default())?;
-        schema::prepare(&mut writer, &path)?;
+        let mut database = sqlite_schema::open(&state_dir.join(DATABASE))?;
 
         // A concurrent `init` waits here, and then sees the row.
-        let changes = writer
+        let changes = database
             .transaction_with_behavior(TransactionBehavior::Immediate)
             .doing("beginning")?;
-        if schema::read_collector_record(&changes)?.is_some() {
-            return Err(IdentityError::MadeAlready {
-                path: state_dir.to_owned(),
-            });
+        if changes.count("SELECT count(*) FROM collector", &[])? > 0 {
+            return Err(made_already());
         }
 
         let id = random_uuid()?;
         let ca = Ca::make(state_dir, &id)?;
-        let sql =
-            "INSERT INTO collector (one, id, epoch, ca, made_unix_s) VALUES (1, ?1, 1, ?2, ?3)";
+        let sql = "INSERT INTO collector VALUES (1, ?1, 1, ?2, ?3, 0, ?4, NULL)";
         changes
-            .execute(sql, params![id, ca.as_ref(), now.as_second()])
+            .execute(
+                sql,
+                params![id, ca.as_ref(), addresses.join(" "), now.as_second()],
+            )
             .doing("saving the collector's id")?;
-        for address in addresses {
-            changes
-                .execute("INSERT INTO address (text) VALUES (?1)", params![address])
-                .doing("saving an address")?;
-        }
         changes.commit().doing("saving the collector's id")?;
         AuditActor::terminal().log("made the collector");
 
-        Self::open(state_dir)
+        let identities = Self::open(state_dir)?;
+        identities.refresh()?;
+        Ok(identities)
     }
 
+    /// Opens the identities. That also works without the database, from the cache.
     pub fn open(state_dir: &Path) -> Result<Self, IdentityError> {
-        let path = state_dir.join(DATABASE);
-        let not_made = || IdentityError::NotMade {
-            path: state_dir.to_owned(),
+        let store = IdentityStore::open(state_dir)?;
+        let own = match store.read(CollectorRecord::read) {
+            Ok(own) => own,
+            // A member has lost its cache.
+            Err(_) => store
+                .refresh()
+                .and_then(|()| store.read(CollectorRecord::read))?,
         };
-        if !path.exists() {
-            return Err(not_made());
-        }
+        Ok(Self { own, store })
+    }
 
-        let without_creating = OpenFlags::default() & !OpenFlags::SQLITE_OPEN_CREATE;
-        let mut writer = connect(&path, without_creating)?;
-        schema::prepare(&mut writer, &path)?;
-        let own = schema::read_collector_record(&writer)?.ok_or_else(not_made)?;
-        Ok(Self {
-            own,
-            replica: replica::IdentityReplica::open(state_dir, &writer)?,
-            reader: Mutex::new(connect(&path, without_creating)?),
-            read_only: writer
-                .is_readonly("main")
-                .doing("checking that it is writable")?
-                .then(|| read_only::modification_stamp(&path)),
-            writer: Mutex::new(writer),
-            path,
-        })
+    /// Brings the cache up to date. A member then knows what the others have changed.
+    pub(crate) fn refresh(&self) -> Result<(), IdentityError> {
+        self.store.refresh()
+    }
+
+    /// Saves the nodes that have joined in the cache. A member does that at once. Ignores errors:
+    /// the ledger reports a disk that fails.
+    pub(crate) fn cache_new_nodes(&self) {
+        if self.membership().is_none() {
+            drop(self.refresh());
+        }
+    }
+
+    /// Returns a value that differs after each change, made by any process.
+    pub(crate) fn version(&self) -> Result<Version, IdentityError> {
+        self.store.read(Version::read)
     }
 
     /// The collector's id, a UUID.
@@ -227,10 +241,10 @@ impl Identities {
 
     /// Fails if another process or member has replaced the CA.
     pub(crate) fn check_ca(&self) -> Result<(), IdentityError> {
-        match schema::read_collector_record(&self.reader())? {
-            Some(stored) if stored.ca != self.own.ca => Err(IdentityError::CaReplaced),
-            _ => Ok(()),
+        if self.store.read(CollectorRecord::read)?.ca == self.own.ca {
+            return Ok(());
         }
+        Err(IdentityError::CaReplaced)
     }
 
     /// Raises the epoch after a restore, above any that this collector or a copy of it has had.
@@ -262,11 +276,7 @@ impl Identities {
     }
 
     pub fn newest_backup(&self) -> Result<Option<Timestamp>, IdentityError> {
-        let sql = "SELECT backup_unix_s FROM collector";
-        let at: Option<i64> = self
-            .reader()
-            .query_row(sql, [], |row| row.get(0))
-            .doing("reading the time of the last backup")?;
+        let at: Option<i64> = self.own_column("backup_unix_s")?;
         at.map(certificate::parse_timestamp).transpose()
     }
 
@@ -283,109 +293,53 @@ impl Identities {
         }
     }
 
-    /// Returns the addresses given to `init`, as HOST or HOST:PORT.
+    /// Returns the addresses given to `init` or `member add`, as HOST or HOST:PORT.
     pub fn addresses(&self) -> Result<Vec<String>, IdentityError> {
-        let sql = "SELECT text FROM address ORDER BY place";
-        query_all(&self.reader(), sql, [], |row| row.get(0)).doing("reading the addresses")
-    }
-
-    /// Returns whether the database is read-only, which prevents enrolment and revocation.
-    pub(crate) fn is_read_only(&self) -> bool {
-        self.read_only.is_some()
-    }
-
-    /// Fails if the disk was read-only or full on opening and has become writable.
-    pub(crate) fn check_no_restart_needed(&self) -> Result<(), IdentityError> {
-        let Some(stamp_at_opening) = self.read_only else {
-            return Ok(());
-        };
-
-        if !read_only::is_unwritable(&self.path)
-            || read_only::modification_stamp(&self.path) != stamp_at_opening
-        {
-            let path = self.path.clone();
-            return Err(IdentityError::WritableAgain { path });
+        if let Some((name, _)) = self.membership() {
+            let own = self
+                .members()?
+                .into_iter()
+                .find(|member| member.name == name);
+            return Ok(own.map(|member| member.addresses).unwrap_or_default());
         }
-        Ok(())
+        let addresses: String = self.own_column("addresses")?;
+        Ok(addresses.split_whitespace().map(str::to_owned).collect())
     }
 
-    /// Opens a separate read-only connection, for example to poll for changes.
-    pub(crate) fn open_read_connection(&self) -> Result<Connection, IdentityError> {
-        connect(&self.path, OpenFlags::SQLITE_OPEN_READ_ONLY)
+    /// Reads one column of the collector's own row.
+    fn own_column<T: FromSql>(&self, column: &str) -> Result<T, IdentityError> {
+        let rows = self.select(
+            &format!("SELECT {column} FROM collector"),
+            &[],
+            "reading the collector's row",
+        )?;
+        Ok(rows.first().ok_or(IdentityError::NoCollector)?.get(0)?)
     }
 
     fn state_dir(&self) -> &Path {
-        self.path.parent().unwrap_or(&self.path)
+        &self.store.state_dir
     }
 
-    fn reader(&self) -> MutexGuard<'_, Connection> {
-        self.reader.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Runs `work` in a transaction and replicates its changes. Any error rolls it back.
-    fn write<T, E: From<IdentityError>>(
+    /// Runs one query. `doing` names it in an error.
+    fn select(
         &self,
-        work: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
-    ) -> Result<T, E> {
-        self.write_local(|changes| match &self.replica {
-            Some(replica) => replica.write(changes, || work(changes)),
-            None => work(changes),
-        })
+        statement: &str,
+        parameters: &[&dyn ToSql],
+        doing: &'static str,
+    ) -> Result<Vec<SqlRow>, IdentityError> {
+        self.store
+            .read(|sql| sql.query(statement, parameters).doing(doing))
     }
 
-    /// Runs `work` in a transaction on the local identity.db, without replicating it to other
-    /// members.
-    fn write_local<T, E: From<IdentityError>>(
+    /// Runs `work` in a transaction. Any error rolls it back.
+    fn write<T>(
         &self,
-        work: impl FnOnce(&Transaction<'_>) -> Result<T, E>,
-    ) -> Result<T, E> {
-        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-        let changes = writer
-            .transaction_with_behavior(TransactionBehavior::Immediate)
-            .doing("beginning")?;
-        let done = work(&changes)?;
-        changes.commit().doing("committing")?;
+        work: impl FnOnce(&dyn Sql) -> Result<T, IdentityError>,
+    ) -> Result<T, IdentityError> {
+        // The running collector saves the cache later if that fails now.
+        let (done, _cached) = self.store.write(Change::Ordinary, work)?;
         Ok(done)
     }
-}
-
-/// Runs a query and returns all its rows.
-fn query_all<T>(
-    connection: &Connection,
-    sql: &str,
-    values: impl rusqlite::Params,
-    read_row: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<T>,
-) -> rusqlite::Result<Vec<T>> {
-    let mut statement = connection.prepare_cached(sql)?;
-    let rows = statement.query_map(values, read_row)?;
-    rows.collect()
-}
-
-/// Opens the database. On a full or read-only disk, tries to open it at least for reading.
-fn connect(path: &Path, flags: OpenFlags) -> Result<Connection, IdentityError> {
-    let mut opened = Connection::open_with_flags(path, flags).and_then(configure_connection);
-    // Even reading needs space, for the index of the write-ahead log.
-    if opened.is_err() && reserve::release_if_disk_full(path) {
-        opened = Connection::open_with_flags(path, flags).and_then(configure_connection);
-    }
-    if opened.is_err() && read_only::can_open_immutable(path) {
-        opened = read_only::open_immutable(path).and_then(configure_connection);
-    }
-
-    let path = path.to_owned();
-    match opened {
-        Err(source) if reserve::is_disk_full(&path) => Err(IdentityError::Full { path, source }),
-        opened => opened.map_err(|source| IdentityError::Open { path, source }),
-    }
-}
-
-fn configure_connection(connection: Connection) -> rusqlite::Result<Connection> {
-    connection.busy_timeout(BUSY_TIMEOUT)?;
-    keep_query_plans(&connection)?;
-    connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON;")?;
-    // SQLite does not read the file until the first query.
-    connection.query_row("PRAGMA user_version", [], |_| Ok(()))?;
-    Ok(connection)
 }
 
 /// Creates a directory that only its owner can read.
@@ -399,24 +353,6 @@ fn create_private_dir(path: &Path) -> Result<(), IdentityError> {
             path: path.to_owned(),
             source,
         })
-}
-
-/// Creates the file with mode 0600; SQLite would make it world-readable. Its auxiliary files
-/// inherit the mode.
-fn create_private_file(path: &Path) -> Result<(), IdentityError> {
-    use std::os::unix::fs::OpenOptionsExt as _;
-    let made = std::fs::OpenOptions::new()
-        .append(true)
-        .create(true)
-        .mode(0o600)
-        .open(path);
-    match made {
-        Ok(_) => Ok(()),
-        Err(source) => Err(IdentityError::MakeDir {
-            path: path.to_owned(),
-            source,
-        }),
-    }
 }
 
 pub(crate) fn random<const N: usize>() -> Result<[u8; N], IdentityError> {

@@ -6,12 +6,13 @@ use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::hex::to_hex;
-use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
+use rusqlite::params;
 use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::{parse_timestamp, valid_fingerprint};
-use super::{DatabaseContext, Identities, IdentityError, query_all};
+use super::{DatabaseContext, Identities, IdentityError};
+use crate::sql_backend::sql::Sql;
 
 /// The enrolment state of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -81,7 +82,7 @@ pub enum NodeError {
 
 impl Identities {
     pub fn clusters(&self) -> Result<Vec<KnownCluster>, IdentityError> {
-        query_clusters(&self.reader())
+        self.store.read(query_clusters)
     }
 
     /// Finds the cluster with this id or name. An empty `text` selects the only cluster.
@@ -111,20 +112,9 @@ impl Identities {
 
     pub fn nodes(&self) -> Result<Vec<KnownNode>, IdentityError> {
         let mut all = Vec::new();
-        // Open a new connection: TLS handshakes use the shared one and would have to wait.
-        let mut reader = self.open_read_connection()?;
-        let reader = reader.transaction().doing("listing nodes")?;
-        for cluster in query_clusters(&reader)? {
-            for (name, standing, since) in nodes_of(&reader, &cluster.id)? {
-                let identity = Identity::node(cluster.id.clone(), name.clone());
-                all.push(KnownNode {
-                    cluster: cluster.clone(),
-                    certificate: valid_fingerprint(&reader, &identity)?.map(|hash| to_hex(&hash)),
-                    name,
-                    standing,
-                    since,
-                });
-            }
+        // One read for each cluster, so that TLS handshakes do not wait for the whole list.
+        for cluster in self.clusters()? {
+            all.extend(self.store.read(|sql| known_nodes(sql, &cluster))?);
         }
         Ok(all)
     }
@@ -166,26 +156,43 @@ impl Identities {
     }
 }
 
+fn known_nodes(
+    connection: &dyn Sql,
+    cluster: &KnownCluster,
+) -> Result<Vec<KnownNode>, IdentityError> {
+    let mut nodes = Vec::new();
+    for (name, standing, since) in nodes_of(connection, &cluster.id)? {
+        let identity = Identity::node(cluster.id.clone(), name.clone());
+        nodes.push(KnownNode {
+            cluster: cluster.clone(),
+            certificate: valid_fingerprint(connection, &identity)?.map(|hash| to_hex(&hash)),
+            name,
+            standing,
+            since,
+        });
+    }
+    Ok(nodes)
+}
+
 pub(super) fn enrolment_state_of(
-    connection: &Connection,
+    connection: &dyn Sql,
     identity: &Identity,
 ) -> Result<Option<EnrolmentState>, IdentityError> {
-    let word: Option<String> = connection
-        .query_row(
+    let row = connection
+        .first_row(
             "SELECT standing FROM node WHERE cluster = ?1 AND name = ?2",
             params![
                 identity.cluster().map(ClusterId::as_str),
                 identity.name().as_str()
             ],
-            |row| row.get(0),
         )
-        .optional()
         .doing("looking up a node")?;
-    word.map(parse_enrolment_state).transpose()
+    row.map(|row| parse_enrolment_state(row.get(0)?))
+        .transpose()
 }
 
 pub(super) fn set_enrolment_state(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     identity: &Identity,
     standing: EnrolmentState,
     now: Timestamp,
@@ -201,25 +208,23 @@ pub(super) fn set_enrolment_state(
                 now.as_second()
             ],
         )
-        .doing("saving a node")?;
-    Ok(())
+        .doing("saving a node")
 }
 
-pub(super) fn query_clusters(connection: &Connection) -> Result<Vec<KnownCluster>, IdentityError> {
+pub(super) fn query_clusters(connection: &dyn Sql) -> Result<Vec<KnownCluster>, IdentityError> {
     let sql = "SELECT id, name FROM cluster ORDER BY name, id";
-    let rows = query_all(connection, sql, [], |row| <(String, String)>::try_from(row))
-        .doing("listing clusters")?;
+    let rows = connection.query(sql, &[]).doing("listing clusters")?;
 
     let mut clusters = Vec::new();
-    for (id, name) in rows {
-        let id = parse_cluster_id(id)?;
+    for row in rows {
+        let (id, name) = (parse_cluster_id(row.get(0)?)?, row.get(1)?);
         clusters.push(KnownCluster { id, name });
     }
     Ok(clusters)
 }
 
 pub(super) fn add_cluster(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     cluster: &KnownCluster,
     now: Timestamp,
 ) -> Result<(), IdentityError> {
@@ -228,26 +233,23 @@ pub(super) fn add_cluster(
             "INSERT INTO cluster (id, name, since_unix_s) VALUES (?1, ?2, ?3)",
             params![cluster.id.as_str(), cluster.name, now.as_second()],
         )
-        .doing("saving a cluster")?;
-    Ok(())
+        .doing("saving a cluster")
 }
 
 /// Returns the nodes of a cluster, each with its enrolment state and the time when that began.
 pub(super) fn nodes_of(
-    connection: &Connection,
+    connection: &dyn Sql,
     cluster: &ClusterId,
 ) -> Result<Vec<(NodeName, EnrolmentState, Timestamp)>, IdentityError> {
     let sql = "SELECT name, standing, since_unix_s FROM node WHERE cluster = ?1 ORDER BY name";
-    let rows = query_all(connection, sql, [cluster.as_str()], |row| {
-        <(String, String, i64)>::try_from(row)
-    });
+    let rows = connection.query(sql, params![cluster.as_str()]);
 
     let mut nodes = Vec::new();
-    for (name, word, since) in rows.doing("listing nodes")? {
+    for row in rows.doing("listing nodes")? {
         nodes.push((
-            parse_node_name(name)?,
-            parse_enrolment_state(word)?,
-            parse_timestamp(since)?,
+            parse_node_name(row.get(0)?)?,
+            parse_enrolment_state(row.get(1)?)?,
+            parse_timestamp(row.get(2)?)?,
         ));
     }
     Ok(nodes)

@@ -10,12 +10,14 @@ use std::time::Duration;
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
 use jiff::{SignedDuration, Timestamp};
-use rusqlite::{Connection, Transaction, params};
+use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::certificate::revoke;
 use super::node::{self, EnrolmentState, enrolment_state_of, set_enrolment_state};
-use super::{DatabaseContext, Identities, IdentityError, query_all};
+use super::store::Change;
+use super::{DatabaseContext, Identities, IdentityError};
+use crate::sql_backend::sql::Sql;
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.
 pub const MAX_NODES: usize = 512;
@@ -41,11 +43,12 @@ pub struct Nodelist {
 impl Identities {
     /// Returns the cluster's stored nodelist, and which enrolled nodes are in it.
     pub fn nodelist(&self, cluster: &ClusterId) -> Result<Nodelist, IdentityError> {
-        let reader = self.reader();
-        let names = listed_names(&reader, cluster)?;
+        let (names, nodes) = self
+            .store
+            .read(|sql| Ok((listed_names(sql, cluster)?, node::nodes_of(sql, cluster)?)))?;
 
         let (mut voters, mut others) = (BTreeSet::new(), BTreeSet::new());
-        for (name, standing, _) in node::nodes_of(&reader, cluster)? {
+        for (name, standing, _) in nodes {
             if standing != EnrolmentState::Enrolled {
                 continue;
             }
@@ -123,11 +126,15 @@ impl Identities {
     /// Revokes the nodes whose grace period after leaving has expired.
     pub fn revoke_left(&self, now: Timestamp) -> Result<Vec<Identity>, IdentityError> {
         let before = now.saturating_sub(REVOKED_AFTER).unwrap_or(Timestamp::MIN);
-        if nodes_that_left_before(&self.reader(), before)?.is_empty() {
+        if self
+            .store
+            .read(|sql| nodes_that_left_before(sql, before))?
+            .is_empty()
+        {
             return Ok(Vec::new());
         }
 
-        self.write_audited(&AuditActor::collector(), |changes| {
+        self.write_as(Change::Revocation, &AuditActor::collector(), |changes| {
             let gone = nodes_that_left_before(changes, before)?;
             for identity in &gone {
                 revoke(changes, identity, "not in the nodelist any more", now)?;
@@ -143,14 +150,14 @@ impl Identities {
 }
 
 pub(super) fn insert_names(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     cluster: &ClusterId,
     names: &BTreeSet<NodeName>,
 ) -> Result<(), IdentityError> {
     for name in names {
         changes
             .execute(
-                "INSERT OR IGNORE INTO nodelist (cluster, name) VALUES (?1, ?2)",
+                "INSERT INTO nodelist (cluster, name) VALUES (?1, ?2) ON CONFLICT DO NOTHING",
                 params![cluster.as_str(), name.as_str()],
             )
             .doing("changing a nodelist")?;
@@ -159,29 +166,30 @@ pub(super) fn insert_names(
 }
 
 fn listed_names(
-    connection: &Connection,
+    connection: &dyn Sql,
     cluster: &ClusterId,
 ) -> Result<BTreeSet<NodeName>, IdentityError> {
     let sql = "SELECT name FROM nodelist WHERE cluster = ?1";
-    let rows: Vec<String> = query_all(connection, sql, [cluster.as_str()], |row| row.get(0))
+    let rows = connection
+        .query(sql, params![cluster.as_str()])
         .doing("looking up a nodelist")?;
-    rows.into_iter().map(node::parse_node_name).collect()
+    rows.iter()
+        .map(|row| node::parse_node_name(row.get(0)?))
+        .collect()
 }
 
 fn nodes_that_left_before(
-    connection: &Connection,
+    connection: &dyn Sql,
     before: Timestamp,
 ) -> Result<Vec<Identity>, IdentityError> {
     let sql = "SELECT cluster, name FROM node WHERE standing = 'left' AND since_unix_s <= ?1";
-    let rows = query_all(connection, sql, [before.as_second()], |row| {
-        <(String, String)>::try_from(row)
-    });
+    let rows = connection.query(sql, params![before.as_second()]);
 
     let mut nodes = Vec::new();
-    for (cluster, name) in rows.doing("looking for nodes that left")? {
+    for row in rows.doing("looking for nodes that left")? {
         nodes.push(Identity::node(
-            node::parse_cluster_id(cluster)?,
-            node::parse_node_name(name)?,
+            node::parse_cluster_id(row.get(0)?)?,
+            node::parse_node_name(row.get(1)?)?,
         ));
     }
     Ok(nodes)

@@ -1,18 +1,19 @@
 //! Passwords of the web page. Hashing is slow on purpose, so call it off the async threads.
 //!
-//! The hashes reach the other members through PostgreSQL. They are keyed with the CA's key, which
-//! is never there, so a reader of that database cannot test guesses.
+//! The hashes are keyed with the CA's key, which is never in the database. So a reader of the
+//! database cannot test guesses.
 
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
 use facts::identity::Identity;
-use rusqlite::{Connection, OptionalExtension as _, params};
+use rusqlite::params;
 
 use super::ca::{self, CaError};
 use super::certificate::parse_identity;
 use super::{DatabaseContext as _, Identities, IdentityError, random};
 use crate::authorization::peer::Peer;
+use crate::sql_backend::sql::Sql;
 
 const SALT_BYTES: usize = 16;
 const SAVING: &str = "saving a password";
@@ -25,7 +26,7 @@ pub(crate) struct StoredPassword {
 
 impl Identities {
     pub(crate) fn password(&self, name: &str) -> Result<Option<StoredPassword>, IdentityError> {
-        query_password(&self.reader(), name)
+        self.store.read(|sql| query_password(sql, name))
     }
 
     pub(crate) fn has_password(&self, identity: &Identity) -> bool {
@@ -71,13 +72,13 @@ impl Identities {
 
             let sql = "INSERT INTO password SELECT ?1, identity, ?2 FROM certificate
                        WHERE serial = ?3 AND revoked_unix_s IS NULL
-                       ON CONFLICT (name) DO UPDATE SET identity = excluded.identity, hash = excluded.hash";
-            if changes.execute(sql, params![name, hash, person.serial]).doing(SAVING)? == 0 {
+                       ON CONFLICT (name) DO UPDATE SET identity = excluded.identity, hash = excluded.hash RETURNING name";
+            if changes.first_row(sql, params![name, hash, person.serial]).doing(SAVING)?.is_none() {
                 return Ok((false, None));
             }
 
             let sql = "DELETE FROM access_token WHERE holder IN (SELECT serial FROM certificate WHERE identity = ?1)";
-            changes.execute(sql, [identity]).doing(SAVING)?;
+            changes.execute(sql, params![identity]).doing(SAVING)?;
 
             Ok((true, Some("set a password for the page".to_owned())))
         })
@@ -114,23 +115,25 @@ pub(crate) fn hash_error(error: impl std::fmt::Display) -> IdentityError {
 }
 
 fn query_password(
-    connection: &Connection,
+    connection: &dyn Sql,
     name: &str,
 ) -> Result<Option<StoredPassword>, IdentityError> {
     let sql = "SELECT identity, hash FROM password WHERE name = ?1";
-    let row = connection.query_row(sql, [name], |row| <(String, String)>::try_from(row));
-    let Some((text, hash)) = row.optional().doing("looking up a password")? else {
+    let Some(row) = connection
+        .first_row(sql, params![name])
+        .doing("looking up a password")?
+    else {
         return Ok(None);
     };
 
-    let identity = parse_identity(text)?;
+    let (identity, hash) = (parse_identity(row.get(0)?)?, row.get(1)?);
     Ok(Some(StoredPassword { identity, hash }))
 }
 
 /// Deletes the passwords of revoked people, so that a new certificate does not bring one back.
-pub(super) fn delete_for_revoked_people(changes: &Connection) -> Result<(), IdentityError> {
+pub(super) fn delete_for_revoked_people(changes: &dyn Sql) -> Result<(), IdentityError> {
     let sql = "DELETE FROM password WHERE identity NOT IN (SELECT identity FROM certificate WHERE revoked_unix_s IS NULL)";
-    changes.execute_batch(sql).doing("deleting passwords")
+    changes.script(sql).doing("deleting passwords")
 }
 
 #[cfg(test)]

@@ -11,7 +11,8 @@ use super::audit::AuditActor;
 use super::ca::Ca;
 use super::certificate::revoke;
 use super::node::{EnrolmentState, KnownCluster, NodeError, set_enrolment_state};
-use super::{DatabaseContext, Identities, IdentityError, access_token, token};
+use super::store::Change;
+use super::{DatabaseContext, Identities, IdentityError, access_token, member, token};
 
 /// The revocation reason for the certificate of a revoked node.
 const NODE_REVOKE: &str = "node revoke";
@@ -27,8 +28,7 @@ impl Identities {
         let node = self.find_node(name, cluster)?;
         let identity = Identity::node(node.cluster.id.clone(), node.name.clone());
 
-        self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), |changes| {
+        self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
             revoke(changes, &identity, NODE_REVOKE, now)?;
             token::revoke_replacement_tokens(changes, &node.cluster.id, &node.name, now)?;
             set_enrolment_state(changes, &identity, EnrolmentState::Revoked, now)?;
@@ -43,27 +43,26 @@ impl Identities {
     ///
     /// This does not need the old key, so it can be repeated after an interruption.
     pub fn replace_ca(self, now: Timestamp) -> Result<(), IdentityError> {
-        self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), |changes| {
+        self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
             let sql = "UPDATE certificate SET revoked_unix_s = ?1, revoked_why = 'new CA'
                        WHERE revoked_unix_s IS NULL";
             changes
-                .execute(sql, [now.as_second()])
+                .execute(sql, params![now.as_second()])
                 .doing("revoking all certificates")?;
             let sql = "UPDATE token SET revoked_unix_s = ?1 WHERE revoked_unix_s IS NULL";
             changes
-                .execute(sql, [now.as_second()])
+                .execute(sql, params![now.as_second()])
                 .doing("revoking all tokens")?;
             access_token::delete_tokens_and_passwords(changes)?;
 
             let ca = Ca::make(self.state_dir(), self.id())?;
             changes
-                .execute("UPDATE collector SET ca = ?1", [ca.as_ref()])
+                .execute("UPDATE collector SET ca = ?1", params![ca.as_ref()])
                 .doing("saving the CA")?;
 
             // The members' key is in the same directory and the same backups, so a thief has it too.
-            if self.replica.is_some() {
-                self.make_store_key()?;
+            if self.membership().is_some() {
+                member::make_member_key(self.state_dir())?;
             }
             Ok(((), Some("replaced the CA".to_owned())))
         })
@@ -71,16 +70,12 @@ impl Identities {
 
     /// Returns when nodes were revoked, by cluster.
     pub fn identity_records(&self) -> Result<BTreeMap<ClusterId, IdentityRecords>, IdentityError> {
-        const READING: &str = "listing revoked nodes";
-        // Do not use the shared reader, or handshakes would have to wait.
-        let reader = self.open_read_connection()?;
         let sql = "SELECT identity, max(revoked_unix_s) FROM certificate WHERE revoked_why = ?1 GROUP BY identity";
-        let mut query = reader.prepare(sql).doing(READING)?;
-        let rows = query.query_map(params![NODE_REVOKE], |row| <(String, i64)>::try_from(row));
+        let rows = self.select(sql, params![NODE_REVOKE], "listing revoked nodes")?;
 
         let mut all: BTreeMap<ClusterId, IdentityRecords> = BTreeMap::new();
-        for row in rows.doing(READING)? {
-            let (text, unix_s) = row.doing(READING)?;
+        for row in rows {
+            let (text, unix_s): (String, i64) = (row.get(0)?, row.get(1)?);
             if let Ok(identity) = Identity::parse(&text)
                 && let (Some(cluster), Some(node)) = (identity.cluster(), identity.node_name())
             {

@@ -1,5 +1,8 @@
+use std::time::Duration;
+
 use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use rusqlite::Connection;
 
 use super::token::NewToken;
 use super::*;
@@ -63,9 +66,16 @@ fn database_is_private_and_survives_a_restart() {
     use std::os::unix::fs::PermissionsExt as _;
     let (dir, identities) = new_identities();
     let (id, ca) = (identities.authority(), identities.ca().clone());
-    let path = dir.path().join(DATABASE);
-    let mode = path.metadata().unwrap().permissions().mode();
-    assert_eq!(mode & 0o777, 0o600);
+    for file in [DATABASE, CACHE] {
+        let mode = dir
+            .path()
+            .join(file)
+            .metadata()
+            .unwrap()
+            .permissions()
+            .mode();
+        assert_eq!(mode & 0o777, 0o600);
+    }
     drop(identities);
     let again = Identities::open(dir.path()).unwrap();
     assert_eq!((again.authority(), again.ca().clone()), (id, ca));
@@ -79,17 +89,10 @@ fn a_database_of_a_newer_version_is_refused() {
     drop(identities);
     let database = Connection::open(dir.path().join(DATABASE)).unwrap();
     database.execute_batch("PRAGMA user_version = 99").unwrap();
-    let refused = Identities::open(dir.path()).unwrap_err();
+    let refused = Identities::open(dir.path()).unwrap().record_backup(at(0));
     assert!(
-        matches!(
-            refused,
-            IdentityError::Newer {
-                found: 99,
-                known: 1,
-                ..
-            }
-        ),
-        "{refused}"
+        matches!(refused, Err(IdentityError::Format { found: 99 })),
+        "{refused:?}"
     );
 }
 
@@ -105,7 +108,7 @@ fn no_secret_is_in_the_database() {
         .unwrap();
     drop(identities);
     let secret = new.token.to_text();
-    for file in [DATABASE, "identity.db-wal"] {
+    for file in [DATABASE, "collector.db-wal", CACHE] {
         let Ok(bytes) = std::fs::read(dir.path().join(file)) else {
             continue;
         };
@@ -165,4 +168,85 @@ fn interrupted_replacement_of_the_ca_can_be_repeated() {
 
     identities.replace_ca(at(1)).unwrap();
     Identities::open(dir.path()).unwrap().signer().unwrap();
+}
+
+/// Enrols pve-01 and pve-02, and returns their certificates.
+fn enrol_two(identities: &Identities) -> [Vec<u8>; 2] {
+    let token = identities.make_token(None, 2, HOUR, at(0)).unwrap();
+    ["pve-01", "pve-02"].map(|node| enrol(identities, &token, node, at(0)).unwrap().der)
+}
+
+fn is_revoked(identities: &Identities, der: &[u8]) -> bool {
+    identities
+        .certificate(der)
+        .unwrap()
+        .unwrap()
+        .revoked
+        .is_some()
+}
+
+#[test]
+fn cache_replaces_a_lost_database() {
+    for content in [None, Some(&b""[..]), Some(&[b'x'; 8_192][..])] {
+        let (dir, identities) = new_identities();
+        let [good, bad] = enrol_two(&identities);
+        identities.revoke_node("pve-02", None, at(0)).unwrap();
+        drop(identities);
+        let path = dir.path().join(DATABASE);
+        std::fs::remove_file(&path).unwrap();
+        if let Some(content) = content {
+            std::fs::write(&path, content).unwrap();
+        }
+
+        let identities = Identities::open(dir.path()).unwrap();
+        assert!(!is_revoked(&identities, &good) && is_revoked(&identities, &bad));
+        identities.revoke_node("pve-01", None, at(0)).unwrap_err();
+        let again = Identities::init(dir.path(), &[], at(0));
+        assert!(matches!(again, Err(IdentityError::MadeAlready { .. })));
+        assert_eq!(std::fs::read(&path).ok().as_deref(), content);
+    }
+}
+
+#[test]
+fn revocation_outlasts_the_database_in_a_running_collector() {
+    let (dir, running) = new_identities();
+    let [_, bad] = enrol_two(&running);
+    assert!(!is_revoked(&running, &bad));
+
+    let command = Identities::open(dir.path()).unwrap();
+    command.revoke_node("pve-02", None, at(0)).unwrap();
+    std::fs::remove_file(dir.path().join(DATABASE)).unwrap();
+    assert!(is_revoked(&running, &bad));
+}
+
+#[test]
+fn revocation_fails_until_it_is_cached() {
+    let (dir, identities) = new_identities();
+    let [_, bad] = enrol_two(&identities);
+    let obstacle = dir.path().join(CACHE).with_added_extension("part");
+    std::fs::create_dir(&obstacle).unwrap();
+
+    let error = identities.revoke_node("pve-02", None, at(0)).unwrap_err();
+    assert!(
+        matches!(
+            error,
+            node::NodeError::Identity(IdentityError::RevocationNotCached(_))
+        ),
+        "{error}"
+    );
+    assert!(is_revoked(&identities, &bad));
+
+    std::fs::remove_dir(&obstacle).unwrap();
+    identities.revoke_node("pve-02", None, at(0)).unwrap();
+}
+
+#[test]
+fn damaged_cache_is_replaced() {
+    let (dir, identities) = new_identities();
+    let [good, _] = enrol_two(&identities);
+    std::fs::write(dir.path().join(CACHE), [b'x'; 8_192]).unwrap();
+    Identities::open(dir.path()).unwrap().cache_new_nodes();
+
+    std::fs::remove_file(dir.path().join(DATABASE)).unwrap();
+    assert!(!is_revoked(&Identities::open(dir.path()).unwrap(), &good));
 }

@@ -1,6 +1,6 @@
 //! The join tokens that the collector has issued, with which nodes enrol.
 //!
-//! Only the hash of a token's secret is stored, so reading identity.db does not allow joining. A
+//! Only the hash of a token's secret is stored, so reading the database does not allow joining. A
 //! secret has 160 random bits and is looked up by its hash, so timing reveals nothing about it.
 
 use std::time::Duration;
@@ -10,12 +10,14 @@ use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use proto::token::{BadToken, JoinToken, fingerprint};
-use rusqlite::{Connection, OptionalExtension as _, Transaction, params};
+use rusqlite::params;
 use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::parse_timestamp;
-use super::{DatabaseContext, Identities, IdentityError, query_all, random};
+use super::store::Change;
+use super::{DatabaseContext, Identities, IdentityError, random};
+use crate::sql_backend::sql::{Sql, SqlRow};
 
 /// The default lifetime of a token.
 pub const JOIN_LIFETIME: Duration = Duration::from_secs(86_400);
@@ -34,7 +36,7 @@ pub enum TokenState {
     Revoked,
 }
 
-/// A token's record in identity.db.
+/// A token's record in the database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Token {
     /// The id by which the token is listed and revoked. It reveals nothing about the secret.
@@ -149,18 +151,16 @@ impl Identities {
 
     pub fn tokens(&self) -> Result<Vec<Token>, IdentityError> {
         let sql = format!("SELECT {COLUMNS} FROM token ORDER BY made_unix_s, id");
-        let rows = query_all(&self.reader(), &sql, [], |row| Columns::try_from(row))
-            .doing("listing tokens")?;
-        rows.into_iter().map(parse_token).collect()
+        let rows = self.select(&sql, &[], "listing tokens")?;
+        rows.iter().map(parse_token).collect()
     }
 
     pub fn revoke_token(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {
-        self.free_reserved_disk_space();
-        self.write_audited(&AuditActor::terminal(), |changes| {
+        self.write_as(Change::Revocation, &AuditActor::terminal(), |changes| {
             let sql =
-                "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2";
-            let revoked = changes.execute(sql, params![now.as_second(), id]);
-            if revoked.doing("revoking a token")? == 0 {
+                "UPDATE token SET revoked_unix_s = coalesce(revoked_unix_s, ?1) WHERE id = ?2 RETURNING id";
+            let revoked = changes.first_row(sql, params![now.as_second(), id]);
+            if revoked.doing("revoking a token")?.is_none() {
                 return Err(TokenError::NoSuch { id: id.to_owned() });
             }
             Ok(((), Some(format!("revoked the token {id}"))))
@@ -170,23 +170,16 @@ impl Identities {
     /// Returns whether the enrolment listener should run. A token that is used up still counts,
     /// because its last node asks again if the answer was lost.
     pub fn is_enrolment_open(&self, now: Timestamp) -> Result<bool, IdentityError> {
-        let reader = self.reader();
-        let mut row = reader
-            .prepare_cached(
-                "SELECT EXISTS (
-                    SELECT 1 FROM token
-                    WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1
-                 )",
-            )
-            .doing("looking for valid tokens")?;
-        row.query_row(params![now.as_second()], |row| row.get(0))
-            .doing("looking for valid tokens")
+        let sql =
+            "SELECT id FROM token WHERE revoked_unix_s IS NULL AND not_after_unix_s > ?1 LIMIT 1";
+        let valid = self.select(sql, params![now.as_second()], "looking for valid tokens")?;
+        Ok(!valid.is_empty())
     }
 }
 
 /// Revokes the tokens that could still replace this node.
 pub(super) fn revoke_replacement_tokens(
-    changes: &Transaction<'_>,
+    changes: &dyn Sql,
     cluster: &ClusterId,
     node: &NodeName,
     now: Timestamp,
@@ -198,53 +191,46 @@ pub(super) fn revoke_replacement_tokens(
             sql,
             params![now.as_second(), cluster.as_str(), node.as_str()],
         )
-        .doing("revoking the tokens of a node")?;
-    Ok(())
+        .doing("revoking the tokens of a node")
 }
 
 /// Looks up a token by its secret.
 pub(super) fn find(
-    connection: &Connection,
+    connection: &dyn Sql,
     presented: &JoinToken,
 ) -> Result<Option<Token>, IdentityError> {
     let sql = format!("SELECT {COLUMNS} FROM token WHERE secret_hash = ?1");
-    let found = connection.query_row(&sql, params![presented.secret_hash()], |row| {
-        Columns::try_from(row)
-    });
-    let found = found.optional().doing("looking up a token")?;
-    found.map(parse_token).transpose()
+    let found = connection.first_row(&sql, params![presented.secret_hash()]);
+    found
+        .doing("looking up a token")?
+        .as_ref()
+        .map(parse_token)
+        .transpose()
 }
 
 /// Deletes tokens that expired long ago. Clients notice no difference, because expired and unknown
 /// tokens get the same error.
-fn delete_long_expired(changes: &Transaction<'_>, now: Timestamp) -> Result<(), IdentityError> {
+fn delete_long_expired(changes: &dyn Sql, now: Timestamp) -> Result<(), IdentityError> {
     changes
         .execute(
             "DELETE FROM token WHERE not_after_unix_s < ?1",
             params![now.as_second() - REMEMBERED_S],
         )
-        .doing("deleting old tokens")?;
-    Ok(())
+        .doing("deleting old tokens")
 }
 
-type Columns = (
-    String,
-    Option<String>,
-    Option<String>,
-    i64,
-    u32,
-    Option<i64>,
-);
-
-fn parse_token(
-    (id, replaces, cluster, not_after, uses_left, revoked): Columns,
-) -> Result<Token, IdentityError> {
+/// Parses a row of [`COLUMNS`].
+fn parse_token(row: &SqlRow) -> Result<Token, IdentityError> {
+    let (replaces, cluster): (Option<String>, Option<String>) = (row.get(1)?, row.get(2)?);
     Ok(Token {
-        id,
+        id: row.get(0)?,
         replaces: replaces.map(super::node::parse_node_name).transpose()?,
         cluster: cluster.map(super::node::parse_cluster_id).transpose()?,
-        not_after: parse_timestamp(not_after)?,
-        uses_left,
-        revoked: revoked.map(parse_timestamp).transpose()?,
+        not_after: parse_timestamp(row.get(3)?)?,
+        uses_left: row.get(4)?,
+        revoked: row
+            .get::<Option<i64>>(5)?
+            .map(parse_timestamp)
+            .transpose()?,
     })
 }

@@ -22,7 +22,7 @@ use crate::ledger::decision::Revision;
 #[derive(Debug, Clone, PartialEq)]
 pub struct ClusterView {
     pub cluster: ClusterId,
-    /// The cluster's name from identity.db, regardless of what agents report.
+    /// The cluster's name from the database, regardless of what agents report.
     pub name: String,
     pub own: CollectorRole,
     pub claim: Claim,

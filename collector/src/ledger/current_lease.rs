@@ -6,7 +6,8 @@ use facts::identity::ClusterId;
 use judge::lease::Lease;
 use rusqlite::{Connection, OpenFlags};
 
-use super::{LEDGER, LedgerError, read};
+use super::{LedgerError, read};
+use crate::sql_backend::DATABASE;
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::{Sql, SqlAccess};
 
@@ -20,7 +21,7 @@ pub(crate) fn current_lease(
     let leases = match store {
         Some(store) => store.transaction(SqlAccess::Read, leases),
         None => {
-            let path = state_dir.join(LEDGER);
+            let path = state_dir.join(DATABASE);
             let file = Connection::open_with_flags(&path, OpenFlags::SQLITE_OPEN_READ_ONLY);
             leases(&file.map_err(|source| LedgerError::Open { path, source })?)
         }

@@ -19,7 +19,6 @@ pub mod writer;
 mod append;
 pub(crate) mod current_lease;
 mod history;
-pub(crate) mod postgres_schema;
 mod read;
 pub(crate) mod retention;
 pub(crate) mod sqlite_schema;
@@ -36,8 +35,6 @@ use facts::name::NodeName;
 use crate::sql_backend::sql::DatabaseError;
 use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};
 
-/// The name of the file in the state directory that holds all ledgers.
-pub const LEDGER: &str = "ledger.db";
 /// The most ledger records that one read returns.
 pub const MAX_RECORDS_READ: usize = 500;
 /// The most events that one read returns.
@@ -49,7 +46,7 @@ pub const MAX_STEPS_READ: usize = 500;
 pub const MAX_NEWEST: usize = 10_000;
 
 /// The advice for a ledger that is lost.
-const RECOVERY: &str = "put a copy back, or start a new one with `quorate-collector reset-ledger`";
+const RECOVERY: &str = "start a new one with `quorate-collector reset-ledger`, or restore a backup";
 
 /// The result of an append.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,8 +76,8 @@ pub enum LedgerError {
     )]
     Newer {
         path: PathBuf,
-        found: i64,
-        known: i64,
+        found: u64,
+        known: u64,
     },
     #[error(
         "the ledger {} is damaged ({what}): {RECOVERY}",
@@ -94,14 +91,19 @@ pub enum LedgerError {
         path.display()
     )]
     Replaced { path: PathBuf },
-    #[error("cannot copy the ledger to {} before upgrading its format", path.display())]
+    #[error("cannot upgrade the format of {}", path.display())]
+    Migrate {
+        path: PathBuf,
+        source: DatabaseError,
+    },
+    #[error("cannot write the copy {}", path.display())]
     Copy {
         path: PathBuf,
         source: rusqlite::Error,
     },
     #[error("cannot read the ledger")]
     Read { source: DatabaseError },
-    #[error("cannot sync {}", path.display())]
+    #[error("cannot write {}", path.display())]
     Sync {
         path: PathBuf,
         source: std::io::Error,

@@ -1,33 +1,22 @@
-//! The schema of the ledger file and its migrations.
+//! Opens, checks and migrates the SQLite file.
 
 use std::fs::{File, Metadata};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use rusqlite::{Connection, ErrorCode};
+use rusqlite::{Connection, ErrorCode, TransactionBehavior};
 
 use super::LedgerError;
-use crate::sql_backend::sqlite::keep_query_plans;
-
-/// The migrations. Each raises the schema version by one. Never change a released migration.
-pub(super) const STEPS: &[&str] = &[
-    include_str!("../../schema/ledger/1_events.sql"),
-    include_str!("../../schema/ledger/2_incidents.sql"),
-    include_str!("../../schema/ledger/3_leases.sql"),
-    include_str!("../../schema/ledger/4_acceptances.sql"),
-    include_str!("../../schema/ledger/5_alerts.sql"),
-    include_str!("../../schema/ledger/6_weekly_messages.sql"),
-    include_str!("../../schema/ledger/7_retention.sql"),
-    include_str!("../../schema/ledger/8_event_shares.sql"),
-    include_str!("../../schema/ledger/9_trends.sql"),
-    include_str!("../../schema/ledger/10_rollouts.sql"),
-];
+use crate::sql_backend::schema::{self, MIGRATIONS};
+use crate::sql_backend::sql::SqlResult;
+use crate::sql_backend::sqlite::configure;
 
 /// The size of SQLite's smallest page. SQLite can take a shorter file for a new database.
 const MIN_BYTES: u64 = 512;
 
 /// Returns the file's metadata, or an error if it is missing or empty.
 ///
-/// `init` and `restore` create the ledger together with identity.db. So a collector without one has
+/// `init` and `restore` create it together with the CA. So a collector without one has
 /// lost it, and with it the knowledge of what is in maintenance.
 pub(crate) fn existing(path: &Path) -> Result<Metadata, LedgerError> {
     let path = path.to_owned();
@@ -42,6 +31,10 @@ pub(crate) fn existing(path: &Path) -> Result<Metadata, LedgerError> {
 
 /// Opens or creates the file for writing, and migrates it to the newest schema version.
 pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
+    open_with(path, MIGRATIONS)
+}
+
+pub(super) fn open_with(path: &Path, migrations: &[&str]) -> Result<Connection, LedgerError> {
     let failed = |source: rusqlite::Error| match source.sqlite_error_code() {
         Some(ErrorCode::NotADatabase | ErrorCode::DatabaseCorrupt) => damaged_error(path, &source),
         _ => LedgerError::Open {
@@ -49,13 +42,13 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
             source,
         },
     };
-    let connection = Connection::open(path).map_err(failed)?;
-    connection
-        .busy_timeout(crate::sql_backend::sqlite::LOCK_TIMEOUT)
-        .map_err(failed)?;
+    // SQLite reports a file that cannot be created, and this fails for one that exists.
+    drop(create_private(path));
+    let mut connection = Connection::open(path).map_err(failed)?;
+    configure(&mut connection).map_err(failed)?;
     let found = schema_version(&connection).map_err(failed)?;
 
-    let known = i64::try_from(STEPS.len()).unwrap_or(i64::MAX);
+    let known = migrations.len() as u64;
     if found > known {
         return Err(LedgerError::Newer {
             path: path.to_owned(),
@@ -77,13 +70,21 @@ pub(crate) fn open(path: &Path) -> Result<Connection, LedgerError> {
 
     connection
         .pragma_update(None, "journal_mode", "WAL")
-        .and_then(|()| connection.pragma_update(None, "synchronous", "FULL"))
-        .and_then(|()| keep_query_plans(&connection))
         .map_err(failed)?;
     // Read again: after the check and the switch to WAL, SQLite reports its own table as locked
     // until the next read.
     let found = schema_version(&connection).map_err(failed)?;
-    migrate(&connection, path, found)?;
+    if found < known {
+        // The older program can still read the copy.
+        let copy = path.with_added_extension(format!("form-{found}"));
+        if found > 0 && !copy.exists() {
+            save_copy(&connection, &copy)?;
+        }
+        migrate(&mut connection, migrations).map_err(|source| LedgerError::Migrate {
+            path: path.to_owned(),
+            source,
+        })?;
+    }
 
     // A killed writer can leave unsynced data, which is readable but would not survive a power cut.
     match connection.execute_batch("PRAGMA wal_checkpoint(TRUNCATE)") {
@@ -110,62 +111,47 @@ fn damaged_error(path: &Path, error: &rusqlite::Error) -> LedgerError {
     }
 }
 
-fn schema_version(connection: &Connection) -> Result<i64, rusqlite::Error> {
-    connection.query_row("PRAGMA user_version", [], |row| row.get(0))
+fn schema_version(connection: &Connection) -> Result<u64, rusqlite::Error> {
+    connection.query_row("PRAGMA user_version", [], |row| {
+        row.get::<_, u32>(0).map(u64::from)
+    })
 }
 
-/// Runs the migrations after version `found`. A file that is not new is copied first.
-fn migrate(connection: &Connection, path: &Path, found: i64) -> Result<(), LedgerError> {
-    let mut is_copied = found == 0;
-    for (step, to) in STEPS.iter().zip(1_i64..) {
-        if to <= found {
-            continue;
-        }
-        if !is_copied {
-            save_copy(connection, path, found)?;
-            is_copied = true;
-        }
-
-        connection
-            .execute_batch(&format!(
-                "BEGIN IMMEDIATE; {step} PRAGMA user_version = {to}; COMMIT;"
-            ))
-            .map_err(|source| LedgerError::Open {
-                path: path.to_owned(),
-                source,
-            })?;
-    }
-    Ok(())
+fn migrate(connection: &mut Connection, migrations: &[&str]) -> SqlResult<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    schema::migrate(&*transaction, migrations)?;
+    Ok(transaction.commit()?)
 }
 
-/// Saves a copy of the file before a migration. The older program can still read the copy.
-fn save_copy(connection: &Connection, path: &Path, version: i64) -> Result<(), LedgerError> {
-    let mut name = path.as_os_str().to_owned();
-    name.push(format!(".form-{version}"));
-    let to = PathBuf::from(&name);
-    if to.exists() {
-        return Ok(());
-    }
+/// Creates a file with mode 0600; SQLite would make it world-readable. Its auxiliary files inherit
+/// the mode.
+fn create_private(path: &Path) -> std::io::Result<File> {
+    File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+}
 
+/// Saves a copy of the database, and replaces an earlier one.
+pub(crate) fn save_copy(connection: &Connection, to: &Path) -> Result<(), LedgerError> {
     // Write under a temporary name, so that a partial copy is never mistaken for a complete one.
-    name.push(".part");
-    let part = PathBuf::from(name);
+    let part = to.with_added_extension("part");
     let failed = |source| LedgerError::Sync {
         path: part.clone(),
         source,
     };
-    match std::fs::remove_file(&part) {
-        Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
-        _ => {}
-    }
-    connection
-        .execute("VACUUM INTO ?1", [part.to_string_lossy()])
-        .map_err(|source| LedgerError::Copy {
-            path: to.clone(),
-            source,
-        })?;
+    // If a leftover cannot be removed, the next step reports it.
+    drop(std::fs::remove_file(&part));
+    create_private(&part).map_err(failed)?;
 
-    rename_synced(&part, &to).map_err(failed)
+    if let Err(source) = connection.execute("VACUUM INTO ?1", [part.to_string_lossy()]) {
+        // Give the space back: the disk may be full.
+        drop(std::fs::remove_file(&part));
+        let path = to.to_owned();
+        return Err(LedgerError::Copy { path, source });
+    }
+    rename_synced(&part, to).map_err(failed)
 }
 
 /// Renames a file, and syncs both its content and its new name to the disk.

@@ -287,7 +287,7 @@ mod tests {
         assert!(!*store.can_write().borrow());
         let cluster = ClusterId::new("0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c").unwrap();
         let error = store.snapshot(&cluster).await.unwrap_err().to_string();
-        expect!["the ledger FILE is damaged (file is not a database): put a copy back, or start a new one with `quorate-collector reset-ledger`"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
+        expect!["the ledger FILE is damaged (file is not a database): start a new one with `quorate-collector reset-ledger`, or restore a backup"].assert_eq(&error.replace(path.to_str().unwrap(), "FILE"));
         let appended = store.append(&cluster, Revision(0), 1, decision(1)).await;
         assert!(
             matches!(appended, AppendOutcome::Unknown { .. }),

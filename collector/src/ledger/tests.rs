@@ -27,7 +27,8 @@ use super::sql::SqlLedger;
 use super::testing::{Faults, Memory};
 use super::{AppendOutcome, EventsWanted, Ledger, LedgerError};
 use crate::sql_backend::postgres::Postgres;
-use crate::sql_backend::sql::SqlAccess;
+use crate::sql_backend::schema::{MIGRATIONS, migrate};
+use crate::sql_backend::sql::{Sql as _, SqlAccess};
 
 const SPOOL: SpoolId = SpoolId([7; 16]);
 
@@ -128,7 +129,7 @@ fn on_postgres(url: &str) -> SqlLedger {
     let server = Postgres::new(&format!("{url}&options=-csearch_path%3D{schema}")).unwrap();
     let made = server.transaction(SqlAccess::Write, |sql| {
         sql.script(&format!("CREATE SCHEMA {schema}"))?;
-        super::postgres_schema::create_tables(sql)
+        migrate(sql, MIGRATIONS)
     });
     made.unwrap();
     SqlLedger::on_postgres(Arc::new(server)).unwrap()
@@ -312,7 +313,7 @@ async fn file_with_newer_schema_is_refused_with_a_reason() {
     let error = SqlLedger::open(&path).unwrap_err();
     assert!(matches!(error, LedgerError::Newer { found: 99, .. }));
     let text = error.to_string();
-    expect!["the ledger FILE was written by a newer version of Quorate (format 99; this version reads up to 10). Run the newer version, or restore FILE.form-10, the copy from before the upgrade (see quorate-collector(8) and docs/guide/collector.md)"].assert_eq(&text.replace(path.to_str().unwrap(), "FILE"));
+    expect!["the ledger FILE was written by a newer version of Quorate (format 99; this version reads up to 1). Run the newer version, or restore FILE.form-1, the copy from before the upgrade (see quorate-collector(8) and docs/guide/collector.md)"].assert_eq(&text.replace(path.to_str().unwrap(), "FILE"));
 }
 
 #[tokio::test]
@@ -447,19 +448,9 @@ async fn snapshot_reflects_appended_incident_changes() {
     .await;
 }
 
-/// Creates a file with schema version 1 and one event.
-fn create_version_1(path: &Path) {
-    let old = rusqlite::Connection::open(path).unwrap();
-    old.execute_batch(super::sqlite_schema::STEPS[0]).unwrap();
-    old.pragma_update(None, "user_version", 1).unwrap();
-    let (id, one) = (cluster(1), event("pve-01", 1, 5));
-    old.execute("INSERT INTO head VALUES (?1, 1, 1, 1)", [id.as_str()])
-        .unwrap();
-    old.execute(
-        "INSERT INTO event VALUES (?1, 1, 'pve-01', ?2, 1, 1, 5, ?3)",
-        rusqlite::params![id.as_str(), SPOOL.0, one.body],
-    )
-    .unwrap();
+/// Today's migrations and one more, which fails if it runs twice.
+fn newer_migrations() -> Vec<&'static str> {
+    [MIGRATIONS, &["ALTER TABLE event ADD COLUMN note TEXT;"]].concat()
 }
 
 #[tokio::test]
@@ -512,22 +503,20 @@ async fn snapshot_reflects_appended_lease_changes() {
 async fn migration_saves_a_copy_and_keeps_data() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    create_version_1(&path);
+    let first = decision(1, vec![event("pve-01", 1, 5)]);
+    let old = SqlLedger::open(&path).unwrap();
+    old.append(&cluster(1), Revision(0), 1, first).await;
     // A partial backup left by an earlier attempt must not be mistaken for the finished backup.
-    let part = dir.path().join("ledger.db.form-1.part");
+    let copy = path.with_added_extension(format!("form-{}", MIGRATIONS.len()));
+    let part = copy.with_added_extension("part");
     std::fs::write(&part, "half").unwrap();
-    let ledger = SqlLedger::open(&path).unwrap();
-    assert_eq!(numbers(&ledger, &wanted(0, None)).await, [(1, 1)]);
-    let first = steps(1, vec![opened(1)]);
-    let at = ledger.append(&cluster(1), Revision(1), 1, first).await;
-    assert_eq!(at, AppendOutcome::Ok(Revision(2)));
+
+    for _ in 0..2 {
+        let new = super::sqlite_schema::open_with(&path, &newer_migrations()).unwrap();
+        let events = new.count("SELECT count(*) FROM event WHERE note IS NULL", &[]);
+        assert_eq!(events.unwrap(), 1);
+    }
     assert!(!part.exists());
-    let copy = rusqlite::Connection::open(dir.path().join("ledger.db.form-1")).unwrap();
-    let version: i64 = copy
-        .query_row("PRAGMA user_version", [], |row| row.get(0))
-        .unwrap();
-    let events: i64 = copy
-        .query_row("SELECT COUNT(*) FROM event", [], |row| row.get(0))
-        .unwrap();
-    assert_eq!((version, events), (1, 1));
+    let copy = SqlLedger::open(&copy).unwrap();
+    assert_eq!(numbers(&copy, &wanted(0, None)).await, [(1, 1)]);
 }

@@ -6,4 +6,8 @@ pub mod sql;
 pub mod testing;
 
 pub(crate) mod engine;
+pub(crate) mod schema;
 pub(crate) mod sqlite;
+
+/// The SQLite file in the state directory that holds the identities and all ledgers.
+pub const DATABASE: &str = "collector.db";

@@ -12,7 +12,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use proto::token::fingerprint;
-use rusqlite::types::{ToSqlOutput, Value, ValueRef};
+use rusqlite::types::{FromSql as _, ToSqlOutput, Value};
 use rusqlite::{ToSql, params};
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
@@ -36,6 +36,15 @@ const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
 /// Makes a member that is frozen or cut off lose its advisory locks.
 const LOCKING_SESSION: &str = "SET idle_session_timeout = '5s'";
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
+
+/// What is replaced in a migration. The collation makes both engines sort alike.
+const DIALECT: [(&str, &str); 5] = [
+    ("INTEGER", "BIGINT"),
+    ("BLOB", "BYTEA"),
+    ("TEXT", r#"TEXT COLLATE "C""#),
+    (", WITHOUT ROWID", ""),
+    (" STRICT", ""),
+];
 
 /// Drives all connections, so that any thread can wait for one.
 static DRIVER: LazyLock<io::Result<Runtime>> = LazyLock::new(|| {
@@ -87,6 +96,15 @@ impl Postgres {
         access: SqlAccess,
         work: impl FnOnce(&dyn Sql) -> SqlResult<T>,
     ) -> SqlResult<T> {
+        self.try_transaction(access, work)?
+    }
+
+    /// Like [`Self::transaction`], for work with errors of its own. These are the inner ones.
+    pub(crate) fn try_transaction<T, E>(
+        &self,
+        access: SqlAccess,
+        work: impl FnOnce(&dyn Sql) -> Result<T, E>,
+    ) -> SqlResult<Result<T, E>> {
         let connection = match self.take_idle() {
             Some(connection) => connection,
             None => self.connect()?,
@@ -100,7 +118,7 @@ impl Postgres {
         } else if idle.len() < MAX_IDLE {
             idle.push(connection);
         }
-        done?
+        done
     }
 
     /// Runs `work` in a write transaction of the session that holds this member's locks. If that has
@@ -198,7 +216,7 @@ fn classify_connect_error(error: tokio_postgres::Error) -> DatabaseError {
 struct PostgresConnection {
     client: Arc<Client>,
     socket: AbortHandle,
-    prepared: RefCell<HashMap<String, Statement>>,
+    prepared: RefCell<HashMap<(String, Vec<Type>), Statement>>,
     /// Whether a statement has failed. It may still be running.
     has_failed: Cell<bool>,
 }
@@ -244,24 +262,26 @@ impl PostgresConnection {
 
     /// Returns the cached prepared statement, or prepares it with `?1` rewritten to `$1`.
     fn prepare(&self, statement: &str, types: Vec<Type>) -> SqlResult<Statement> {
-        if let Some(prepared) = self.prepared.borrow().get(statement) {
+        let key = (statement.replace('?', "$"), types);
+        if let Some(prepared) = self.prepared.borrow().get(&key) {
             return Ok(prepared.clone());
         }
-        let client = Arc::clone(&self.client);
-        let text = statement.replace('?', "$");
+        let (client, (text, types)) = (Arc::clone(&self.client), key.clone());
         let prepared = self.run(async move { client.prepare_typed(&text, &types).await })?;
-        self.prepared
-            .borrow_mut()
-            .insert(statement.to_owned(), prepared.clone());
+        self.prepared.borrow_mut().insert(key, prepared.clone());
         Ok(prepared)
     }
 }
 
 impl Sql for PostgresConnection {
     fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
-        let typed = parameters.iter().map(|value| convert_parameter(*value));
-        let (types, values): (Vec<_>, Vec<_>) = typed.collect::<SqlResult<_>>()?;
-        let statement = self.prepare(statement, types)?;
+        let values: Vec<Value> = parameters
+            .iter()
+            .map(|value| to_value(*value))
+            .collect::<SqlResult<_>>()?;
+        let statement = self.prepare(statement, values.iter().map(parameter_type).collect())?;
+        let typed = values.into_iter().zip(statement.params());
+        let values = Vec::from_iter(typed.map(|(value, kind)| convert_parameter(value, kind)));
 
         let client = Arc::clone(&self.client);
         let rows = self.run(async move {
@@ -274,6 +294,25 @@ impl Sql for PostgresConnection {
     fn script(&self, statements: &str) -> SqlResult<()> {
         let (client, text) = (Arc::clone(&self.client), statements.to_owned());
         self.run(async move { client.batch_execute(&text).await })
+    }
+
+    fn format(&self) -> SqlResult<u64> {
+        if self.count("SELECT count(to_regclass('migration'))", &[])? == 0 {
+            return Ok(0);
+        }
+        self.count("SELECT max(format) FROM migration", &[])
+    }
+
+    /// If two members migrate at once, the primary key lets only one succeed.
+    fn run_migration(&self, migration: &str, format: u64) -> SqlResult<()> {
+        self.script("CREATE TABLE IF NOT EXISTS migration (format BIGINT PRIMARY KEY)")?;
+        self.script(&format!("INSERT INTO migration VALUES ({format})"))?;
+
+        let mut migration = migration.to_owned();
+        for (sqlite, postgres) in DIALECT {
+            migration = migration.replace(sqlite, postgres);
+        }
+        self.script(&migration)
     }
 
     /// Returns `None`: PostgreSQL's files do not shrink when rows are deleted.
@@ -300,25 +339,36 @@ fn wait_for<T: Send + 'static>(
     Ok(result.map_err(|_| DatabaseError::Timeout)??)
 }
 
-fn convert_parameter(
-    value: &dyn ToSql,
-) -> SqlResult<(Type, Box<dyn tokio_postgres::types::ToSql + Send + Sync>)> {
-    let output = value.to_sql()?;
-    let value = match &output {
-        ToSqlOutput::Borrowed(value) => *value,
-        ToSqlOutput::Owned(value) => value.into(),
-        _ => ValueRef::Null,
-    };
+fn to_value(parameter: &dyn ToSql) -> SqlResult<Value> {
+    match parameter.to_sql()? {
+        ToSqlOutput::Borrowed(value) => Value::column_result(value).map_err(DatabaseError::row),
+        ToSqlOutput::Owned(value) => Ok(value),
+        _ => Err(DatabaseError::row("a parameter is no plain value")),
+    }
+}
+
+fn parameter_type(value: &Value) -> Type {
     match value {
-        ValueRef::Integer(number) => Ok((Type::INT8, Box::new(number))),
-        ValueRef::Text(text) => Ok((
-            Type::TEXT,
-            Box::new(String::from_utf8_lossy(text).into_owned()),
-        )),
-        ValueRef::Blob(bytes) => Ok((Type::BYTEA, Box::new(bytes.to_vec()))),
-        ValueRef::Null | ValueRef::Real(_) => Err(DatabaseError::row(
-            "a parameter is no integer, text or bytes",
-        )),
+        // The server infers the type of a NULL.
+        Value::Null => Type::UNKNOWN,
+        Value::Integer(_) => Type::INT8,
+        Value::Real(_) => Type::FLOAT8,
+        Value::Text(_) => Type::TEXT,
+        Value::Blob(_) => Type::BYTEA,
+    }
+}
+
+fn convert_parameter(
+    value: Value,
+    kind: &Type,
+) -> Box<dyn tokio_postgres::types::ToSql + Send + Sync> {
+    match value {
+        Value::Null if *kind == Type::INT8 => Box::new(None::<i64>),
+        Value::Null => Box::new(None::<String>),
+        Value::Integer(number) => Box::new(number),
+        Value::Real(number) => Box::new(number),
+        Value::Text(text) => Box::new(text),
+        Value::Blob(bytes) => Box::new(bytes),
     }
 }
 

@@ -58,6 +58,12 @@ pub(crate) trait Sql {
     /// Runs several statements without parameters.
     fn script(&self, statements: &str) -> SqlResult<()>;
 
+    /// Returns the number of migrations that the database has had.
+    fn format(&self) -> SqlResult<u64>;
+
+    /// Runs a migration, which is written for SQLite, and records the format that it leads to.
+    fn run_migration(&self, migration: &str, format: u64) -> SqlResult<()>;
+
     /// Returns the number of bytes in use, if the engine can tell.
     fn used_bytes(&self) -> SqlResult<Option<u64>>;
 
@@ -67,6 +73,10 @@ pub(crate) trait Sql {
 
     fn execute(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<()> {
         self.query(statement, parameters).map(drop)
+    }
+
+    fn first_row(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Option<SqlRow>> {
+        Ok(self.query(statement, parameters)?.into_iter().next())
     }
 
     /// Returns the first column of the first row, or 0 if there is no row.

@@ -9,8 +9,9 @@ use rusqlite::{Connection, OpenFlags, ToSql, TransactionBehavior};
 
 use super::sql::{Sql, SqlAccess, SqlResult, SqlRow};
 
-/// How long to wait for a file lock, which a backup may hold.
-pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause between attempts to get a file lock, and their limit: at least 5 s in all.
+const LOCK_PAUSE: Duration = Duration::from_micros(250);
+const LOCK_ATTEMPTS: i32 = 20_000;
 
 #[derive(Debug)]
 pub(crate) struct SqliteFile {
@@ -29,7 +30,7 @@ impl SqliteFile {
         if access == SqlAccess::Read {
             let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
             let mut reader = Connection::open_with_flags(&self.path, flags)?;
-            reader.busy_timeout(LOCK_TIMEOUT)?;
+            reader.busy_handler(Some(wait_for_lock))?;
             return work(&*reader.transaction()?);
         }
 
@@ -52,6 +53,15 @@ impl Sql for Connection {
         Ok(self.execute_batch(statements)?)
     }
 
+    fn format(&self) -> SqlResult<u64> {
+        self.count("PRAGMA user_version", &[])
+    }
+
+    fn run_migration(&self, migration: &str, format: u64) -> SqlResult<()> {
+        self.script(migration)?;
+        self.script(&format!("PRAGMA user_version = {format}"))
+    }
+
     fn used_bytes(&self) -> SqlResult<Option<u64>> {
         let used = "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
         self.count(used, &[]).map(Some)
@@ -71,9 +81,17 @@ impl TryFrom<&rusqlite::Row<'_>> for SqlRow {
     }
 }
 
-/// Stops SQLite from recompiling a cached statement for each new parameter value.
-pub(crate) fn keep_query_plans(connection: &Connection) -> rusqlite::Result<()> {
-    connection
-        .set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)
-        .map(drop)
+/// Prepares a connection for writing.
+pub(crate) fn configure(connection: &mut Connection) -> rusqlite::Result<()> {
+    connection.busy_handler(Some(wait_for_lock))?;
+    // Stop SQLite from recompiling a cached statement for each new parameter value.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+    connection.execute_batch("PRAGMA synchronous = FULL; PRAGMA foreign_keys = ON")
+}
+
+/// Pauses, and returns whether to try again. SQLite's own pauses grow to 100 ms, so a revocation
+/// would miss the short gaps between the appends of a flood.
+fn wait_for_lock(attempts: i32) -> bool {
+    std::thread::sleep(LOCK_PAUSE);
+    attempts < LOCK_ATTEMPTS
 }

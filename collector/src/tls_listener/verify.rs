@@ -15,7 +15,7 @@ use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, 
 
 use crate::identity::Identities;
 
-/// Extends the checks of rustls: the certificate must be in `identity.db` and not revoked. The two
+/// Extends the checks of rustls: the certificate must be in the database and not revoked. The two
 /// failures send different TLS alerts, so that an agent can report the cause.
 #[derive(Debug)]
 pub(super) struct ClientVerifier {

@@ -141,13 +141,13 @@ async fn new_ca_ends_everything_of_the_old_one() {
     fixture.gate(&new).await.list_leases(leases).await.unwrap();
 }
 
-/// Members copy the tables of identity.db through PostgreSQL.
+/// The database can be in PostgreSQL, on another machine.
 #[tokio::test]
 async fn database_has_no_private_key() {
     let fixture = Fixture::open().await;
     let anna = fixture.person(Role::Operator, "anna");
     let read = |name| std::fs::read(fixture.state.path().join(name)).unwrap();
-    let stored = [read("identity.db"), read("identity.db-wal")].concat();
+    let stored = [read("collector.db"), read("collector.db-wal")].concat();
     let has = |bytes: &[u8]| stored.windows(bytes.len()).any(|part| part == bytes);
     assert!(has(&anna.trust[0][..64]), "the CA's certificate is stored");
     let ca_key = PrivateKeyDer::from_pem_slice(&read("ca/key.pem")).unwrap();

@@ -84,7 +84,7 @@ async fn an_expired_certificate_is_refused() {
 }
 
 /// A certificate can be signed by the CA but not recorded if the CA key was stolen, or an older
-/// `identity.db` was restored.
+/// database was restored.
 #[tokio::test]
 async fn unrecorded_certificate_is_refused() {
     let fixture = Fixture::open().await;
@@ -94,8 +94,8 @@ async fn unrecorded_certificate_is_refused() {
     for file in ["ca/key.pem", "ca/certificate.pem"] {
         std::fs::copy(fixture.state.path().join(file), stolen.path().join(file)).unwrap();
     }
-    let database = rusqlite::Connection::open(stolen.path().join("identity.db")).unwrap();
-    let theirs = fixture.state.path().join("identity.db");
+    let database = rusqlite::Connection::open(stolen.path().join("collector.db")).unwrap();
+    let theirs = fixture.state.path().join("collector.db");
     let copied = database.execute_batch(&format!(
         "ATTACH '{}' AS theirs; UPDATE main.collector SET ca = (SELECT ca FROM theirs.collector);",
         theirs.display()

@@ -14,7 +14,6 @@ async fn restore_undoes_revocations_and_loses_keys_and_newer_files() {
     let config = place_of(fixture.state.path(), dir.path());
     done(&config, &["operator", "add", "anna"]);
     done(&config, &["key", "add", "lobby"]);
-    done(&config, &["reset-ledger"]);
     std::fs::write(fixture.state.path().join(RECORDINGS), "").unwrap();
     let backup = dir.path().join("backup.tar");
     done(&config, &["backup", backup.to_str().unwrap()]);

@@ -21,7 +21,8 @@ use judge::lease::{Grant, LeaseStep, LeaseTransition, PLANNED_S};
 use quorate_collector::ledger::decision::{Decision, DecisionId, Revision};
 use quorate_collector::ledger::store::LedgerStore;
 use quorate_collector::ledger::trends::TrendRow;
-use quorate_collector::ledger::{AppendOutcome, LEDGER, Ledger as _};
+use quorate_collector::ledger::{AppendOutcome, Ledger as _};
+use quorate_collector::sql_backend::DATABASE;
 use site::{Node, Site};
 
 use crate::fault::Fault;
@@ -70,7 +71,7 @@ pub(crate) fn write(state_dir: &Path, nodes: usize) -> Result<()> {
 
     let cluster = ClusterId::new(FIRST_CLUSTER)?;
     tokio::runtime::Runtime::new()?.block_on(async {
-        let ledger = LedgerStore::open(&state_dir.join(LEDGER)).await;
+        let ledger = LedgerStore::open(&state_dir.join(DATABASE)).await;
         let outcome = ledger.append(&cluster, Revision(0), 0, decision).await;
         ensure!(
             matches!(outcome, AppendOutcome::Ok(_)),

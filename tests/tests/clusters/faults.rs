@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use quorate_collector::ledger::LEDGER;
+use quorate_collector::sql_backend::DATABASE;
 use quorate_tests::{
     Agent, CLUSTER_ID, Collector, Hook, Rack, Reply, TIMEOUT, give_cluster_id, wait_until,
 };
@@ -74,7 +74,7 @@ fn collector_alerts_on_any_broken_store() {
         rack.cut_cable(node, 0).unwrap();
     }
     let state = collector.state(&rack, "").unwrap();
-    let ledger = state.join(LEDGER);
+    let ledger = state.join(DATABASE);
 
     disk.fail(&rack).unwrap();
     start_without_ledger(&rack, &mut collector, &hook, "a read-only disk");
@@ -89,7 +89,7 @@ fn collector_alerts_on_any_broken_store() {
 
     // The directory exists only if something was recorded.
     let _ = fs::remove_dir_all(state.join("recordings"));
-    for file in [LEDGER, "recordings"] {
+    for file in [DATABASE, "recordings"] {
         fs::write(state.join(file), [b'x'; 8_192]).unwrap();
     }
     start_without_ledger(&rack, &mut collector, &hook, "damaged files");

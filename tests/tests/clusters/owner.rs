@@ -35,7 +35,7 @@ fn root_acts_as_the_state_directory_owner() {
 
     let made = collector(dir.path(), &["init", "--address", "localhost"]);
     assert!(made.status.success(), "{made:?}");
-    for name in ["identity.db", "ca", "ca/key.pem"] {
+    for name in ["collector.db", "identities.cache", "ca", "ca/key.pem"] {
         let owner = state.join(name).metadata().unwrap().uid();
         assert_eq!(owner, NOBODY, "{name}");
     }
@@ -54,7 +54,7 @@ fn root_acts_as_the_state_directory_owner() {
 /// A symlink attack as a shell script. It keeps replacing files in the temporary restore
 /// directories below `$1` with links to the file `$2`.
 const LEAD_ASTRAY: &str = "while :; do for dir in \"$1\"/.quorate-restore-*; do
-    ln -sf \"$2\" \"$dir/ca/key.pem\"; ln -sf \"$2\" \"$dir/identity.db\"; done; done 2>/dev/null";
+    ln -sf \"$2\" \"$dir/ca/key.pem\"; ln -sf \"$2\" \"$dir/collector.db\"; done; done 2>/dev/null";
 
 #[test]
 #[ignore = "needs root"]

@@ -10,7 +10,7 @@ use crate::keeper::{DEPARTED_REPORTED_FOR_MS, Now};
 
 impl KeeperState {
     /// Sets the cluster's name, at the start and when an operator renames it. It comes from
-    /// identity.db and not from agents, because alert routes match it.
+    /// the database and not from agents, because alert routes match it.
     pub fn set_name(&mut self, name: &str) {
         if self.name != name {
             name.clone_into(&mut self.name);

@@ -90,3 +90,17 @@ async fn only_the_lock_holder_appends() {
     call("pg_advisory_unlock");
     assert_eq!(append().await, AppendOutcome::Ok(Revision(1)));
 }
+
+#[test]
+#[ignore = "needs root"]
+fn postgresql_runs_each_migration_once() {
+    let trio = trio();
+    let server = Postgres::new(&trio.url()).unwrap();
+    for migrations in [MIGRATIONS, &newer_migrations(), &newer_migrations()] {
+        let format = server.transaction(SqlAccess::Write, |sql| {
+            migrate(sql, migrations)?;
+            sql.format()
+        });
+        assert_eq!(format.unwrap(), migrations.len() as u64);
+    }
+}

@@ -27,7 +27,7 @@ const TOKEN_MS: u32 = 2_000;
 const COLLECTOR: &str = "collector";
 const OTHER: &str = "other";
 const NODE: &str = "pve-01";
-pub(super) const LEDGER: &str = "/var/lib/quorate/collector/ledger.db";
+pub(super) const LEDGER: &str = "/var/lib/quorate/collector/collector.db";
 const CONFIG: &str = "/etc/quorate/collector.toml";
 /// The home directory for commands. Contains the repository's examples folder.
 const HOME: &str = "/run/home";

@@ -164,7 +164,7 @@ fn newer_form(environment: &mut Environment) {
     };
     assert!(output.contains(&why.to_string()), "{output}");
     assert!(
-        output.contains(&format!("ledger.db.form-{form}")),
+        output.contains(&format!("collector.db.form-{form}")),
         "{output}"
     );
     environment.fill_in("form-N", &format!("form-{form}"));

@@ -183,13 +183,12 @@ fn collector_starts_on_failed_disk_and_recovers() {
     harness.collector.kill().unwrap();
     disk.put_back(&harness.rack).unwrap();
 
-    // Once a read-only disk is writable again, the collector exits, and systemd restarts it.
+    // Once a read-only disk is writable again, the collector uses it without a restart.
     disk.set_writable(&harness.rack, false).unwrap();
     harness.collector.run(&harness.rack).unwrap();
     harness.wait_for_ledger_error("", true);
     disk.set_writable(&harness.rack, true).unwrap();
-    harness.collector.wait_for_exit().unwrap();
-    harness.collector.run(&harness.rack).unwrap();
+    harness.wait_for_ledger_error("", false);
     harness.wait_for_connected(AGENTS);
     let heard = acknowledged(&fleet.stdout.rest());
     check_exactly_once(&harness, &fleet, &heard);
@@ -199,10 +198,18 @@ fn collector_starts_on_failed_disk_and_recovers() {
 #[ignore = "long: needs root"]
 fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     let mut harness = FleetHarness::new();
-    harness.enrol(AGENTS);
+    harness.enrol(AGENTS + 1);
     harness.fleet(AGENTS, 3, &SEND_EVENTS);
+    // Revoking also saves the cache, which the collector may not have done yet on a slow machine.
+    harness
+        .collector
+        .command(&harness.rack, &["node", "revoke", SILENT])
+        .unwrap();
     harness.collector.kill().unwrap();
-    let ledger = harness.collector.state(&harness.rack, "ledger.db").unwrap();
+    let ledger = harness
+        .collector
+        .state(&harness.rack, "collector.db")
+        .unwrap();
     let _ = std::fs::remove_file(ledger.with_extension("db-wal"));
     let mut bytes = std::fs::read(&ledger).unwrap();
     let middle = bytes.len() / 2;
@@ -224,6 +231,8 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     // Following the advice fixes the problem.
     let reset = harness.collector.command(&harness.rack, &["reset-ledger"]);
     reset.unwrap();
+    let nodes = harness.collector.command(&harness.rack, &["node", "list"]);
+    assert!(nodes.unwrap().contains("revoked"));
     harness.wait_for_ledger_error("", false);
     wait_until("the agents to send events again", TIMEOUT, || {
         Ok((harness.stored().len() == AGENTS).then_some(()))

@@ -1,4 +1,4 @@
-//! End-to-end tests in virtual time, with reports over streams and identity.db on disk.
+//! End-to-end tests in virtual time, with reports over streams and the database on disk.
 
 use expect_test::expect;
 use proto::token::JoinToken;

@@ -1,1 +1,0 @@
--- No new tables: `lease_step` and `alert_step` now also hold rollouts, which older programs cannot read.

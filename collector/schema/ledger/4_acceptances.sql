@@ -1,1 +1,0 @@
--- No new tables: `lease_step` now also holds acceptances, which older programs cannot read.

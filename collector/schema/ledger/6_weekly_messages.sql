@@ -1,1 +1,0 @@
--- No new tables: `alert_step` now also holds weekly messages, which older programs cannot read.
