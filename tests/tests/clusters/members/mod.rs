@@ -9,7 +9,6 @@ mod site;
 
 use std::time::{Duration, Instant};
 
-use nix::sys::signal::Signal;
 use quorate_collector::authorization::refusal::RefusalReason;
 use quorate_collector::identity::CACHE;
 use quorate_tests::TIMEOUT;
@@ -64,24 +63,18 @@ fn owner_without_database_alerts_and_grants_nothing() {
         assert_eq!(begun.status.code(), Some(3), "{}", text(&begun));
     }
     // Only the member that is cut off hears the nodes.
-    site.cluster.agents[2]
-        .program()
-        .unwrap()
-        .signal(Signal::SIGSTOP)
-        .unwrap();
+    for node in ["pve-02", "pve-03"] {
+        site.cluster.rack.kill_corosync(node).unwrap();
+    }
     wait("the alert", || {
         site.alerts().iter().any(|alert| {
-            alert.body["recorded"] == false && alert.body["summary"].to_string().contains("pve-03")
+            alert.body["recorded"] == false
+                && alert.body["incident"]["rule"] == "corosync-quorum-lost"
         })
     });
-    site.cluster.agents[2]
-        .program()
-        .unwrap()
-        .signal(Signal::SIGCONT)
-        .unwrap();
 
     MemberFault::CutFromDatabase.set(&mut site, cut, false);
-    site.wait_for_go(cut);
+    site.wait_for_agents(1 - cut);
 }
 
 #[test]
