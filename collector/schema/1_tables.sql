@@ -146,13 +146,27 @@ CREATE TABLE transition (
     PRIMARY KEY (cluster, place)
 ) STRICT, WITHOUT ROWID;
 CREATE INDEX transition_fault ON transition (cluster, fault, place);
--- There are few lease steps, so none is ever deleted.
-CREATE TABLE lease_step (
+-- Each maintenance as it is now. There are few, so none is ever deleted. The columns say enough to end one whose body cannot be read.
+CREATE TABLE maintenance (
+    cluster TEXT NOT NULL,
+    number INTEGER NOT NULL,
+    is_open INTEGER NOT NULL,
+    began_unix_ms INTEGER NOT NULL,
+    -- Separated by spaces. Empty for a switch.
+    nodes TEXT NOT NULL,
+    switch TEXT,
+    body TEXT NOT NULL,
+    PRIMARY KEY (cluster, number)
+) STRICT;
+-- The latest updates that damaged a node.
+CREATE TABLE regression (
     cluster TEXT NOT NULL,
     place INTEGER NOT NULL,
     body TEXT NOT NULL,
     PRIMARY KEY (cluster, place)
-) STRICT, WITHOUT ROWID;
+) STRICT;
+-- The latest rollout.
+CREATE TABLE rollout (cluster TEXT PRIMARY KEY, number INTEGER NOT NULL, body TEXT NOT NULL) STRICT;
 -- Changes to alerts and mutes.
 CREATE TABLE alert_step (
     cluster TEXT NOT NULL,

@@ -151,7 +151,7 @@ impl HistoryReader {
             };
             let entry = if is_event_next && let Some(event) = events.page.pop_front() {
                 place.event = event.place;
-                event_entry(&event)?
+                event_entry(&event)
             } else if let Some(step) = steps.page.pop_front() {
                 place.step = step.place;
                 match &self.wanted.node {
@@ -248,21 +248,25 @@ fn pop_cursor(marks: &mut &[HistoryMark], place: u64) -> u64 {
 }
 
 /// Converts an event to an entry. Returns `None` for an event number that was skipped.
-fn event_entry(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop> {
-    let event = v1::Event::decode(kept.event.body.as_slice()).map_err(|error| {
-        HistoryStop::Failed(Status::data_loss(format!(
-            "the event at place {} is not readable: {error}",
-            kept.place
-        )))
-    })?;
+fn event_entry(kept: &KeptEvent) -> Option<v1::HistoryEntry> {
+    let event = match v1::Event::decode(kept.event.body.as_slice()) {
+        Ok(event) => event,
+        Err(error) => {
+            tracing::warn!(
+                "row {} of the table event cannot be read: {error}",
+                kept.place
+            );
+            return None;
+        }
+    };
     let (happened, json) = match event.event {
         Some(Kind::JournalJson(json)) => (HistoryLine::from_journal(&json), Some(json)),
         Some(Kind::ChangeJson(json)) => (HistoryLine::of_change(&json), Some(json)),
         Some(Kind::JournalGapJson(json)) => (HistoryLine::of_journal_gap(&json), Some(json)),
         Some(Kind::Missing(missing)) => (HistoryLine::of_missing(missing.count), None),
-        Some(Kind::Passed(v1::Absent {})) | None => return Ok(None),
+        Some(Kind::Passed(v1::Absent {})) | None => return None,
     };
-    Ok(Some(v1::HistoryEntry {
+    Some(v1::HistoryEntry {
         stored_unix_ms: kept.event.kept_unix_ms,
         at_unix_ms: happened.at.map(jiff::Timestamp::as_millisecond),
         node: Some(kept.event.node.to_string()),
@@ -272,7 +276,7 @@ fn event_entry(kept: &KeptEvent) -> Result<Option<v1::HistoryEntry>, HistoryStop
         severity: None,
         event_json: json,
         cursor: None,
-    }))
+    })
 }
 
 fn incident_entry(kept: &KeptStep) -> v1::HistoryEntry {

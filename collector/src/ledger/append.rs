@@ -7,11 +7,11 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use rusqlite::params;
 
-use super::AppendOutcome;
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};
 use super::read::{lock_head, spools};
 use super::retention::EventShare;
-use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
+use super::{AppendOutcome, leases};
+use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number, to_json};
 
 /// Writes a batch of events and changes, unless another member has the cluster, or the ledger has a
 /// newer epoch or is not at the `expected` revision.
@@ -47,6 +47,7 @@ pub(super) fn append(
     )?;
     let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
     insert_steps(sql, cluster, decision)?;
+    leases::apply(sql, cluster, &decision.leases)?;
 
     let (mut last_incident, mut last_fault) = (head.last_incident, head.last_fault);
     for step in &decision.transitions {
@@ -132,7 +133,7 @@ fn insert_events(
     Ok(kept.last_place)
 }
 
-/// Appends the changes to incidents, leases and alerts, each kind to its own table.
+/// Appends the changes to incidents and alerts, each kind to its own table.
 fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
     for step in &decision.transitions {
         let closes = matches!(step.step, IncidentStep::Closed { .. });
@@ -145,13 +146,6 @@ fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<
                 closes,
                 to_json(step)?
             ],
-        )?;
-    }
-
-    for step in &decision.leases {
-        sql.execute(
-            &insert_into("lease_step", "?2"),
-            params![cluster, to_json(step)?],
         )?;
     }
 
@@ -171,8 +165,4 @@ fn insert_into(table: &str, values: &str) -> String {
     format!(
         "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
     )
-}
-
-fn to_json(step: &impl serde::Serialize) -> SqlResult<String> {
-    serde_json::to_string(step).map_err(DatabaseError::row)
 }

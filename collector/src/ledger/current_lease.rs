@@ -6,7 +6,7 @@ use facts::identity::ClusterId;
 use judge::lease::Lease;
 use rusqlite::{Connection, OpenFlags};
 
-use super::{LedgerError, read};
+use super::{LedgerError, leases};
 use crate::sql_backend::DATABASE;
 use crate::sql_backend::postgres::Postgres;
 use crate::sql_backend::sql::{Sql, SqlAccess};
@@ -17,7 +17,7 @@ pub(crate) fn current_lease(
     store: Option<&Postgres>,
     cluster: &ClusterId,
 ) -> Result<Option<Lease>, LedgerError> {
-    let leases = |sql: &dyn Sql| read::leases(sql, cluster.as_str());
+    let leases = |sql: &dyn Sql| leases::read(sql, cluster.as_str());
     let leases = match store {
         Some(store) => store.transaction(SqlAccess::Read, leases),
         None => {

@@ -7,6 +7,7 @@ use rusqlite::params;
 
 use super::decision::KeptStep;
 use super::read::head;
+use super::unreadable::UnreadableRows;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
 use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
@@ -22,13 +23,25 @@ const STEPS: &str = "
     FROM transition AS step";
 
 /// Returns one page of incident changes after the ledger position `after`, oldest first.
-pub(super) fn steps(sql: &dyn Sql, cluster: &str, after: u64) -> SqlResult<Vec<KeptStep>> {
+pub(super) fn steps(sql: &dyn Sql, cluster: &str, mut after: u64) -> SqlResult<Vec<KeptStep>> {
     let select =
         format!("{STEPS} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
-    sql.query(&select, params![cluster, number(after)])?
-        .iter()
-        .map(parse_step_row)
-        .collect()
+    let mut unreadable = UnreadableRows::new(cluster, "transition");
+
+    // Make up for skipped rows: callers take a short page for the last one.
+    let mut steps = Vec::new();
+    while steps.len() < MAX_STEPS_READ {
+        let rows = sql.query(&select, params![cluster, number(after)])?;
+        for row in &rows {
+            after = row.count(0)?;
+            steps.extend(unreadable.skip(after, parse_step_row(row)));
+        }
+        if rows.len() < MAX_STEPS_READ {
+            break;
+        }
+    }
+    steps.truncate(MAX_STEPS_READ);
+    Ok(steps)
 }
 
 /// Returns the ledger positions of the newest events and incident changes that match the query.
@@ -36,7 +49,7 @@ pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> 
     let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
     Ok(Newest {
         events: scan_newest_first(sql, wanted, EVENTS, |row| event_time(row, node))?,
-        steps: scan_newest_first(sql, wanted, STEPS, |row| step_time(row, node))?,
+        steps: scan_newest_first(sql, wanted, STEPS, |row| Ok(step_time(row, node)))?,
         last_event: head(sql, cluster)?.last_place,
         last_step: sql.count(
             "SELECT MAX(place) FROM transition WHERE cluster = ?1",
@@ -53,11 +66,12 @@ fn event_time(row: &SqlRow, node: Option<&NodeName>) -> SqlResult<Option<i64>> {
     Ok(is_wanted.then_some(kept_unix_ms))
 }
 
-/// Returns the time of a row of [`STEPS`], or `None` if the change is not about the wanted `node`.
-fn step_time(row: &SqlRow, node: Option<&NodeName>) -> SqlResult<Option<i64>> {
-    let kept = parse_step_row(row)?;
+/// Returns the time of a row of [`STEPS`], or `None` if the change is unreadable or not about the
+/// wanted `node`.
+fn step_time(row: &SqlRow, node: Option<&NodeName>) -> Option<i64> {
+    let kept = parse_step_row(row).ok()?;
     let is_wanted = node.is_none_or(|node| kept.is_about(node));
-    Ok(is_wanted.then_some(kept.step.at_unix_ms))
+    is_wanted.then_some(kept.step.at_unix_ms)
 }
 
 /// Scans the rows of `select` from newest to oldest. The first column must be the ledger position.

@@ -19,9 +19,11 @@ pub mod writer;
 mod append;
 pub(crate) mod current_lease;
 mod history;
+mod leases;
 mod read;
 pub(crate) mod retention;
 pub(crate) mod sqlite_schema;
+mod unreadable;
 
 #[cfg(test)]
 mod tests;

@@ -218,7 +218,7 @@ impl SqlLedger {
     }
 
     /// Runs `work` in a write transaction on the writer thread.
-    async fn write<T: Send + 'static>(
+    pub(super) async fn write<T: Send + 'static>(
         &self,
         work: impl FnOnce(&dyn Sql) -> SqlResult<T> + Send + 'static,
     ) -> Result<T, LedgerError> {

@@ -4,6 +4,7 @@ mod as_root;
 mod history;
 mod retention;
 mod trends;
+mod unreadable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -453,25 +454,64 @@ fn newer_migrations() -> Vec<&'static str> {
     [MIGRATIONS, &["ALTER TABLE event ADD COLUMN note TEXT;"]].concat()
 }
 
+fn granted() -> lease::LeaseStep {
+    let grant = lease::Grant {
+        nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
+        switch: None,
+        action: Action::Reboot,
+        owner: "anna".to_owned(),
+        reason: "new kernel".to_owned(),
+        planned_s: 600,
+        overrode: None,
+        known_objections: BTreeSet::new(),
+        waits_for_end: false,
+        request_id: String::new(),
+        before: BTreeMap::new(),
+    };
+    lease::LeaseStep::Granted(Box::new(grant))
+}
+
+fn regressed() -> lease::LeaseStep {
+    lease::LeaseStep::Regressed(Box::new(lease::canary::Regression {
+        lease: 1,
+        node: NodeName::new("pve-01").unwrap(),
+        since_unix_ms: 5_000,
+        kernel: Some("6.14".to_owned()),
+        packages: BTreeMap::new(),
+        damage: "storage nas is not active".to_owned(),
+        is_back: true,
+    }))
+}
+
+fn rollout_started() -> lease::LeaseStep {
+    let rollout = lease::rollout::Rollout {
+        number: 1,
+        owner: "anna".to_owned(),
+        reason: "updates".to_owned(),
+        began_unix_ms: 5_000,
+        first_lease: 1,
+        nodes: Vec::new(),
+        cancelled: None,
+        news: None,
+    };
+    lease::LeaseStep::Rollout(lease::rollout::RolloutStep::Started(Box::new(rollout)))
+}
+
+fn broken() -> lease::LeaseStep {
+    let (by, reason) = ("ben".to_owned(), "nobody works".to_owned());
+    lease::LeaseStep::Broken { by, reason }
+}
+
 #[tokio::test]
 async fn snapshot_reflects_appended_lease_changes() {
     on_each(async |ledger| {
-        let grant = lease::Grant {
-            nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
-            switch: None,
-            action: Action::Reboot,
-            owner: "anna".to_owned(),
-            reason: "new kernel".to_owned(),
-            planned_s: 600,
-            overrode: None,
-            known_objections: BTreeSet::new(),
-            waits_for_end: false,
-            request_id: String::new(),
-            before: BTreeMap::new(),
-        };
         let steps = [
-            lease::LeaseStep::Granted(Box::new(grant)),
+            rollout_started(),
+            granted(),
             lease::LeaseStep::Departed,
+            regressed(),
+            broken(),
+            lease::LeaseStep::Compared(Vec::new()),
         ];
         let mut leases = Leases::default();
         for (revision, step) in (0..).zip(steps) {

@@ -141,6 +141,10 @@ impl SqlRow {
     }
 }
 
+pub(crate) fn to_json(value: &impl serde::Serialize) -> SqlResult<String> {
+    serde_json::to_string(value).map_err(DatabaseError::row)
+}
+
 /// Converts a count to SQL's signed integer. Our counts never reach its limit.
 pub(crate) fn number(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)

@@ -122,6 +122,64 @@ fn collector_alerts_on_any_broken_store() {
 
 #[test]
 #[ignore = "long: needs root"]
+fn unreadable_maintenance_is_ended_by_hand() {
+    let mut rack = Rack::new(3, 1).unwrap();
+    give_cluster_id(&rack, CLUSTER_ID).unwrap();
+    let mut collector = Collector::start(&mut rack, 1).unwrap();
+    let _agents = Agent::on_every_node(&rack, &collector).unwrap();
+    collector.wait_for_agents(&rack, 3).unwrap();
+    let begin = |node| {
+        [
+            "maintenance",
+            "begin",
+            node,
+            "--override",
+            node,
+            "--reason",
+            "a test",
+        ]
+    };
+    let restart_with_renamed_key = |collector: &mut Collector| {
+        collector.end().unwrap();
+        let rename = format!(
+            "import sqlite3; c = sqlite3.connect('/var/lib/quorate/collector/{DATABASE}'); \
+             c.execute(\"UPDATE maintenance SET body = replace(body, 'serving', 'signs')\"); c.commit(); c.close()"
+        );
+        let mut python = rack.command(collector.station(), "python3").unwrap();
+        assert!(python.args(["-c", &rename]).status().unwrap().success());
+
+        collector.run(&rack).unwrap();
+        collector.wait_for_agents(&rack, 3).unwrap();
+    };
+    let newest = |collector: &Collector| {
+        let list = collector.cli_output(&rack, &["maintenance", "list", "--json"]);
+        super::json(&list.unwrap())["leases"][0]["nodes"][0].clone()
+    };
+
+    collector.cli_output(&rack, &begin("pve-01")).unwrap();
+    restart_with_renamed_key(&mut collector);
+    let check = collector.cli_output(&rack, &["check", "pve-02"]).unwrap();
+    assert_eq!(check.status.code(), Some(2), "{check:?}");
+    let verdict = String::from_utf8_lossy(&check.stdout);
+    assert!(verdict.contains("cannot read the record"), "{verdict}");
+    collector.cli_output(&rack, &begin("pve-02")).unwrap();
+    assert_eq!(newest(&collector), "pve-01");
+
+    let end = [
+        "maintenance",
+        "end",
+        "--force",
+        "pve-01",
+        "--reason",
+        "nobody works",
+    ];
+    collector.terminal(&rack, &end).unwrap();
+    collector.cli_output(&rack, &begin("pve-02")).unwrap();
+    assert_eq!(newest(&collector), "pve-02");
+}
+
+#[test]
+#[ignore = "long: needs root"]
 fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     const OFFSET: &str = "/var/lib/quorate/clock-offset";
     const NODE_LEFT: &str = "corosync-node-left";

@@ -1,6 +1,6 @@
 //! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
 //!
-//! The state is event-sourced: applying a list of [`LeaseTransition`]s builds [`Leases`].
+//! Only a [`LeaseTransition`] changes [`Leases`].
 //! `crate::maintenance` derives transitions from observations, and `crate::gate` judges requests.
 
 mod before;
@@ -33,12 +33,12 @@ pub use health::words::clock;
 pub type Number = u64;
 
 /// The number of finished leases kept in memory for display. The database has them all.
-const MAX_OVER: usize = 50;
+pub const MAX_OVER: usize = 50;
 /// The default planned duration of a maintenance.
 pub const PLANNED_S: u32 = 3_600;
 /// The longest planned duration: one week.
 pub const MAX_PLANNED_S: u32 = 604_800;
-/// The maximum number of notes on one lease. Each takes a row in the database.
+/// The maximum number of notes on one lease.
 pub const MAX_NOTES: u32 = 8;
 /// The maximum length, in characters, of the reason that an operator gives.
 pub const MAX_REASON: usize = 500;
@@ -213,6 +213,22 @@ pub struct Lease {
 }
 
 impl Lease {
+    pub fn granted(number: Number, grant: Grant, at_unix_ms: i64) -> Self {
+        Self {
+            number,
+            grant,
+            began_unix_ms: at_unix_ms,
+            state: LeaseState::Granted,
+            since_unix_ms: at_unix_ms,
+            is_overdue: false,
+            words: String::new(),
+            withdrawn_because: String::new(),
+            broken_by: None,
+            notes: 0,
+            differences: Vec::new(),
+        }
+    }
+
     /// Returns the planned end of the maintenance.
     pub fn until_unix_ms(&self) -> i64 {
         let planned_ms = i64::from(self.grant.planned_s).saturating_mul(1_000);
@@ -430,6 +446,24 @@ pub struct Leases {
 }
 
 impl Leases {
+    /// Puts stored records together. `last` is the highest number given out, and both lists have the
+    /// newest last.
+    pub fn from_records(
+        last: Number,
+        current: Option<Lease>,
+        over: VecDeque<Lease>,
+        regressions: VecDeque<Regression>,
+        rollout: Option<Rollout>,
+    ) -> Self {
+        Self {
+            last,
+            current,
+            over,
+            regressions,
+            rollout,
+        }
+    }
+
     /// The lease that is held now.
     pub fn current(&self) -> Option<&Lease> {
         self.current.as_ref()
@@ -502,19 +536,7 @@ impl Leases {
         }
 
         self.last = number;
-        self.current = Some(Lease {
-            number,
-            grant: grant.clone(),
-            began_unix_ms: at_unix_ms,
-            state: LeaseState::Granted,
-            since_unix_ms: at_unix_ms,
-            is_overdue: false,
-            words: String::new(),
-            withdrawn_because: String::new(),
-            broken_by: None,
-            notes: 0,
-            differences: Vec::new(),
-        });
+        self.current = Some(Lease::granted(number, grant.clone(), at_unix_ms));
     }
 
     fn add_regression(&mut self, new: &Regression) {
