@@ -1,6 +1,7 @@
 //! Tests of the guarantees of the `Ledger` trait, run on every storage backend.
 
 mod as_root;
+mod format;
 mod history;
 mod retention;
 mod trends;
