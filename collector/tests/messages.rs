@@ -41,7 +41,7 @@ fn take(bytes: &[u8]) {
     };
     if matches!(message.message, Some(Message::Hello(_))) {
         let (cluster, node) = (ClusterId::new(CLUSTER).unwrap(), NodeName::new(NODE));
-        let _ = hello::check(message, &cluster, &node.unwrap(), VERSION);
+        let _ = hello::check(message, &cluster, &node.unwrap());
         return;
     }
     let now = Now {

@@ -170,6 +170,7 @@ fn corosync() -> v1::Fact {
             json: json.to_string(),
             at_unix_ms: 1_700_000_000_000,
             problems: vec![],
+            format: 1,
         })),
     }
 }
@@ -389,6 +390,7 @@ async fn oversized_message_ends_its_stream() {
         json,
         at_unix_ms: 0,
         problems: vec![],
+        format: 1,
     }));
     let facts = vec![fact];
     line.send(FromAgent::Report(v1::Report { facts })).await;

@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 
+use facts::format::BadValue;
 use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::{Problem, Reading};
-use facts::report::{BadValue, Fact, Family};
+use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -44,7 +45,11 @@ impl TryFrom<v1::Fact> for ReadFact {
         let fact = match wire.state.ok_or(BadFact::NoState { family })? {
             v1::fact::State::Known(known) => {
                 let at = time(family, known.at_unix_ms)?;
-                let problems = known.problems.into_iter().map(problem_from_wire).collect();
+                let mut problems =
+                    Vec::from_iter(known.problems.into_iter().map(problem_from_wire));
+                if known.format != family.format() {
+                    problems.push(Problem::other_format(known.format, family.format()));
+                }
                 family
                     .known(&known.json, at, problems)
                     .map_err(|source| BadFact::Value { family, source })?
@@ -72,6 +77,7 @@ impl ReadFact {
                 json: value.to_string(),
                 at_unix_ms: at.as_millisecond(),
                 problems: problems.into_iter().map(problem_to_wire).collect(),
+                format: self.fact.family().format(),
             }),
             Reading::Failed(error) => v1::fact::State::Failed(error.into()),
             Reading::Absent => v1::fact::State::Absent(v1::Absent {}),
@@ -132,6 +138,7 @@ fn problem_from_wire(wire: v1::Problem) -> Problem {
             .filter(|number| *number > 0),
         line: wire.line,
         why: wire.why,
+        mismatch: None,
     }
 }
 
@@ -174,7 +181,7 @@ pub fn family_to_wire(family: Family) -> v1::Family {
 mod tests {
     use std::error::Error as _;
 
-    use facts::lldp::Neighbour;
+    use facts::reading::Mismatch;
 
     use super::*;
 
@@ -191,6 +198,7 @@ mod tests {
                     line: Some("MII Status: ".to_owned()),
                     why: "cut short".to_owned(),
                 }],
+                format: 1,
             })),
         }
     }
@@ -218,11 +226,24 @@ mod tests {
     }
 
     #[test]
-    fn json_keys_from_a_newer_version_are_ignored() {
-        let mut json = serde_json::to_value(Neighbour::default()).unwrap();
-        json["mood"] = "good".into();
-        let known = wire(v1::Family::Lldp.into(), &format!("[{json}]"));
-        assert!(ReadFact::try_from(known).is_ok());
+    fn other_formats_and_unknown_keys_are_mismatches() {
+        let mismatches = |json, format| {
+            let mut fact = wire(v1::Family::Boot.into(), json);
+            if let Some(v1::fact::State::Known(known)) = &mut fact.state {
+                known.format = format;
+            }
+            let read = ReadFact::try_from(fact).unwrap();
+            Vec::from_iter(read.fact.read_state().mismatches())
+        };
+
+        let own = Family::Boot.format();
+        assert_eq!(mismatches("{}", own), []);
+        assert_eq!(mismatches("{}", own - 1), [Mismatch::Older]);
+        assert_eq!(mismatches("{}", own + 1), [Mismatch::NotUnderstood]);
+        assert_eq!(
+            mismatches(r#"{"mood":"good"}"#, own),
+            [Mismatch::NotUnderstood]
+        );
     }
 
     #[test]

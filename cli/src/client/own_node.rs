@@ -29,6 +29,8 @@ pub(crate) enum OwnNodeError {
     Refused { why: String },
     #[error("cannot understand quorate-agent: check that it has the same version as quorate")]
     Nonsense { source: serde_json::Error },
+    #[error("quorate-agent has another version than quorate: upgrade the older one")]
+    OtherVersion,
     #[error("the name of this node cannot be read")]
     NoName { source: io::Error },
     #[error("this machine's host name is not a valid node name")]
@@ -88,7 +90,16 @@ pub(crate) fn parse_report(answer: &[u8]) -> Result<NodeReport, OwnNodeError> {
     if let Ok(AgentRefusal { error }) = serde_json::from_slice(answer) {
         return Err(OwnNodeError::Refused { why: error });
     }
-    serde_json::from_slice(answer).map_err(|source| OwnNodeError::Nonsense { source })
+
+    let report: NodeReport =
+        serde_json::from_slice(answer).map_err(|source| OwnNodeError::Nonsense { source })?;
+    // A report has no format numbers, so what another version leaves out would look healthy.
+    match report.agent.known() {
+        Some(agent) if agent.version != env!("CARGO_PKG_VERSION") => {
+            Err(OwnNodeError::OtherVersion)
+        }
+        _ => Ok(report),
+    }
 }
 
 #[derive(serde::Deserialize)]

@@ -73,7 +73,6 @@ reasons! {
     Cluster "cluster" = "an operator must check its cluster first",
     OtherNode "other-node" = "its node name does not match its certificate",
     OtherCluster "other-cluster" = "its cluster does not match its certificate",
-    Version "version" = "its version is not compatible with this collector",
     Authority "authority" = "another collector decides for its cluster already",
     NotListed "not-listed" = "its node is not in the nodelist of its cluster",
     NoMemory "no-memory" = "the collector has no memory for one more node",

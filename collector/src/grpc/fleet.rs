@@ -179,8 +179,7 @@ impl AgentStream {
         let first = first.map_err(|_| StreamRefusal::NoHello)??;
         let first = first.ok_or(StreamRefusal::NoHello)?;
 
-        let version = self.keepers.version();
-        let mut greeting = hello::check(first, &self.cluster, &self.node, version)?;
+        let mut greeting = hello::check(first, &self.cluster, &self.node)?;
         let keeper = self
             .keepers
             .keeper_or_live_decider(&self.cluster)
@@ -282,7 +281,6 @@ fn refusal_category(refusal: &StreamRefusal) -> Option<RefusalReason> {
         | StreamRefusal::Gap { .. } => Some(RefusalReason::BadRequest),
         StreamRefusal::OtherNode { .. } => Some(RefusalReason::OtherNode),
         StreamRefusal::OtherCluster { .. } => Some(RefusalReason::OtherCluster),
-        StreamRefusal::Version { .. } => Some(RefusalReason::Version),
         StreamRefusal::Revoked { .. } => Some(RefusalReason::Revoked),
         StreamRefusal::NoMemory { .. } => Some(RefusalReason::NoMemory),
         StreamRefusal::Left { .. } => Some(RefusalReason::NotListed),

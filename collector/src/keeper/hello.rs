@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::refusal::StreamRefusal;
 use crate::ledger::decision::SpoolId;
 
-/// How many minor versions an agent can be behind the collector.
-const MINORS_OLDER: u64 = 2;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_INSTANCE_BYTES: usize = 64;
 const MAX_VERSION_BYTES: usize = 64;
@@ -39,13 +37,11 @@ pub struct Greeting {
     pub boottime_ms: u64,
 }
 
-/// Checks the first message of a stream against the certificate and against this collector's
-/// version.
+/// Checks the first message of a stream against the certificate.
 pub fn check(
     message: v1::AgentMessage,
     cluster: &ClusterId,
     node: &NodeName,
-    own_version: &str,
 ) -> Result<Greeting, StreamRefusal> {
     let boottime_ms = check_uptime(message.boottime_ms)?;
     let Some(v1::agent_message::Message::Hello(hello)) = message.message else {
@@ -66,8 +62,12 @@ pub fn check(
         });
     }
 
+    // No version is refused: the protocol only grows, and facts name their formats.
     let version = hello.agent.unwrap_or_default().version;
-    check_version(&version, own_version)?;
+    if parse_version(&version).is_none() {
+        let why = format!("{} is not MAJOR.MINOR.PATCH", quoted(&version));
+        return Err(StreamRefusal::field("hello.agent.version", why));
+    }
     if claimed.name.len() > MAX_NAME_BYTES || claimed.name.chars().any(is_unprintable) {
         let why = format!("at most {MAX_NAME_BYTES} bytes, and no control characters");
         return Err(StreamRefusal::field("hello.cluster.name", why));
@@ -139,24 +139,6 @@ pub(super) fn check_uptime(boottime_ms: u64) -> Result<u64, StreamRefusal> {
     Ok(boottime_ms)
 }
 
-/// Refuses an agent that is too old. No agent is too new: `proto/wire.txt` keeps the protocol
-/// compatible, and a fact that this collector cannot read counts as unknown.
-fn check_version(agent: &str, collector: &str) -> Result<(), StreamRefusal> {
-    let no_version = || {
-        let why = format!("{} is not MAJOR.MINOR.PATCH", quoted(agent));
-        StreamRefusal::field("hello.agent.version", why)
-    };
-    let theirs = parse_version(agent).ok_or_else(no_version)?;
-    let (major, minor, _) = parse_version(collector).ok_or_else(no_version)?;
-    if theirs >= (major, minor.saturating_sub(MINORS_OLDER), 0) {
-        return Ok(());
-    }
-    Err(StreamRefusal::Version {
-        agent: agent.to_owned(),
-        collector: collector.to_owned(),
-    })
-}
-
 /// Returns whether the agent's version is later than the collector's.
 pub(super) fn is_newer(agent: &str, collector: &str) -> bool {
     match (parse_version(agent), parse_version(collector)) {
@@ -184,16 +166,10 @@ fn quoted(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use expect_test::expect;
-
     use super::*;
 
-    fn refusal(agent: &str) -> String {
-        check_version(agent, "1.4.0").unwrap_err().to_string()
-    }
-
     #[test]
-    fn agent_may_be_two_minor_versions_older_or_any_newer() {
+    fn versions_compare_by_their_numbers() {
         for (agent, newer) in [
             ("1.2.0", false),
             ("1.3.9", false),
@@ -204,16 +180,8 @@ mod tests {
             ("1.10.0", true),
             ("3.0.0", true),
         ] {
-            assert_eq!(check_version(agent, "1.4.0"), Ok(()));
             assert_eq!(is_newer(agent, "1.4.0"), newer, "{agent}");
         }
-    }
-
-    #[test]
-    fn incompatible_version_error_names_the_remedy() {
-        expect![[r#"
-            agent 1.1.9 is too old for collector 1.4.0: upgrade the agent. It can be up to two minor versions older
-            agent 0.4.0 is too old for collector 1.4.0: upgrade the agent. It can be up to two minor versions older"#]].assert_eq(&["1.1.9", "0.4.0"].map(refusal).join("\n"));
     }
 
     #[test]
@@ -229,22 +197,8 @@ mod tests {
             "-1.4.0",
             &long,
         ];
-        expect![[r#"
-            hello.agent.version: "" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "1.4" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "1..0" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "one.four.0" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "1.4.x" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "1.4.0 " is not MAJOR.MINOR.PATCH
-            hello.agent.version: "-1.4.0" is not MAJOR.MINOR.PATCH
-            hello.agent.version: "1.4.0000000000000000000000000000000000000000000000000000000000000000" is not MAJOR.MINOR.PATCH"#]].assert_eq(&nonsense.map(refusal).join("\n"));
-    }
-
-    /// The accepted range reaches two minor versions back, which must not underflow at 0.1.
-    #[test]
-    fn version_range_does_not_underflow() {
-        let taken = |agent, collector| check_version(agent, collector).is_ok();
-        assert!(taken("0.1.0", "0.1.0"));
-        assert!(taken("0.0.9", "0.1.0"));
+        for version in nonsense {
+            assert_eq!(parse_version(version), None, "{version}");
+        }
     }
 }

@@ -248,11 +248,11 @@ impl Intake {
 
         match ReadFact::try_from(wire) {
             Ok(read) => DecodedFact {
+                is_understood: read.fact.read_state().mismatches().next().is_none(),
                 fact: ReadFact {
                     fact: compact(&read.fact),
                     ..read
                 },
-                is_understood: true,
                 bytes,
             },
             Err(error) => {

@@ -26,8 +26,8 @@ impl LateEventKind {
         let Some(Event::JournalJson(json)) = &event.event else {
             return None;
         };
-        // An event that cannot be parsed comes from a newer agent. It is still stored unchanged.
-        let line: JournalEvent = serde_json::from_str(json).ok()?;
+        // What is not understood comes from a newer agent. The event is still stored unchanged.
+        let (line, _) = facts::format::parse::<JournalEvent>(json).ok()?;
         let (what, written_unix_ms) = reportable_event(&line)?;
         let program = line.identifier.as_deref().unwrap_or("journal");
         Some(Self {

@@ -18,11 +18,6 @@ pub enum StreamRefusal {
     },
     #[error("the certificate is of cluster {certified}, and hello says {claimed}")]
     OtherCluster { certified: String, claimed: String },
-    #[error(
-        "agent {agent} is too old for collector {collector}: upgrade the agent. It can be up to two \
-         minor versions older"
-    )]
-    Version { agent: String, collector: String },
     #[error("events.number: got {got}, expected {wanted}; a gap must be reported as missing")]
     Gap { wanted: u64, got: u64 },
     #[error("a newer stream of {node} took its place")]
@@ -65,7 +60,6 @@ impl StreamRefusal {
             | Self::OtherCluster { .. }
             | Self::Revoked { .. }
             | Self::Left { .. } => Code::PermissionDenied,
-            Self::Version { .. } => Code::FailedPrecondition,
             Self::Newer { .. } => Code::Aborted,
             Self::Silent { .. } => Code::DeadlineExceeded,
             Self::NoMemory { .. } | Self::DoesNotRead => Code::ResourceExhausted,

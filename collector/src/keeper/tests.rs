@@ -74,7 +74,7 @@ fn check_hello(hello: v1::Hello) -> Result<Greeting, StreamRefusal> {
         boottime_ms: UP_MS,
         message: Some(FromAgent::Hello(hello)),
     };
-    hello::check(message, &cluster(), &name("pve-01"), VERSION)
+    hello::check(message, &cluster(), &name("pve-01"))
 }
 
 fn known(family: v1::Family, json: &str, read_at_boottime_ms: u64) -> v1::Fact {
@@ -85,6 +85,7 @@ fn known(family: v1::Family, json: &str, read_at_boottime_ms: u64) -> v1::Fact {
             json: json.to_owned(),
             at_unix_ms: 1_700_000_000_000,
             problems: vec![],
+            format: 1,
         })),
     }
 }
@@ -190,7 +191,7 @@ impl KeeperHarness {
             boottime_ms: UP_MS + self.now.mono_ms,
             message: Some(FromAgent::Hello(hello)),
         };
-        let greeting = hello::check(message, &cluster(), &node, VERSION).unwrap();
+        let greeting = hello::check(message, &cluster(), &node).unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
         self.intakes.insert(stream, intake);
         self.state.opened(stream, &greeting, self.now);

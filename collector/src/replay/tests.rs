@@ -43,6 +43,20 @@ fn keeps_the_result_of_a_probe() {
 }
 
 #[test]
+fn key_under_another_name_is_no_good_news() {
+    let with_key = |key: &str| {
+        let (start, rest) = HEALTHY.split_once('\n').unwrap();
+        let mut start: serde_json::Value = start.parse().unwrap();
+        let target = "/input/start/cluster/nodes/pve-02/seen/facts/boot/fact/1/known";
+        start.pointer_mut(target).unwrap()[key] =
+            serde_json::json!([{"device": "sdb1", "mount_point": "/mnt/data"}]);
+        answers(format!("{start}\n{rest}")).unwrap()
+    };
+    assert_eq!(with_key("deviceless_mounts"), [v1::Answer::NoGo]);
+    assert_eq!(with_key("missing_mounts"), [v1::Answer::Unknown]);
+}
+
+#[test]
 fn continues_after_a_gap() {
     let both = without_end(HEALTHY) + HANGING;
     assert_eq!(answers(both).unwrap(), [v1::Answer::Go, v1::Answer::NoGo]);

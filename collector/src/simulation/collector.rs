@@ -268,7 +268,7 @@ async fn read_stream(
     let Some(first) = messages.recv().await else {
         return;
     };
-    let greeting = hello::check(first, &cluster_id(), &node, VERSION).unwrap();
+    let greeting = hello::check(first, &cluster_id(), &node).unwrap();
     let mut intake = Intake::new(greeting.version.clone(), greeting.spool);
     let Some(mailbox) = keeper.open(greeting, to_agent).await else {
         return;

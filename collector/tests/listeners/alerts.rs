@@ -81,6 +81,7 @@ fn bond_with_one_port() -> v1::Fact {
             json: json.to_owned(),
             at_unix_ms: now(),
             problems: Vec::new(),
+            format: 1,
         })),
     }
 }

@@ -133,20 +133,15 @@ async fn impersonating_a_node_or_cluster_is_refused() {
 }
 
 #[tokio::test]
-async fn incompatible_agent_versions_are_refused() {
+async fn agents_of_any_version_are_accepted() {
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;
-    for version in ["1.2.0", "1.3.9", "1.4.0", "1.6.0", "2.0.0"] {
+    for version in ["0.1.0", "1.3.9", "1.4.0", "1.6.0", "2.0.0"] {
         let open = Line::open(&fixture, &cert, hello("pve-01", version)).await;
         assert!(open.is_ok(), "{version}: {:?}", open.err());
     }
-    for (version, code, reason) in [
-        ("1.1.9", Code::FailedPrecondition, RefusalReason::Version),
-        ("newest", Code::InvalidArgument, RefusalReason::BadRequest),
-    ] {
-        let hello = hello("pve-01", version);
-        refused(&fixture, &cert, hello, code, reason).await;
-    }
+    let (code, reason) = (Code::InvalidArgument, RefusalReason::BadRequest);
+    refused(&fixture, &cert, hello("pve-01", "newest"), code, reason).await;
 }
 
 #[tokio::test]

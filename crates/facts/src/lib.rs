@@ -4,6 +4,7 @@
 //!
 //! This crate uses no I/O and no clock: it turns `&str` into facts. `judge` evaluates them.
 
+pub mod format;
 pub mod identity;
 pub mod name;
 pub mod name_list;

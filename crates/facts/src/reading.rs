@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use crate::read_error::ReadError;
-use crate::text::BadLine;
+use crate::text::{BadLine, escape_unprintable};
 
 /// The result of the last attempt to read one kind of fact, such as the bonds, on one node.
 ///
@@ -42,6 +42,19 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
     pub why: String,
+    /// Set by the receiver if the cause is not on the node, but in the versions of Quorate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mismatch: Option<Mismatch>,
+}
+
+/// The way in which a reading does not fit the version that received it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mismatch {
+    /// The agent can lack parts that were added since.
+    Older,
+    /// The agent said something that was lost, and may have been a fault.
+    NotUnderstood,
 }
 
 impl Problem {
@@ -57,6 +70,7 @@ impl Problem {
             line_number: Some(line_number),
             line: Some(line),
             why,
+            mismatch: None,
         }
     }
 
@@ -67,6 +81,28 @@ impl Problem {
             line_number: None,
             line: None,
             why: why.into(),
+            mismatch: None,
+        }
+    }
+
+    /// Creates the problem of a reading whose format number is not `own`.
+    pub fn other_format(sent: u32, own: u32) -> Self {
+        if sent < own {
+            return Self::of_versions(Mismatch::Older, "it is older than the collector");
+        }
+        Self::of_versions(Mismatch::NotUnderstood, "it is newer than the collector")
+    }
+
+    /// Creates a problem for the part of the JSON at `path`, which is untrusted.
+    pub(crate) fn not_understood(path: &str) -> Self {
+        let why = format!("its `{path:.80}` is not understood");
+        Self::of_versions(Mismatch::NotUnderstood, &escape_unprintable(&why))
+    }
+
+    fn of_versions(mismatch: Mismatch, why: &str) -> Self {
+        Self {
+            mismatch: Some(mismatch),
+            ..Self::whole("quorate-agent", why)
         }
     }
 }
@@ -144,6 +180,10 @@ impl<'a> ReadingState<'a> {
             Reading::Absent | Reading::NeverHeard => {}
         }
         read_state
+    }
+
+    pub fn mismatches(&self) -> impl Iterator<Item = Mismatch> {
+        self.problems.iter().filter_map(|problem| problem.mismatch)
     }
 
     /// Whether the fact is absent or was never reported.

@@ -19,6 +19,7 @@ use crate::clock::Clock;
 use crate::cmap::Cmap;
 use crate::corosync::Corosync;
 use crate::corosync_conf::CorosyncConfFiles;
+use crate::format::{self, BadValue};
 use crate::guest_ports::{GuestPort, GuestPorts};
 use crate::guests::{Guest, Guests};
 use crate::ha::Ha;
@@ -41,17 +42,13 @@ use crate::routes::Routes;
 use crate::storage::{Storage, StorageConfig};
 use crate::tasks::Tasks;
 
-/// A JSON error with the path of the bad value, such as
-/// `[3].mtu_bytes: invalid type: string "big", expected u32`.
-pub type BadValue = serde_path_to_error::Error<serde_json::Error>;
-
 /// The interval for retrying an absent or unreadable source, unless the family's own interval is
 /// longer.
 pub const MISSING_EVERY_S: u64 = 60;
 
 /// Generates `NodeReport`, `Fact` and `Family` from a table with one row per kind of fact.
 macro_rules! families {
-    ($($key:ident: $family:ident($value:ty) every $seconds:literal s,)+) => {
+    ($($key:ident: $family:ident($value:ty) every $seconds:literal s format $format:literal,)+) => {
         /// The latest reading of every kind of fact on one node. The field names are a contract:
         /// they are the keys of `quorate-agent snapshot --json`.
         #[derive(Debug, Clone, PartialEq, Deserialize)]
@@ -100,6 +97,13 @@ macro_rules! families {
                 }
             }
 
+            /// The number of this family's JSON format. It grows whenever a key or a meaning changes.
+            pub const fn format(self) -> u32 {
+                match self {
+                    $(Self::$family => $format,)+
+                }
+            }
+
             /// Returns a fact of this kind in the state "never reported".
             pub fn never_heard(self) -> Fact {
                 match self {
@@ -114,22 +118,17 @@ macro_rules! families {
                 }
             }
 
-            /// Parses a known fact from its JSON value. The error includes the path in the JSON.
+            /// Parses a known fact from its JSON value. A part that is not understood becomes a problem.
             pub fn known(
                 self,
                 json: &str,
                 at: Timestamp,
-                problems: Vec<Problem>,
+                mut problems: Vec<Problem>,
             ) -> Result<Fact, BadValue> {
-                // Tracking the path allocates for every key. HA's status is large and arrives every
-                // minute, so it gets a first attempt without that.
-                if self == Self::Ha && let Ok(value) = serde_json::from_str::<Ha>(json) {
-                    return Ok(Fact::Ha(Reading::Known { value, at, problems }));
-                }
-                let mut json = serde_json::Deserializer::from_str(json);
                 match self {
                     $(Self::$family => {
-                        let value = serde_path_to_error::deserialize(&mut json)?;
+                        let (value, left_out) = format::parse(json)?;
+                        problems.extend(left_out.as_deref().map(Problem::not_understood));
                         Ok(Fact::$family(Reading::Known { value, at, problems }))
                     })+
                 }
@@ -305,38 +304,38 @@ fn as_json<T: Serialize>(reading: &Reading<T>) -> Reading<Value> {
 families! {
     // Bonds are polled often: the kernel sends notifications for their ports, but not for the LACP
     // partner's state.
-    bonds: Bonds(Vec<Bond>) every 2 s,
-    links: Links(Vec<Link>) every 30 s,
-    bridges: Bridges(Vec<Bridge>) every 60 s,
-    routes: Routes(Routes) every 30 s,
-    interfaces: Interfaces(Interfaces) every 300 s,
-    corosync: Corosync(Corosync) every 30 s,
-    corosync_conf: CorosyncConf(Box<CorosyncConfFiles>) every 300 s,
-    cmap: Cmap(Cmap) every 30 s,
+    bonds: Bonds(Vec<Bond>) every 2 s format 1,
+    links: Links(Vec<Link>) every 30 s format 1,
+    bridges: Bridges(Vec<Bridge>) every 60 s format 1,
+    routes: Routes(Routes) every 30 s format 1,
+    interfaces: Interfaces(Interfaces) every 300 s format 1,
+    corosync: Corosync(Corosync) every 30 s format 1,
+    corosync_conf: CorosyncConf(Box<CorosyncConfFiles>) every 300 s format 1,
+    cmap: Cmap(Cmap) every 30 s format 1,
     // The tool is a cross-check, and also runs after each change of the votes.
-    quorumtool: Quorumtool(Corosync) every 300 s,
-    members: Members(Members) every 30 s,
+    quorumtool: Quorumtool(Corosync) every 300 s format 1,
+    members: Members(Members) every 30 s format 1,
     // HA is polled often: a node resets itself a minute after its HA manager stops writing.
-    ha: Ha(Ha) every 10 s,
-    guests: Guests(Guests) every 300 s,
-    tasks: Tasks(Tasks) every 300 s,
-    storage: Storage(Storage) every 300 s,
-    certificates: Certificates(Vec<Certificate>) every 3_600 s,
-    packages: Packages(Packages) every 3_600 s,
-    lldp: Lldp(Vec<Neighbour>) every 60 s,
-    ovs: Ovs(Ovs) every 60 s,
-    ceph: Ceph(Ceph) every 60 s,
-    journal: Journal(Journal) every 60 s,
-    power: Power(Power) every 60 s,
-    boot: Boot(Boot) every 300 s,
-    time: Time(Clock) every 120 s,
-    host: Host(HostLoad) every 60 s,
-    agent: Agent(Agent) every 60 s,
-    tests: Tests(NetworkTests) every 60 s,
-    guest_ports: GuestPorts(GuestPorts) every 60 s,
+    ha: Ha(Ha) every 10 s format 1,
+    guests: Guests(Guests) every 300 s format 1,
+    tasks: Tasks(Tasks) every 300 s format 1,
+    storage: Storage(Storage) every 300 s format 1,
+    certificates: Certificates(Vec<Certificate>) every 3_600 s format 1,
+    packages: Packages(Packages) every 3_600 s format 1,
+    lldp: Lldp(Vec<Neighbour>) every 60 s format 1,
+    ovs: Ovs(Ovs) every 60 s format 1,
+    ceph: Ceph(Ceph) every 60 s format 1,
+    journal: Journal(Journal) every 60 s format 1,
+    power: Power(Power) every 60 s format 1,
+    boot: Boot(Boot) every 300 s format 1,
+    time: Time(Clock) every 120 s format 1,
+    host: Host(HostLoad) every 60 s format 1,
+    agent: Agent(Agent) every 60 s format 1,
+    tests: Tests(NetworkTests) every 60 s format 1,
+    guest_ports: GuestPorts(GuestPorts) every 60 s format 1,
     // The agent repeats its last results. It logs in far less often.
-    logins: Logins(Logins) every 300 s,
-    rehearsal: Rehearsal(Rehearsal) every 300 s,
+    logins: Logins(Logins) every 300 s format 1,
+    rehearsal: Rehearsal(Rehearsal) every 300 s format 1,
 }
 
 impl Fact {

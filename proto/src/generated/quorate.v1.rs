@@ -120,7 +120,7 @@ pub mod read_error {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Known {
-    /// The value, in the format of `quorate-agent snapshot --json`. Receivers ignore unknown keys.
+    /// The value, in the format of `quorate-agent snapshot --json`.
     /// Strings from the kernel and from tools are passed on unchanged.
     #[prost(string, tag = "1")]
     pub json: ::prost::alloc::string::String,
@@ -131,6 +131,10 @@ pub struct Known {
     /// The parts that could not be read, and are therefore unknown.
     #[prost(message, repeated, tag = "3")]
     pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// The number of this family's JSON format. A receiver with another one uses what it understands,
+    /// and counts the reading as incomplete.
+    #[prost(uint32, tag = "4")]
+    pub format: u32,
 }
 /// A line, file or command output that could not be read.
 #[derive(serde::Serialize)]
@@ -3911,8 +3915,7 @@ pub struct Authority {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Software {
-    /// MAJOR.MINOR.PATCH. A collector accepts agents up to two minor versions older than itself, and
-    /// all newer ones.
+    /// MAJOR.MINOR.PATCH. A collector accepts agents of any version.
     #[prost(string, tag = "1")]
     pub version: ::prost::alloc::string::String,
     /// Optional features. Receivers ignore unknown ones.

@@ -84,6 +84,7 @@ fn state_of(ceph: &Ceph) -> v1::fact::State {
         json: serde_json::to_string(ceph).unwrap(),
         at_unix_ms: 1_700_000_000_000,
         problems: vec![],
+        format: 1,
     })
 }
 

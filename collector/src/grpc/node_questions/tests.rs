@@ -42,6 +42,7 @@ async fn agent_with_logins(
             json: json.to_owned(),
             at_unix_ms: 1_700_000_000_000,
             problems: vec![],
+            format: 1,
         })),
     };
     let report = v1::Report {

@@ -110,7 +110,7 @@ impl Agent {
             message: Some(FromAgent::Hello(hello)),
         };
         let node = NodeName::new(node).unwrap();
-        let greeting = hello::check(message, &cluster(), &node, "0.1.0").unwrap();
+        let greeting = hello::check(message, &cluster(), &node).unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
         let (to_agent, from_collector) = agent_channel();
         let sender = keeper.open(greeting, to_agent).await.unwrap();

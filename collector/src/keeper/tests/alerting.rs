@@ -145,6 +145,60 @@ fn resolved_alert_is_queued_once_after_the_opening_alert() {
     );
 }
 
+/// Returns the fact as an agent sends it whose format is `ahead` of the collector's.
+fn of_other_version(mut fact: v1::Fact, ahead: i32) -> v1::Fact {
+    if let Some(v1::fact::State::Known(known)) = &mut fact.state {
+        known.format = known.format.strict_add_signed(ahead);
+    }
+    fact
+}
+
+#[test]
+fn other_versions_alert_and_only_an_older_one_resolves() {
+    use MessageKind::{Opened, Over};
+
+    for (ahead, expected) in [(-1, &[(1, Opened), (2, Over)][..]), (1, &[(1, Opened)])] {
+        let mut harness = KeeperHarness::new();
+        harness.state.set_policy(policy());
+        let stream = harness.open(hello("pve-01"));
+        let fact = of_other_version(degraded_bond(&harness), ahead);
+        harness.say(stream, report(1, vec![fact]));
+        goes_on(&mut harness, stream, 1, LASTS_MS);
+        assert_eq!(harness.agent("pve-01").unreadable, [Family::Bonds].into());
+
+        let facts = repaired(&harness).into_iter();
+        let facts = facts.map(|fact| of_other_version(fact, ahead)).collect();
+        harness.say(stream, report(2, facts));
+        goes_on(&mut harness, stream, 2, 40_000);
+        assert_eq!(pending(&harness.view().alerts, "mail"), expected);
+    }
+}
+
+#[test]
+fn unknown_symptom_does_not_hide_a_dead_disk() {
+    let mut policy = Policy::clone(&policy());
+    policy.routes[0].rules.clear();
+    let mut harness = KeeperHarness::new();
+    harness.state.set_policy(Arc::new(policy));
+    let stream = harness.open(hello("pve-01"));
+
+    let mut journal = serde_json::to_value(facts::journal::Journal::default()).unwrap();
+    journal["symptoms"] = serde_json::json!([
+        {"kind": "fan_stopped", "certainty": "certain", "quote": "fan 2 stopped"},
+        {"kind": "storage_failure", "certainty": "certain", "quote": "nvme nvme0: controller is down"},
+    ]);
+    for revision in 1..=3 {
+        let read_ms = UP_MS + harness.now.mono_ms;
+        let fact = known(v1::Family::Journal, &journal.to_string(), read_ms);
+        harness.say(stream, report(revision, vec![fact]));
+        goes_on(&mut harness, stream, revision, LASTS_MS);
+    }
+
+    let alerts = harness.view().alerts;
+    let texts = Vec::from_iter(alerts.pending().map(|one| one.message.text.to_string()));
+    assert!(texts.concat().contains("controller is down"), "{texts:?}");
+}
+
 #[test]
 fn alerts_continue_while_the_ledger_is_unwritable() {
     let mut harness = KeeperHarness::new();

@@ -34,7 +34,7 @@ pub struct AgentRecord {
     pub rival: Option<RivalCollector>,
     /// The agent's version, if it is later than the collector's.
     pub newer_version: Option<String>,
-    /// The families whose facts the collector cannot parse.
+    /// The families that come in another format, or that the collector cannot parse fully.
     pub unreadable: BTreeSet<Family>,
     /// The number of families that the collector does not know.
     pub unknown_families: u32,

@@ -41,7 +41,7 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
             for (version, nodes) in newer {
                 words = words.and(&format!("the agent on {} has the later version {version}", listed(nodes)));
             }
-            words.fix("Upgrade the collector. Until then, it ignores data that it does not know.")
+            words.fix("Upgrade the collector. Until then, what it does not understand counts as unknown.")
         }
         // The reminders go into the fix, because no other field may name people.
         OwnFault::Renewals(reminders) => Words {
@@ -117,13 +117,17 @@ fn agent(node: &str, record: &AgentRecord) -> Words {
         topics.push(counted(record.unexpected_families(), "unknown topic"));
     }
     if !topics.is_empty() {
+        let older = match record.newer_version {
+            Some(_) => "the collector".to_owned(),
+            None => format!("the agent on {node}"),
+        };
         words = words
             .and(&format!(
-                "it sends data that the collector cannot read, on {}",
+                "its data on {} is not in the collector's format",
                 enumerated(topics)
             ))
             .fix(format!(
-                "Install the same version of Quorate on {node} and on the collector."
+                "Upgrade {older}: run `quorate install` with the newest packages."
             ));
     }
 

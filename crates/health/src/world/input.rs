@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::cluster::FreshNode;
 use facts::read_error::ReadError;
-use facts::reading::Problem;
+use facts::reading::{Mismatch, Problem};
 use facts::report::{Facts as _, Family};
 
 /// How much a verdict depends on one reading of one node.
@@ -144,6 +144,10 @@ impl<'a> Gap<'a> {
         if *fact == family.never_heard() {
             return never_sent;
         }
+        let mut problems = read_state.problems.iter();
+        if let Some(problem) = problems.find(|problem| problem.mismatch.is_some()) {
+            return Some(Self::Partial(problem));
+        }
         if input.has_lasting_problems {
             return None;
         }
@@ -155,6 +159,11 @@ impl<'a> Gap<'a> {
 
     pub fn is_partial(self) -> bool {
         matches!(self, Self::Partial(_))
+    }
+
+    /// Whether the agent has another version than the collector, which causes the gap.
+    pub fn is_mismatch(self) -> bool {
+        matches!(self, Self::Partial(problem) if problem.mismatch.is_some())
     }
 }
 
@@ -205,7 +214,9 @@ impl FreshNode<'_> {
             }),
             _ => true,
         };
-        read_state.failed.is_none() && has_parts
+        // An older agent still sends whatever it has shown before.
+        let is_understood = read_state.mismatches().all(|kind| kind == Mismatch::Older);
+        read_state.failed.is_none() && has_parts && is_understood
     }
 
     /// Returns the readings in which a whole fault can hide. One line that was not understood is

@@ -307,6 +307,10 @@ impl<'a> Case<'a> {
                 error.detail.as_str(),
             ),
             Some(Gap::Stale) => format!("{name} last reported its {what} too long ago").into(),
+            Some(gap) if gap.is_mismatch() => Text::new(
+                format!("only a part of the {what} of {name} is known"),
+                gap.to_string(),
+            ),
             Some(Gap::Partial(_)) => format!("{name} reports only a part of its {what}").into(),
             Some(Gap::NeverSent) | None => format!("{name} does not report its {what}").into(),
         }

@@ -209,7 +209,13 @@ fn unread_fact_reason(
     text: Text,
 ) -> Reason {
     let name = node.name();
-    Reason::new(answer, kind, Element::Node(name.clone()), text).remedy_for_unread(name)
+    let reason = Reason::new(answer, kind, Element::Node(name.clone()), text);
+    if node.gaps().iter().any(|(_, gap)| gap.is_mismatch()) {
+        return reason.remedy(format!(
+            "Upgrade Quorate, so that {name} and the collector have the same version: `quorate install` does that."
+        ));
+    }
+    reason.remedy_for_unread(name)
 }
 
 /// Lists the parts that a target needs to come back, such as its kernel, each with whether it was

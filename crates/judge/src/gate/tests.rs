@@ -38,6 +38,7 @@ mod qdevice;
 mod rehearsal;
 mod sites;
 mod starts;
+mod versions;
 mod way;
 
 /// A healthy cluster with guests but no HA, no Ceph, and two switches.

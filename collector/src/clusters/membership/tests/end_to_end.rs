@@ -94,7 +94,7 @@ impl Agent {
             boottime_ms,
             message: Some(FromAgent::Hello(hello)),
         };
-        let greeting = hello::check(message, &cluster(), &name(node), "0.1.0").unwrap();
+        let greeting = hello::check(message, &cluster(), &name(node)).unwrap();
         let intake = Intake::new(greeting.version.clone(), greeting.spool);
         let (to_agent, received) = agent_channel();
         Self {

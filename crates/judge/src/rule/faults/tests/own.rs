@@ -64,7 +64,7 @@ fn all_faults_of_an_agent_are_one_finding() {
         unknown_families: 1,
         ..AgentRecord::default()
     });
-    expect![[r#"info the agent on pve-03: the agent on pve-03 needs attention: it names collector 2222 (epoch 9) as the one in charge, which stops all verdicts; it reuses event number 5, so new events look like duplicates; it gets no answer from the collector; it calls its cluster "lab"; it sends data that the collector cannot read, on links and 1 unknown topic; it has lost 12 events since it started"#]].assert_eq(&fixture.sentences(AGENT_PROBLEM));
+    expect![[r#"info the agent on pve-03: the agent on pve-03 needs attention: it names collector 2222 (epoch 9) as the one in charge, which stops all verdicts; it reuses event number 5, so new events look like duplicates; it gets no answer from the collector; it calls its cluster "lab"; its data on links and 1 unknown topic is not in the collector's format; it has lost 12 events since it started"#]].assert_eq(&fixture.sentences(AGENT_PROBLEM));
     assert_eq!(state(&fixture, "pve-03"), State::Degraded);
     assert_eq!(state(&fixture, "pve-02"), State::Working);
 }
