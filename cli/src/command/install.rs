@@ -23,11 +23,12 @@ const NO_ALERT: u8 = 1;
 /// Time for the last node's first readings, and for the rules.
 const SETTLE: Duration = Duration::from_secs(3);
 
-/// Install Quorate on the whole cluster
+/// Install or upgrade Quorate on the whole cluster
 ///
 /// Run it as root on a node. It shows its plan and asks. Then it sets up the collector, and installs and
 /// joins one node after the other over the cluster's ssh. It stops at the first failure; run it again to
-/// continue, or to join nodes that are new, reinstalled or revoked. It upgrades nothing.
+/// continue, or to join nodes that are new, reinstalled or revoked. With newer packages, it upgrades the
+/// collector and then the nodes, without an alert.
 ///
 /// If guests use VLANs or a bond has a standby port, it offers frame tests at the end. The default is no.
 #[derive(Debug, clap::Args)]
@@ -38,7 +39,7 @@ Examples:
   quorate install --collector pve-01 --heartbeat-url-file heartbeat.txt
 
 Exit codes:
-   0  installed, and a test alert was delivered; or a dry run
+   0  installed, and a test alert was delivered; upgraded; or a dry run
    1  installed, but no test alert was delivered
    3  refused, declined, or stopped at a failure
   64  wrong usage")]
@@ -89,7 +90,12 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
     let source = Source::find(args.packages.as_deref())?;
     let settings = read_settings(args)?;
     let address = args.address.as_deref();
-    let site = Site::examine(Some(&args.collector), address, &args.run.skip)?;
+    let site = Site::examine(
+        Some(&args.collector),
+        address,
+        &args.run.skip,
+        &source.version,
+    )?;
 
     let mut plan = Plan::install(&site, &source, &settings)?;
     if args.frame_tests {
@@ -101,8 +107,16 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
 
     let collector = site.collector_machine().ok_or(SetupError::NoCollector)?;
     let status = wait_for_first_status()?;
-    print_line("\nQuorate is installed. It sees this:\n");
+    let done = if plan.is_upgrade() {
+        "upgraded"
+    } else {
+        "installed"
+    };
+    print_line(&format!("\nQuorate is {done}. It sees this:\n"));
     print_ignoring_errors(&incidents::render(&status));
+    if plan.is_upgrade() {
+        return Ok(ExitCode::SUCCESS);
+    }
 
     print_line("");
     match collector.run_json("quorate login --json", &[]) {

@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 }
 
 fn uninstall(args: &Args) -> Result<ExitCode, SetupError> {
-    let site = Site::examine(args.collector.as_ref(), None, &args.run.skip)?;
+    let site = Site::examine(args.collector.as_ref(), None, &args.run.skip, "")?;
     let plan = Plan::uninstall(&site)?;
     if plan.is_empty() {
         print_line("There is nothing to remove.");

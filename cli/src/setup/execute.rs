@@ -20,6 +20,9 @@ use crate::client::Client;
 use crate::{exit, terminal};
 
 const APT: &str = include_str!("apt.sh");
+/// Each join gets a token of its own. That of `init` would keep the port for joining open for a day.
+const SET_UP: &str = r#"quorate-collector init --address="$1"
+quorate-collector token revoke -- "$(quorate-collector token list | awk 'NR == 2 { print $1 }')""#;
 const REMOVE_SHARED_DIR: &str =
     r#"rm -rf "$1" || { echo 'Changing /etc/pve needs quorum.' >&2; exit 1; }"#;
 /// Includes two minutes for apt's lock, and copying to a slow machine.
@@ -134,12 +137,14 @@ impl<'a> Executor<'a> {
                 let write = r#"cat >"$1.tmp"; mv "$1.tmp" "$1""#;
                 machine.run_with_input(write, &[SOURCES], sources, None)
             }
-            Action::Install(_, Some(files)) => install_files(machine, files),
-            Action::Install(packages, None) => run_apt(machine, &["repository", SOURCES], packages),
-            Action::Configure(settings) => configure_collector(machine, settings),
-            Action::SetUp { address } => {
-                machine.run(r#"quorate-collector init --address="$1""#, &[address])
+            Action::Install(_, Some(files)) | Action::Upgrade(_, Some(files), _) => {
+                install_files(machine, files)
             }
+            Action::Install(packages, None) | Action::Upgrade(packages, None, _) => {
+                run_apt(machine, &["repository", SOURCES], packages)
+            }
+            Action::Configure(settings) => configure_collector(machine, settings),
+            Action::SetUp { address } => machine.run(SET_UP, &[address]),
             Action::Start => machine.run("systemctl start quorate-collector.service", &[]),
             Action::Join(name) => {
                 self.join(machine, *name)?;

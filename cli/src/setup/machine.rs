@@ -52,12 +52,8 @@ pub(crate) enum SetupError {
         "cannot find Quorate's packages: run the `quorate` of the release archive, or name their directory with --packages"
     )]
     NoSource,
-    #[error("{} must have one package {pattern}, but has {found}", dir.display())]
-    NoPackage {
-        dir: PathBuf,
-        pattern: String,
-        found: usize,
-    },
+    #[error("{} has no {name}: add it, from the same release as the others", dir.display())]
+    NoPackage { dir: PathBuf, name: String },
     #[error("{nodes} cannot resolve {address}: give the collector's IP address with --address")]
     Unresolved { nodes: String, address: String },
     #[error(

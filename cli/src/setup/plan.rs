@@ -20,6 +20,9 @@ const FRAME_TESTS: &str = "Frame tests find a VLAN that is missing on a switch p
     can trip port security, which shuts the port down, or a hoster's filter. They have not been tried on real \
     switches yet. Nothing is sent before you run `quorate network test`.";
 
+const UPGRADE: &str = "The collector and each agent restart once, which sends no alert. No network, corosync \
+    or guest is changed.";
+
 /// Changes to the collector's configuration.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CollectorSettings {
@@ -34,6 +37,8 @@ pub(super) enum Action {
     AddRepository(Vec<u8>),
     /// Without files, the packages come from the repository.
     Install(Vec<&'static str>, Option<Vec<PathBuf>>),
+    /// Like `Install`, to this version. The packages restart their services.
+    Upgrade(Vec<&'static str>, Option<Vec<PathBuf>>, String),
     Configure(CollectorSettings),
     SetUp {
         address: String,
@@ -62,6 +67,9 @@ impl fmt::Display for Action {
         match self {
             Self::AddRepository(_) => f.write_str("add Quorate's apt repository"),
             Self::Install(packages, _) => write!(f, "install {}", packages.join(", ")),
+            Self::Upgrade(packages, _, version) => {
+                write!(f, "upgrade {} to {version}", packages.join(", "))
+            }
             Self::Configure(CollectorSettings { config: None, .. }) => {
                 f.write_str("set the heartbeat in collector.toml")
             }
@@ -94,7 +102,8 @@ pub(crate) struct Plan<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// Plans the collector, then one node after the other. Installed packages are never upgraded.
+    /// Plans the collector, then one node after the other. In an upgrade, that order lets the
+    /// collector understand every agent at all times.
     pub(crate) fn install(
         site: &'a Site,
         source: &Source,
@@ -127,8 +136,29 @@ impl<'a> Plan<'a> {
             plan.add_stage(node, actions);
         }
 
-        plan.notes = install_notes(site, source, settings);
+        plan.notes = match plan.is_upgrade() {
+            true => vec![UPGRADE.to_owned()],
+            false => install_notes(site, source, settings),
+        };
+        if !site.skipped.is_empty() {
+            let nodes = listed(&site.skipped);
+            plan.notes
+                .push(format!("Skipped: {nodes}. Run this command again later."));
+        }
         Ok(plan)
+    }
+
+    /// Whether it upgrades a site, and sets up nothing new.
+    pub(crate) fn is_upgrade(&self) -> bool {
+        let mut has_upgrade = false;
+        for action in self.stages.iter().flat_map(|(_, actions)| actions) {
+            match action {
+                Action::Upgrade(..) => has_upgrade = true,
+                Action::Configure(_) | Action::SetUp { .. } | Action::Join(_) => return false,
+                _ => {}
+            }
+        }
+        has_upgrade
     }
 
     /// Adds frame tests for the nodes that lack them. Enabling them again would drop a node's
@@ -297,27 +327,31 @@ fn ensure_no_other_cluster(site: &Site, host: &Host) -> Result<(), SetupError> {
     }
 }
 
-/// Returns the actions that give `host` those of the `wanted` packages that it lacks.
+/// Returns the actions that give `host` the `wanted` packages, in at least the offered version.
 fn install_actions(
     host: &Host,
     wanted: &[&'static str],
     source: &Source,
 ) -> Result<Vec<Action>, SetupError> {
-    let mut missing = wanted.to_vec();
-    missing.retain(|package| !host.has_package(package));
-    if missing.is_empty() {
-        return Ok(Vec::new());
-    }
-
-    let files = source.files_of(&missing, &host.survey.architecture)?;
+    let (mut outdated, missing): (Vec<_>, Vec<_>) =
+        wanted.iter().partition(|package| host.has_package(package));
+    outdated.retain(|package| host.survey.outdated.iter().any(|name| name == package));
 
     let mut actions = Vec::new();
+    if !outdated.is_empty() {
+        let files = source.files_of(&outdated, &host.survey.architecture)?;
+        actions.push(Action::Upgrade(outdated, files, source.version.clone()));
+    }
+    if !missing.is_empty() {
+        let files = source.files_of(&missing, &host.survey.architecture)?;
+        actions.push(Action::Install(missing, files));
+    }
     if let Some(repository) = &source.repository
         && !host.survey.has_repository
+        && !actions.is_empty()
     {
-        actions.push(Action::AddRepository(repository.clone()));
+        actions.insert(0, Action::AddRepository(repository.clone()));
     }
-    actions.push(Action::Install(missing, files));
     Ok(actions)
 }
 
@@ -380,10 +414,6 @@ fn install_notes(site: &Site, source: &Source, settings: &CollectorSettings) -> 
             "The agent on {nodes} reported for another cluster until now. Remove it from that one with \
              `quorate-collector node revoke NODE --cluster CLUSTER`."
         ));
-    }
-    if !site.skipped.is_empty() {
-        let nodes = listed(&site.skipped);
-        notes.push(format!("Skipped: {nodes}. Run this command again later."));
     }
     notes
 }

@@ -52,6 +52,8 @@ pub(super) struct Survey {
     pub(super) installed: Vec<String>,
     /// Those of which anything is there, if only the configuration.
     pub(super) present: Vec<String>,
+    /// Those whose version is lower than the one that is offered.
+    pub(super) outdated: Vec<String>,
     pub(super) enrolment: Option<Enrolment>,
     pub(super) has_repository: bool,
     pub(super) has_shared_dir: bool,
@@ -90,8 +92,8 @@ pub(super) struct Host {
 }
 
 impl Host {
-    fn examine(machine: Machine, collector_name: &str) -> Result<Self, SetupError> {
-        let args = [ENROLMENT, SOURCES, SHARED_DIR, collector_name];
+    fn examine(machine: Machine, offered: &str, collector_name: &str) -> Result<Self, SetupError> {
+        let args = [ENROLMENT, SOURCES, SHARED_DIR, offered, collector_name];
         match machine.run_json(include_str!("survey.sh"), &args) {
             Ok(survey) => Ok(Self { machine, survey }),
             Err(error) => Err(SetupError::Survey {
@@ -136,6 +138,7 @@ impl Site {
         target: Option<&CollectorTarget>,
         address: Option<&str>,
         skipped: &[NodeName],
+        offered_version: &str,
     ) -> Result<Self, SetupError> {
         if !is_root() {
             return Err(SetupError::NotRoot);
@@ -160,12 +163,16 @@ impl Site {
                 source,
             })?;
             let machine = Machine::new(node.name.to_string(), shell);
-            nodes.push(Host::examine(machine, host_name_of(&address))?);
+            nodes.push(Host::examine(
+                machine,
+                offered_version,
+                host_name_of(&address),
+            )?);
         }
 
         let collector = match (inside, target) {
             (Some(index), _) => Some(CollectorPlace::Inside(index)),
-            (None, Some(target)) => Some(locate_collector(target, &nodes)?),
+            (None, Some(target)) => Some(locate_collector(target, &nodes, offered_version)?),
             (None, None) => None,
         };
         let user = target.map_or("root", |target| target.user.as_str());
@@ -245,8 +252,9 @@ fn is_collector_target(node: &ssh::Node, target: Option<&CollectorTarget>) -> bo
 fn locate_collector(
     target: &CollectorTarget,
     nodes: &[Host],
+    offered: &str,
 ) -> Result<CollectorPlace, SetupError> {
-    let host = Host::examine(Machine::log_in(&target.user, &target.host)?, "")?;
+    let host = Host::examine(Machine::log_in(&target.user, &target.host)?, offered, "")?;
     let is_same = |node: &Host| node.survey.machine == host.survey.machine;
     Ok(match nodes.iter().position(is_same) {
         Some(index) => CollectorPlace::Inside(index),

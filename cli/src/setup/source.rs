@@ -4,7 +4,8 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::machine::SetupError;
+use super::machine::{Machine, SetupError};
+use crate::ssh::Shell;
 
 /// The file that adds Quorate's repository to apt.
 pub(super) const SOURCES: &str = "/etc/apt/sources.list.d/quorate.sources";
@@ -16,6 +17,8 @@ pub(crate) struct Source {
     pub(super) files: Option<(PathBuf, Vec<String>)>,
     /// The content of [`SOURCES`].
     pub(super) repository: Option<Vec<u8>>,
+    /// The newest version that it offers. Empty if there is none.
+    pub(crate) version: String,
 }
 
 impl Source {
@@ -34,8 +37,10 @@ impl Source {
         };
 
         let sources = sources.filter(|file| file.exists());
+        let files = dir.map(list_directory).transpose()?;
         Ok(Self {
-            files: dir.map(list_directory).transpose()?,
+            version: newest_version(files.as_ref().map(|(_, names)| names.as_slice())),
+            files,
             repository: sources.as_deref().map(read_file).transpose()?,
         })
     }
@@ -55,33 +60,52 @@ impl Source {
 
         let mut files = Vec::new();
         for package in packages {
-            files.push(find_package(dir, names, package, architecture)?);
+            let version = if self.version.is_empty() {
+                "*"
+            } else {
+                &self.version
+            };
+            let name = format!("{package}_{version}_{architecture}.deb");
+            if !names.contains(&name) {
+                let dir = dir.clone();
+                return Err(SetupError::NoPackage { dir, name });
+            }
+            files.push(dir.join(name));
         }
         Ok(Some(files))
     }
 }
 
-/// Picks a package's file from the `names` in `dir`. Of several, it takes that of this version.
-fn find_package(
-    dir: &Path,
-    names: &[String],
-    package: &str,
-    architecture: &str,
-) -> Result<PathBuf, SetupError> {
-    let (start, end) = (format!("{package}_"), format!("_{architecture}.deb"));
-    let own = format!("{start}{}{end}", env!("CARGO_PKG_VERSION"));
+/// Returns the newest version of Quorate among the `files`, or else in apt's lists.
+fn newest_version(files: Option<&[String]>) -> String {
+    let here = Machine::new(String::new(), Shell::Local);
+    let Some(files) = files else {
+        let candidate = r"apt-cache policy quorate | sed -n 's/^ *Candidate: \([0-9]\)/\1/p'";
+        return here
+            .run(candidate, &[])
+            .unwrap_or_default()
+            .trim()
+            .to_owned();
+    };
 
-    let mut found: Vec<&String> = names.iter().collect();
-    found.retain(|name| name.starts_with(&start) && name.ends_with(&end));
-    match found.as_slice() {
-        [only] => Ok(dir.join(only)),
-        _ if names.contains(&own) => Ok(dir.join(own)),
-        _ => Err(SetupError::NoPackage {
-            dir: dir.to_owned(),
-            pattern: format!("{start}*{end}"),
-            found: found.len(),
-        }),
+    let mut newest = "";
+    for name in files {
+        if let [
+            "quorate" | "quorate-agent" | "quorate-collector",
+            version,
+            _,
+        ] = *Vec::from_iter(name.split('_'))
+            && here
+                .run(
+                    r#"dpkg --compare-versions "$1" gt "$2""#,
+                    &[version, newest],
+                )
+                .is_ok()
+        {
+            newest = version;
+        }
     }
+    newest.to_owned()
 }
 
 fn list_directory(dir: &Path) -> Result<(PathBuf, Vec<String>), SetupError> {

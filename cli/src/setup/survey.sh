@@ -1,6 +1,6 @@
 # Prints what `quorate install` needs to know about this machine, as JSON. Changes nothing.
 #
-#   survey ENROLMENT SOURCES SHARED-DIR [NAME-TO-RESOLVE]
+#   survey ENROLMENT SOURCES SHARED-DIR OFFERED-VERSION [NAME-TO-RESOLVE]
 # shellcheck shell=sh
 
 for program in apt-get dpkg-query systemctl; do
@@ -14,13 +14,15 @@ is() { if "$@" >/dev/null 2>&1; then echo true; else echo false; fi; }
 state() { dpkg-query --show --showformat='${db:Status-Status}' "$1" 2>/dev/null || true; }
 resolves() { [ -z "$1" ] || getent ahosts "$1"; }
 
-installed='' present=''
+installed='' present='' outdated=''
 for package in quorate quorate-agent quorate-collector lldpd; do
   case $(state $package) in
   '' | not-installed) continue ;;
   installed | triggers-*) installed="$installed,\"$package\"" ;;
   esac
   present="$present,\"$package\""
+  version=$(dpkg-query --show --showformat='${Version}' $package)
+  if dpkg --compare-versions "$version" lt "$4"; then outdated="$outdated,\"$package\""; fi
 done
 
 # The collector's unit has the same condition.
@@ -49,13 +51,14 @@ cat <<END
   "architecture": "$(dpkg --print-architecture)",
   "installed": [${installed#,}],
   "present": [${present#,}],
+  "outdated": [${outdated#,}],
   "enrolment": ${enrolment:-null},
   "has_repository": $(is test -e "$2"),
   "has_shared_dir": $(is test -e "$3"),
   "has_frame_tests": $(is test -e /var/lib/quorate/agent/frame-tests.json),
   "cluster_id": ${cluster_id:-null},
   "is_virtual": $(is systemd-detect-virt),
-  "resolves_collector": $(is resolves "${4:-}"),
+  "resolves_collector": $(is resolves "${5:-}"),
   "is_collector_set_up": $is_set_up,
   "collector_nodes": $nodes
 }

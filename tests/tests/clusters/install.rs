@@ -143,6 +143,47 @@ fn install_stops_at_a_failure_continues_and_is_removed() {
     site.uninstall("pve-02");
 }
 
+/// The story `upgrade` shows in virtual time that the restarts send nothing.
+#[test]
+#[ignore = "long: needs root"]
+fn install_upgrades_the_collector_and_then_the_nodes() {
+    let site = Site::new();
+    let outside = site.rack.address(MONITOR, 0).unwrap();
+    site.run("pve-01", &install(&outside, "--yes"), 0);
+    let tokens = text(&site.run(MONITOR, "quorate-collector token list", 0));
+    assert!(!tokens.contains("good"), "{tokens}");
+
+    let begin = "quorate maintenance begin pve-03 --override pve-03 --reason earlier";
+    site.run(MONITOR, begin, 0);
+    let key = site.enrolment_file("pve-02", "key.pem");
+    let upgraded = || {
+        MACHINES.map(|machine| {
+            let listed = text(&site.run(machine, "dpkg-query --show", 0));
+            listed.matches("\t10").count()
+        })
+    };
+
+    site.run("pve-01", "cp next/* packages", 0);
+    site.run("pve-02", BREAK_APT, 0);
+    let upgrade = format!("quorate install --collector {outside} --packages packages --yes");
+    let stopped = text(&site.run("pve-01", &upgrade, 3));
+    assert!(stopped.contains("pve-02: cannot upgrade"), "{stopped}");
+    assert_eq!(upgraded(), [2, 0, 0, 2]);
+
+    site.run("pve-02", "rm /etc/apt/apt.conf", 0);
+    let printed = text(&site.run("pve-01", &upgrade, 0));
+    assert_eq!(upgraded(), [2; 4]);
+    assert!(printed.contains("Quorate is upgraded"), "{printed}");
+    assert!(!printed.contains("test alert"), "{printed}");
+    assert_eq!(site.enrolment_file("pve-02", "key.pem"), key);
+    site.run(MONITOR, "quorate maintenance list | grep earlier", 0);
+
+    // Older packages downgrade nothing.
+    site.run("pve-01", "rm packages/*_10_*", 0);
+    site.run("pve-01", &upgrade, 0);
+    assert_eq!(upgraded(), [2; 4]);
+}
+
 #[test]
 #[ignore = "long: needs root"]
 fn install_brings_back_nodes_and_replaces_the_ca() {

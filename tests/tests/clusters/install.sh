@@ -2,8 +2,8 @@
 #
 #   install.sh SHARED PROGRAM...
 #
-# ssh, apt and dpkg are real. The packages in SHARED/packages are empty, because /usr is the host's:
-# the PROGRAMs are linked instead. systemctl only starts and stops them.
+# ssh, apt and dpkg are real. The packages in SHARED/packages and SHARED/next are empty, because /usr is
+# the host's: the PROGRAMs are linked instead. systemctl only starts and stops them.
 # shellcheck shell=sh
 set -eu
 shared=$1
@@ -11,17 +11,22 @@ shift
 
 if [ ! -e "$shared/key" ]; then
   ssh-keygen -q -t ed25519 -N '' -f "$shared/key"
-  mkdir "$shared/packages"
+  mkdir "$shared/packages" "$shared/next"
   architecture=$(dpkg --print-architecture)
   for package in quorate quorate-agent quorate-collector; do
     control=$shared/$package/DEBIAN
     install -d "$control"
-    printf 'Package: %s\nVersion: 1\nArchitecture: %s\nMaintainer: none\nDescription: empty\n' \
-      $package "$architecture" >"$control/control"
-    printf '#!/bin/sh\n/usr/local/bin/systemctl stop %s\nrm -rf /var/lib/quorate/%s\n' \
+    # shellcheck disable=SC2016
+    printf '#!/bin/sh\n/usr/local/bin/systemctl stop %s\n[ "$1" = upgrade ] || rm -rf /var/lib/quorate/%s\n' \
       $package "${package#quorate-}" >"$control/postrm"
     chmod 755 "$control/postrm"
-    dpkg-deb --build "$shared/$package" "$shared/packages/${package}_1_$architecture.deb"
+    # As text, 10 sorts before 9.
+    for place in packages/9 next/10; do
+      version=${place#*/}
+      printf 'Package: %s\nVersion: %s\nArchitecture: %s\nMaintainer: none\nDescription: empty\n' \
+        $package "$version" "$architecture" >"$control/control"
+      dpkg-deb --build "$shared/$package" "$shared/${place%/*}/${package}_${version}_$architecture.deb"
+    done
   done
 fi
 
@@ -40,7 +45,12 @@ unit=${2%.service}
 pid=/run/$unit.pid
 case $1 in
 start) [ -e "$pid" ] || { setsid "$unit" run </dev/null >"/run/$unit.log" 2>&1 & echo $! >"$pid"; } ;;
-stop) [ ! -e "$pid" ] || { kill -KILL "$(cat "$pid")" && rm "$pid"; } ;;
+stop)
+  [ -e "$pid" ] || exit 0
+  kill -KILL "$(cat "$pid")"
+  while grep -qs '^State:.[^Z]' /proc/"$(cat "$pid")"/task/*/status; do sleep 0.1; done
+  rm "$pid"
+  ;;
 esac
 END
 chmod 755 /usr/local/bin/systemctl

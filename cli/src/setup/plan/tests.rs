@@ -62,6 +62,7 @@ fn repository() -> Source {
     Source {
         files: None,
         repository: Some(Vec::new()),
+        version: "2".to_owned(),
     }
 }
 
@@ -126,15 +127,55 @@ fn second_run_plans_what_is_left() {
 }
 
 #[test]
+fn upgrade_begins_with_the_collector() {
+    let mut collector = collector_of(&["ours"]);
+    collector.survey.outdated = collector.survey.installed.clone();
+    let known = collector.survey.collector_nodes.as_mut().unwrap();
+    for name in ["pve-02", "pve-03"] {
+        let row = json!({"cluster": {"id": "ours", "name": "ours"}, "name": name, "standing": "enrolled", "certificate": "current"});
+        known.push(serde_json::from_value(row).unwrap());
+    }
+
+    let mut site = site(outside(collector));
+    site.nodes.iter_mut().for_each(enrol);
+    site.nodes[0].survey.outdated = vec![AGENT.to_owned()];
+    site.nodes[2].survey.outdated = vec![AGENT.to_owned(), CLI.to_owned()];
+    let expected = expect![[r#"
+        The plan, one machine after the other:
+          monitor
+            upgrade quorate-collector, quorate to 2
+            start the collector
+          pve-01
+            upgrade quorate-agent to 2
+            check that the agent reports
+          pve-02
+            check that the agent reports
+          pve-03
+            upgrade quorate-agent, quorate to 2
+            check that the agent reports
+
+        The collector and each agent restart once, which sends no alert. No network, corosync or guest is changed.
+    "#]];
+    check(plan(&site, &repository()), &expected);
+
+    // A new node is an installation, which ends with a test alert.
+    site.nodes[1] = host("pve-02", "amd64");
+    assert!(!plan(&site, &repository()).unwrap().is_upgrade());
+}
+
+#[test]
 fn missing_package_is_found_before_any_change() {
     let site = site(outside(host("monitor", "arm64")));
     let names = [CLI, AGENT, COLLECTOR].map(|name| format!("{name}_1_amd64.deb"));
     let source = Source {
         files: Some(("dir".into(), names.into())),
         repository: None,
+        version: "1".to_owned(),
     };
-    expect!["dir must have one package quorate-collector_*_arm64.deb, but has 0"]
-        .assert_eq(&plan(&site, &source).unwrap_err().to_string());
+    expect![
+        "dir has no quorate-collector_1_arm64.deb: add it, from the same release as the others"
+    ]
+    .assert_eq(&plan(&site, &source).unwrap_err().to_string());
     let error = plan(&site, &Source::default()).unwrap_err();
     assert!(matches!(error, SetupError::NoSource));
 }
