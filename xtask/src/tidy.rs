@@ -45,6 +45,7 @@ const PURE_DEPENDENCIES: &[&str] = &[
     "ipnet",
     "jiff",
     "serde",
+    "serde_ignored",
     "serde_json",
     "serde_path_to_error",
     "strsim",

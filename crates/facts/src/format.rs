@@ -11,6 +11,8 @@ use serde_path_to_error::{Segment, Segments, Track};
 
 /// How many values are left out before the whole text counts as unreadable. Each costs another pass.
 const MAX_LEFT_OUT: usize = 64;
+/// The bytes of all those passes together, so that a large hostile text stays cheap.
+const MAX_REPEATED_BYTES: usize = 2 << 20;
 
 /// Keys that older agents and recordings have, and that nothing needs any more.
 const RETIRED_KEYS: &str = "activity_blocked cpu date default_pvid disagreements enabled failback failed_nodes \
@@ -36,7 +38,7 @@ pub fn parse<T: DeserializeOwned>(json: &str) -> Result<(T, Option<String>), Bad
     };
 
     let mut path = first_error.path().clone();
-    for _ in 0..MAX_LEFT_OUT {
+    for _ in 0..MAX_LEFT_OUT.min(MAX_REPEATED_BYTES / json.len()) {
         if !remove(&mut rest, &mut path.iter()) {
             break;
         }
