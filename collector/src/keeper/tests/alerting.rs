@@ -162,14 +162,14 @@ fn other_versions_alert_and_only_an_older_one_resolves() {
         harness.state.set_policy(policy());
         let stream = harness.open(hello("pve-01"));
         let fact = of_other_version(degraded_bond(&harness), ahead);
-        harness.say(stream, report(1, vec![fact]));
-        goes_on(&mut harness, stream, 1, LASTS_MS);
+        harness.say(stream, report(vec![fact]));
+        goes_on(&mut harness, stream, LASTS_MS);
         assert_eq!(harness.agent("pve-01").unreadable, [Family::Bonds].into());
 
         let facts = repaired(&harness).into_iter();
         let facts = facts.map(|fact| of_other_version(fact, ahead)).collect();
-        harness.say(stream, report(2, facts));
-        goes_on(&mut harness, stream, 2, 40_000);
+        harness.say(stream, report(facts));
+        goes_on(&mut harness, stream, 40_000);
         assert_eq!(pending(&harness.view().alerts, "mail"), expected);
     }
 }
@@ -187,11 +187,11 @@ fn unknown_symptom_does_not_hide_a_dead_disk() {
         {"kind": "fan_stopped", "certainty": "certain", "quote": "fan 2 stopped"},
         {"kind": "storage_failure", "certainty": "certain", "quote": "nvme nvme0: controller is down"},
     ]);
-    for revision in 1..=3 {
+    for _ in 0..3 {
         let read_ms = UP_MS + harness.now.mono_ms;
         let fact = known(v1::Family::Journal, &journal.to_string(), read_ms);
-        harness.say(stream, report(revision, vec![fact]));
-        goes_on(&mut harness, stream, revision, LASTS_MS);
+        harness.say(stream, report(vec![fact]));
+        goes_on(&mut harness, stream, LASTS_MS);
     }
 
     let alerts = harness.view().alerts;
