@@ -11,7 +11,8 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::{Fault, InterfaceKind, Kind, LackedPorts, SettingFault};
 use crate::purpose::Purpose;
-use crate::topology::{contradictions, is_nic};
+use crate::topology::is_nic;
+use crate::world::contradiction::contradictions;
 use crate::world::{World, configured, uplinks};
 
 /// The most spare cards that a fault names.

@@ -7,7 +7,8 @@ use facts::network_tests::Stop;
 
 use crate::delay::Delay;
 use crate::purpose::Purpose;
-use crate::topology::{Contradiction, Defect};
+use crate::topology::Defect;
+use crate::world::contradiction::Contradiction;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingFault {

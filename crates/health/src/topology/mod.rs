@@ -11,7 +11,6 @@
 
 mod cables;
 mod change;
-mod contradiction;
 mod directory;
 #[cfg(test)]
 mod endpoint_tests;
@@ -20,7 +19,6 @@ mod graph;
 pub mod locate;
 mod need;
 mod pattern;
-mod place;
 mod server;
 mod site;
 mod switch;
@@ -38,7 +36,7 @@ use facts::name::{IfaceName, NodeName};
 
 pub use cables::is_between_nodes;
 pub use change::{Change, Harm, HarmKind};
-pub use contradiction::{Contradiction, contradictions};
+pub(crate) use directory::cards;
 pub use directory::{network_of, storages};
 pub use evaluate::{Effect, Failures, LostPeer, PortFailure, Takeover, TakeoverKind};
 pub use facts::network::stack::{
@@ -50,11 +48,11 @@ pub use graph::{FarEnd, Graph, GraphNode, GraphPort};
 pub use graph::{Reporter, guest_need};
 pub use need::{Basis, Host, Need, Path};
 pub use pattern::PortPattern;
-pub use place::{claims, place};
 pub use server::Server;
 pub use site::{CollectorMachine, DeclaredSwitch, Dependency, ServicePlace, SharedService, Site};
-pub(crate) use switch::chassis_labels;
 pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
+pub(crate) use switch::{chassis, chassis_labels};
+pub(crate) use trace::running_guests;
 
 /// The graph, with the switch behind each port.
 #[derive(Debug, Clone, Default)]

@@ -74,13 +74,13 @@ impl Topology {
     }
 
     /// Finds a switch by the name that it has in collector.toml or LLDP, or by its chassis id.
-    pub(super) fn switch_called(&self, name: &str) -> Option<&SwitchId> {
+    pub(crate) fn switch_called(&self, name: &str) -> Option<&SwitchId> {
         let mut switches = self.switches_called(name);
         let (id, _) = switches.find(|(_, switch)| switch.basis != SwitchBasis::Lacp)?;
         Some(id)
     }
 
-    pub(super) fn has_server(&self, name: &str) -> bool {
+    pub(crate) fn has_server(&self, name: &str) -> bool {
         let mut servers = self.servers.iter();
         servers.any(|(address, server)| server.is_called(*address, name))
     }

@@ -105,7 +105,7 @@ impl Site {
         self.switches_of(node, iface).next()
     }
 
-    pub(super) fn switches_of(
+    pub(crate) fn switches_of(
         &self,
         node: &NodeName,
         iface: &IfaceName,

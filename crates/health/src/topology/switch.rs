@@ -167,7 +167,7 @@ pub(crate) fn chassis_labels<'a>(
 }
 
 /// Returns the port's LLDP chassis, or the last one seen if the port has lost its carrier.
-pub(super) fn chassis(
+pub(crate) fn chassis(
     fresh: &FreshNode<'_>,
     iface: &IfaceName,
 ) -> Option<(String, Option<String>)> {

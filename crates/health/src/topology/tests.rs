@@ -135,7 +135,7 @@ fn declaration_takes_precedence_over_lldp() {
 fn contradicted(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
     let thresholds = crate::thresholds::Thresholds::default();
     let world = crate::world::World::new(&fixture.cluster, fixture.now, &thresholds, site);
-    let found = contradictions(&world).into_iter();
+    let found = crate::world::contradiction::contradictions(&world).into_iter();
     found.map(|found| found.sentence).collect()
 }
 

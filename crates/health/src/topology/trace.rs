@@ -560,7 +560,7 @@ fn add_ceph_clients(needs: &mut [Need], guests: &[u32]) {
     }
 }
 
-pub(super) fn running_guests(node: &impl Facts) -> impl Iterator<Item = &Guest> {
+pub(crate) fn running_guests(node: &impl Facts) -> impl Iterator<Item = &Guest> {
     let guests = node.known_guests();
     guests.filter(|guest| guest.running != Some(false))
 }

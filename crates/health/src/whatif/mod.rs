@@ -30,8 +30,9 @@ use std::sync::Arc;
 use crate::cluster::Node;
 use crate::purpose::Purpose;
 use crate::state::Health;
-use crate::topology::{Failures, PathState, ServicePlace, SharedService, Topology, place};
+use crate::topology::{Failures, PathState, ServicePlace, SharedService, Topology};
 use crate::unknown_name::UnknownName;
+use crate::world::service::place;
 use facts::name::NodeName;
 
 use crate::element::Element;

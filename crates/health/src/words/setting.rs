@@ -7,7 +7,8 @@ use super::Words;
 use crate::element::Element;
 use crate::fault::{InterfaceKind, LackedPorts, SettingFault};
 use crate::purpose;
-use crate::topology::{Contradiction, Defect};
+use crate::topology::Defect;
+use crate::world::contradiction::Contradiction;
 
 pub(super) fn describe(at: &Element, kind: &SettingFault) -> Words {
     let node = enumerated(at.nodes());

@@ -3,6 +3,7 @@
 mod bond;
 pub mod ceph;
 pub mod configured;
+pub mod contradiction;
 pub mod ha;
 pub mod input;
 pub mod knet;
@@ -13,6 +14,7 @@ pub mod port;
 pub mod presence;
 pub mod qdevice;
 pub mod reset;
+pub mod service;
 mod switch;
 pub(crate) mod traffic;
 pub mod transfer;
@@ -35,7 +37,8 @@ use facts::report::Facts as _;
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};
 use crate::element::Element;
 use crate::thresholds::Thresholds;
-use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink, place};
+use crate::topology::{Graph, ServicePlace, SharedService, Site, Topology, is_uplink};
+use crate::world::service::place;
 
 pub use bond::Bond;
 pub use switch::{PortSignal, SwitchPort, Switches};

@@ -8,7 +8,8 @@ use crate::text::Text;
 use facts::name::NodeName;
 use health::element::Element;
 use health::purpose::Purpose;
-use health::topology::{ServicePlace, SharedService, claims, place};
+use health::topology::{ServicePlace, SharedService};
+use health::world::service::{claims, place};
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     if case.request.is_empty() {

@@ -6,9 +6,10 @@ use crate::kind::ReasonKind;
 use crate::text::Text;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::topology::{SharedService, claims};
+use health::topology::SharedService;
 use health::whatif::{Certainty, Hypothesis, Outcome, WhatIf};
 use health::world::qdevice;
+use health::world::service::claims;
 
 /// Simulates again if quorum is uncertain only because of the qdevice. Returns the certain outcome
 /// if there is one, and otherwise the given one.

@@ -17,7 +17,8 @@ use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::state::{Stake, State};
-use health::topology::{SharedService, claims};
+use health::topology::SharedService;
+use health::world::service::claims;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Status {

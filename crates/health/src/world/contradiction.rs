@@ -4,8 +4,8 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{PortId, Site, SwitchOf, Topology, switch};
 use crate::cluster::Cluster;
+use crate::topology::{self, PortId, Site, SwitchOf, Topology};
 use crate::unknown_name::UnknownName;
 use crate::world::World;
 use facts::report::Facts as _;
@@ -135,7 +135,7 @@ fn chassis_of_ports(world: &World<'_>) -> BTreeMap<PortId, String> {
     for fresh in &world.nodes {
         let neighbours = fresh.lldp().into_iter().flatten();
         for iface in neighbours.filter_map(|neighbour| neighbour.interface.as_ref()) {
-            if let Some((chassis, _)) = switch::chassis(fresh, iface) {
+            if let Some((chassis, _)) = topology::chassis(fresh, iface) {
                 chassis_by_port.insert((fresh.name().clone(), iface.clone()), chassis);
             }
         }

@@ -9,12 +9,12 @@
 
 use core::net::IpAddr;
 
-use super::directory::cards;
-use super::trace::running_guests;
-use super::{CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService};
 use crate::cluster::FreshNode;
 use crate::cluster::witness::running_conf;
 use crate::purpose::Purpose;
+use crate::topology::{
+    CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, cards, running_guests,
+};
 use crate::world::World;
 use facts::guests::Guest;
 use facts::hardware_address::HardwareAddress;
