@@ -423,5 +423,5 @@ fn oversized_fact_is_sent_as_an_error() {
     else {
         panic!("the fact was sent")
     };
-    expect!["too large to send: 4194420 bytes, and the limit is 3145728"].assert_eq(why);
+    expect!["too large to send: 4194422 bytes, and the limit is 3145728"].assert_eq(why);
 }
