@@ -115,6 +115,7 @@ impl Health<'_> {
         links.retain(|link| link.nodes().into_iter().any(|end| peers.contains(end)));
         if !links.is_empty() {
             problem.shows_at.clone_from(&links);
+            self.leave_out_working_links(problem);
         }
 
         // If the node itself reports no quorum, that fault explains its links instead.
@@ -168,16 +169,7 @@ impl Health<'_> {
         // Whatever took down all links between the partitions is the cause.
         if !problem.explains.is_empty() {
             problem.shows_at.clone_from(&problem.explains);
-        }
-        // A membership needs every pair, so some links across can work.
-        if problem
-            .explains
-            .iter()
-            .any(|link| self.state(link) == State::Broken)
-        {
-            problem
-                .shows_at
-                .retain(|link| self.state(link) != State::Working);
+            self.leave_out_working_links(problem);
         }
 
         problem.resets = world.resets(world.cluster.nodes.keys());
@@ -209,6 +201,14 @@ impl Health<'_> {
             LossExtent::Stopped { .. } => {
                 problem.shows_at = loss.stopped.iter().cloned().map(Element::Node).collect();
             }
+        }
+    }
+
+    /// A membership needs every pair of nodes, so some links to a lost node can still work.
+    fn leave_out_working_links(&self, problem: &mut Problem<'_>) {
+        let links = &mut problem.shows_at;
+        if links.iter().any(|link| self.state(link) == State::Broken) {
+            links.retain(|link| self.state(link) != State::Working);
         }
     }
 
