@@ -84,7 +84,7 @@ impl<'a> LeadSelector<'a> {
         }
 
         let fault = group.worst_of(due.into_iter())?;
-        unmuted.retain(|fault| fault.rule.urgency == Urgency::AtOnce);
+        unmuted.retain(|other| other.rule.urgency == Urgency::AtOnce && self.is_news(other, fault));
         Some(Lead {
             fault,
             route: self.route_for(fault)?,
@@ -92,6 +92,23 @@ impl<'a> LeadSelector<'a> {
             alarms: unmuted,
             harm_since_unix_ms: self.newest_harm_unix_ms(group, fault),
         })
+    }
+
+    /// Whether a fault adds to what the lead says. An effect does not if it is milder, or if it only
+    /// confirms the harm to the lead's guests. What befalls the cluster itself is more than that harm.
+    fn is_news(&self, fault: &Fault, lead: &Fault) -> bool {
+        if fault.id == lead.id || fault.place.under.is_none() {
+            return true;
+        }
+        if fault.said.severity < lead.said.severity {
+            return false;
+        }
+
+        let hurt = &fault.text(self.findings).hurt;
+        let told = &lead.text(self.findings).hurt;
+        fault.can_follow_from_lost_nodes()
+            || hurt.is_empty()
+            || hurt.iter().any(|guest| !told.contains(guest))
     }
 
     fn newest_harm_unix_ms(&self, group: &FaultGroup<'a>, lead: &Fault) -> Option<i64> {

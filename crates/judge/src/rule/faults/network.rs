@@ -76,17 +76,19 @@ fn suspect_plugs(scene: &Scene<'_>, kind: &Kind, at: &Element) -> Vec<Plug> {
     let interfaces = match kind {
         Kind::Link(LinkFault::Hung(_) | LinkFault::Unmonitored) => return Vec::new(),
         Kind::Link(kind) if !kind.ports().is_empty() => kind.ports(),
-        Kind::Path(path) => match &path.place.extent {
-            Extent::Port(plug) if plug.switch_port.is_some() => return Vec::new(),
-            _ => vec![interface],
-        },
-        Kind::Link(_) | Kind::Knet(_) => vec![interface],
+        Kind::Path(path) if names_switch_port(&path.place.extent) => return Vec::new(),
+        Kind::Knet(knet) if names_switch_port(&knet.place.extent) => return Vec::new(),
+        Kind::Link(_) | Kind::Path(_) | Kind::Knet(_) => vec![interface],
         _ => return Vec::new(),
     };
     interfaces
         .into_iter()
         .flat_map(|interface| scene.world().plugs_below(node, interface))
         .collect()
+}
+
+fn names_switch_port(extent: &Extent) -> bool {
+    matches!(extent, Extent::Port(plug) if plug.switch_port.is_some())
 }
 
 /// Returns the corosync networks that lose every path of the reporting nodes.
