@@ -132,7 +132,7 @@ impl Harm {
         }
     }
 
-    /// Whether the loss of such an element can hurt a guest. This needs no [`Health`].
+    /// Whether the loss of such an element can hurt a guest. This needs no `Health`.
     pub fn can_come_from(element: &Element) -> bool {
         match element {
             Element::Node(_) | Element::Service(_) => true,

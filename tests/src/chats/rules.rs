@@ -489,8 +489,8 @@ fn is_telegram_html(markup: &str) -> Checked {
         let end = from.find('>').ok_or("a mark without an end")?;
         let mark = from.get(1..end).unwrap_or_default();
         match mark {
-            "b" | "i" => open.push(mark),
-            "/b" | "/i" | "/a" => {
+            "b" | "i" | "code" => open.push(mark),
+            "/b" | "/i" | "/code" | "/a" => {
                 let closed = open.pop();
                 need(
                     closed == mark.strip_prefix('/'),

@@ -154,7 +154,8 @@ fn install_upgrades_the_collector_and_then_the_nodes() {
     assert!(!tokens.contains("good"), "{tokens}");
 
     let begin = "quorate maintenance begin pve-03 --override pve-03 --reason earlier";
-    site.run(MONITOR, begin, 0);
+    // These machines lack much of a node, so the answer is UNKNOWN, which the override passes.
+    site.run(MONITOR, begin, 3);
     let key = site.enrolment_file("pve-02", "key.pem");
     let upgraded = || {
         MACHINES.map(|machine| {

@@ -33,7 +33,13 @@ fn is_any_go() -> String {
 fn log_in(cluster: &TestCluster, browser: &Browser) {
     let link = json(&ask(cluster, &["login", "--json"]));
     let (_, secret) = link["url"].as_str().unwrap().rsplit_once('/').unwrap();
-    browser.go_to(&format!("{PAGE}/login/{secret}")).unwrap();
+    // A browser that has just started can drop its first navigation. Opening does not use the link up.
+    let opened = wait_until("the login page", TIMEOUT, || {
+        browser.go_to(&format!("{PAGE}/login/{secret}"))?;
+        let is_shown = browser.value("!!document.getElementById('login')")?;
+        Ok((is_shown == Value::Bool(true)).then_some(()))
+    });
+    opened.unwrap();
     is_whole(browser, "the login");
     browser.click("#login button").unwrap();
     wait_for(browser, "the first page to be live", IS_LIVE);

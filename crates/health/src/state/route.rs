@@ -25,7 +25,7 @@ impl Health<'_> {
         }
     }
 
-    /// Judges whether two nodes reach each other by these needs of [`Self::topology`]. `None` if
+    /// Judges whether two nodes reach each other by these needs of the topology. `None` if
     /// the needs belong to different networks.
     pub fn route_status(&self, ends: [(&NodeName, &Need); 2]) -> Option<Status> {
         let [(from, own), (to, theirs)] = ends;

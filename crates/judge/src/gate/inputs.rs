@@ -1,4 +1,4 @@
-//! The effect of missing readings on a verdict, as [`crate::input`] declares it.
+//! The effect of missing readings on a verdict, as [`health::world::input`] declares it.
 
 use super::case::Case;
 use super::reliance::why_needed;
