@@ -146,7 +146,8 @@ mod tests {
             nodes: ["a", "b", "c", "d"].map(str::to_owned).into(),
             links: vec![LinkRows { link: 0, rows }],
         }));
-        Vec::from_iter(pictures.into_iter().flat_map(|picture| picture.lines)).join("\n")
+        let lines = pictures.iter().flat_map(|picture| &picture.lines);
+        Vec::from_iter(lines.map(|line| line.strip_prefix(' ').unwrap())).join("\n")
     }
 
     #[test]

@@ -43,7 +43,7 @@ fn all_down_links_of_a_node_are_one_finding() {
     for other in [1, 2, 4, 5, 6, 7, 8] {
         cut(&mut fixture, 3, other);
     }
-    expect!["warning pve-03/eno3: corosync link 1 of pve-03 is down: it fails at sw-b port Ethernet6 (pve-03 eno3); eno3 is plugged into sw-b port Ethernet6"]
+    expect!["warning pve-03/eno3: corosync link 1 of pve-03 is down: it fails at sw-b port Ethernet6 (pve-03 eno3)"]
         .assert_eq(&fixture.sentences(KNET_LINK_DOWN));
 }
 
@@ -271,7 +271,7 @@ fn takes(us: impl Fn(u32, u32) -> u32) -> ClusterFixture {
 fn groups_slow_links_by_network_or_node() {
     assert!(takes(|_, _| 300).found(KNET_LATENCY).is_empty());
     expect!["warning corosync network 1: corosync link 1 is slow between all nodes: 2.5 ms on average; it fails at switch sw-b"].assert_eq(&takes(|_, _| 2_500).sentences(KNET_LATENCY));
-    expect!["warning pve-03/eno3: corosync link 1 of pve-03 is slow: 6.0 ms on average; it fails at sw-b port Ethernet6 (pve-03 eno3); eno3 is plugged into sw-b port Ethernet6"]
+    expect!["warning pve-03/eno3: corosync link 1 of pve-03 is slow: 6.0 ms on average; it fails at sw-b port Ethernet6 (pve-03 eno3)"]
     .assert_eq(
         &takes(|from, to| if from == 3 || to == 3 { 6_000 } else { 300 }).sentences(KNET_LATENCY),
     );
@@ -320,7 +320,7 @@ fn of_node_3(from: u32, to: u32) -> u32 {
 
 #[test]
 fn names_the_node_the_pair_or_the_network() {
-    expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets: about 5 % of the pings; it fails at sw-b port Ethernet6 (pve-03 eno3); eno3 is plugged into sw-b port Ethernet6"].assert_eq(&loses(&[1], of_node_3).sentences(KNET_PACKET_LOSS));
+    expect!["warning pve-03/eno3: corosync link 1 of pve-03 loses packets: about 5 % of the pings; it fails at sw-b port Ethernet6 (pve-03 eno3)"].assert_eq(&loses(&[1], of_node_3).sentences(KNET_PACKET_LOSS));
     expect!["warning corosync network 1: corosync link 1 loses packets between all nodes: about 5 % of the pings; it fails at switch sw-b"].assert_eq(&loses(&[1], |_, _| 50).sentences(KNET_PACKET_LOSS));
     expect!["warning pve-01 to pve-02 over link 1: corosync link 1 between pve-01 and pve-02 loses packets: about 5 % of the pings; the fault is at pve-01 eno3, at pve-02 eno3, or between them; switch sw-b can be the cause too"].assert_eq(
         &loses(&[1], |from, to| if from + to == 3 { 50 } else { 0 }).sentences(KNET_PACKET_LOSS),

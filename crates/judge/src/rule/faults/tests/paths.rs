@@ -278,7 +278,7 @@ fn corosync_measures_a_narrow_path() {
     measure(&mut fixture, 0, |from, to| {
         if from == 3 || to == 3 { 1_397 } else { 8_885 }
     });
-    expect!["warning pve-03/eno3: corosync link 1 of pve-03 drops large frames: corosync measures 1397 bytes, though the interfaces have MTU 9000; it fails at sw-b port Ethernet6 (pve-03 eno3); eno3 is plugged into sw-b port Ethernet6"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    expect!["warning pve-03/eno3: corosync link 1 of pve-03 drops large frames: corosync measures 1397 bytes, though the interfaces have MTU 9000; it fails at sw-b port Ethernet6 (pve-03 eno3)"].assert_eq(&fixture.sentences(MTU_MISMATCH));
 }
 
 #[test]
