@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use health::element::Element;
-use health::state::HurtGuest;
+use health::purpose::Purpose;
+use health::state::{HurtGuest, Stake};
 use judge::finding::Finding;
 
 /// The limit of elements, and that of guests, which are stored with one fault.
@@ -21,8 +22,15 @@ pub struct Touched {
 
 impl Touched {
     pub(super) fn add(&mut self, finding: &Finding) {
-        let nodes = Vec::from_iter(finding.nodes.iter().cloned().map(Element::Node));
-        let places = nodes.iter().chain(&finding.suspects);
+        let mut affected = Vec::from_iter(finding.nodes.iter().cloned().map(Element::Node));
+        // The effects have only what is lost, and not a storage whose path is impaired.
+        for stake in finding.stakes.keys() {
+            if let Stake::Need(node, storage @ Purpose::Storage(_)) = stake {
+                affected.push(Element::Need(node.clone(), storage.clone()));
+            }
+        }
+
+        let places = affected.iter().chain(&finding.suspects);
         for element in places.chain(&finding.shows_at).chain(&finding.effects) {
             if self.elements.len() == MAX_TOUCHED {
                 break;
@@ -36,5 +44,26 @@ impl Touched {
 
         HurtGuest::add_to(&mut self.guests, &finding.text.hurt);
         self.guests.truncate(MAX_TOUCHED);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use health::state::State;
+    use judge::finding::Severity;
+    use judge::testing::name;
+
+    use super::*;
+
+    #[test]
+    fn impaired_storage_is_touched() {
+        let (node, nas) = (name("pve-06"), Purpose::Storage("nas".to_owned()));
+        let mut finding = Finding::new(Severity::Warning, Element::Cluster, "small MTU");
+        let stake = Stake::Need(node.clone(), nas.clone());
+        finding.stakes.insert(stake, State::Degraded);
+
+        let mut touched = Touched::default();
+        touched.add(&finding);
+        assert!(touched.elements.contains(&Element::Need(node, nas)));
     }
 }
