@@ -28,7 +28,7 @@ pub struct CollectorMember {
     pub addresses: Vec<String>,
 }
 
-/// What makes this machine a member.
+/// The settings that make this machine a member.
 #[derive(Debug)]
 pub(super) struct Membership {
     name: String,

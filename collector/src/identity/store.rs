@@ -183,7 +183,7 @@ impl IdentityStore {
     }
 }
 
-/// What tells two copies of the identities apart.
+/// The mark that tells two copies of the identities apart.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Version {
     format: u64,

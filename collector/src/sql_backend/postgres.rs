@@ -37,7 +37,7 @@ const SESSION: &str = "SET synchronous_commit = on; SET statement_timeout = 0;
 const LOCKING_SESSION: &str = "SET idle_session_timeout = '5s'";
 const END_OF_READ: &str = "INSERT INTO barrier VALUES (1); DELETE FROM barrier; COMMIT";
 
-/// What is replaced in a migration. The collation makes both engines sort alike.
+/// The words that are replaced in a migration. The collation makes both engines sort alike.
 const DIALECT: [(&str, &str); 5] = [
     ("INTEGER", "BIGINT"),
     ("BLOB", "BYTEA"),

@@ -41,7 +41,7 @@ pub fn unexplained_links(matrix: Option<&LinkMatrix>) -> Vec<LinkPicture> {
     pictures
 }
 
-/// What the row's node reports about the column's node, compared with what that node reports back.
+/// One cell: the report of the row's node about the column's node, compared with the report back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Mark {
     Connected,

@@ -17,7 +17,7 @@ use super::*;
 
 type Names = &'static [&'static str];
 
-/// What a type asks its deserializer for.
+/// The shape that a type asks its deserializer for.
 #[derive(Clone, Copy)]
 enum Shape {
     Plain(&'static str),
