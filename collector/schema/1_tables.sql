@@ -135,13 +135,22 @@ CREATE TABLE event_share (
     PRIMARY KEY (cluster, node)
 ) STRICT, WITHOUT ROWID;
 
--- Changes to incidents.
+-- Each fault as it is now. Faults with the same number are one incident.
+CREATE TABLE fault (
+    cluster TEXT NOT NULL,
+    id INTEGER NOT NULL,
+    -- The place of its last change.
+    place INTEGER NOT NULL,
+    closed_unix_ms INTEGER,
+    body TEXT NOT NULL,
+    PRIMARY KEY (cluster, id)
+) STRICT;
+CREATE INDEX fault_closed ON fault (cluster, closed_unix_ms);
+-- The history of faults. It is only shown.
 CREATE TABLE transition (
     cluster TEXT NOT NULL,
     place INTEGER NOT NULL,
     fault INTEGER NOT NULL,
-    at_unix_ms INTEGER NOT NULL,
-    closes INTEGER NOT NULL,
     body TEXT NOT NULL,
     PRIMARY KEY (cluster, place)
 ) STRICT, WITHOUT ROWID;
@@ -167,18 +176,15 @@ CREATE TABLE regression (
 ) STRICT;
 -- The latest rollout.
 CREATE TABLE rollout (cluster TEXT PRIMARY KEY, number INTEGER NOT NULL, body TEXT NOT NULL) STRICT;
--- Changes to alerts and mutes.
-CREATE TABLE alert_step (
+-- The messages that wait, what each receiver has been sent, and the mutes.
+CREATE TABLE alert (
     cluster TEXT NOT NULL,
-    place INTEGER NOT NULL,
-    at_unix_ms INTEGER NOT NULL,
-    -- The pending, delivered or abandoned message, and 0 for mutes.
-    message INTEGER NOT NULL,
-    -- The leading incident of a pending message.
-    head INTEGER NOT NULL,
+    name TEXT NOT NULL,
+    -- The thread of a message that waits, and otherwise 0.
+    thread INTEGER NOT NULL,
     body TEXT NOT NULL,
-    PRIMARY KEY (cluster, place)
-) STRICT, WITHOUT ROWID;
+    PRIMARY KEY (cluster, name)
+) STRICT;
 
 -- Measurements over time. A row holds an hour of one cluster, or a day after it was downsampled.
 CREATE TABLE trend (

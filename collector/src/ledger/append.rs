@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alerts::incident::{FIRST_PROVISIONAL, IncidentStep};
+use alerts::incident::FIRST_PROVISIONAL;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use rusqlite::params;
@@ -10,8 +10,8 @@ use rusqlite::params;
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};
 use super::read::{lock_head, spools};
 use super::retention::EventShare;
-use super::{AppendOutcome, leases};
-use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number, to_json};
+use super::{AppendOutcome, faults, leases};
+use crate::sql_backend::sql::{Sql, SqlResult, SqlRow, number};
 
 /// Writes a batch of events and changes, unless another member has the cluster, or the ledger has a
 /// newer epoch or is not at the `expected` revision.
@@ -46,7 +46,8 @@ pub(super) fn append(
         params![cluster, number(revision.0), number(epoch), writer, id],
     )?;
     let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
-    insert_steps(sql, cluster, decision)?;
+    faults::apply(sql, cluster, &decision.transitions)?;
+    super::alerts::apply(sql, cluster, &decision.alerts)?;
     leases::apply(sql, cluster, &decision.leases)?;
 
     let (mut last_incident, mut last_fault) = (head.last_incident, head.last_fault);
@@ -131,38 +132,4 @@ fn insert_events(
         sql.execute(forget, params![cluster, node.as_str(), spool.0])?;
     }
     Ok(kept.last_place)
-}
-
-/// Appends the changes to incidents and alerts, each kind to its own table.
-fn insert_steps(sql: &dyn Sql, cluster: &str, decision: &Decision) -> SqlResult<()> {
-    for step in &decision.transitions {
-        let closes = matches!(step.step, IncidentStep::Closed { .. });
-        sql.execute(
-            &insert_into("transition", "?2, ?3, ?4, ?5"),
-            params![
-                cluster,
-                number(step.fault),
-                step.at_unix_ms,
-                closes,
-                to_json(step)?
-            ],
-        )?;
-    }
-
-    for step in &decision.alerts {
-        let message = number(step.message());
-        let head = number(step.head().unwrap_or_default());
-        sql.execute(
-            &insert_into("alert_step", "?2, ?3, ?4, ?5"),
-            params![cluster, step.at_unix_ms, message, head, to_json(step)?],
-        )?;
-    }
-    Ok(())
-}
-
-/// Returns the statement that appends a row at the next place of the cluster `?1`.
-fn insert_into(table: &str, values: &str) -> String {
-    format!(
-        "INSERT INTO {table} VALUES (?1, 1 + (SELECT COALESCE(MAX(place), 0) FROM {table} WHERE cluster = ?1), {values})"
-    )
 }

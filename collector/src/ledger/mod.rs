@@ -1,4 +1,7 @@
-//! The ledger: a durable, ordered log of everything decided or promised for a cluster.
+//! The ledger: the durable record of everything decided or promised for a cluster.
+//!
+//! Present state is stored as records: faults, alerts and maintenances. Events and the changes to
+//! faults are history, which is only shown.
 //!
 //! The store is SQLite, or PostgreSQL for several collectors. All stores follow the same rules,
 //! which `tests.rs` checks. Data that agents can send again is not stored.
@@ -16,8 +19,10 @@ pub mod testing;
 pub mod trends;
 pub mod writer;
 
+mod alerts;
 mod append;
 pub(crate) mod current_lease;
+mod faults;
 mod history;
 mod leases;
 mod read;

@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alerts::alert::{AlertStep, AlertTransition, Alerts};
-use alerts::incident::{CloseReason, Impact, IncidentStep, IncidentTransition, Incidents};
+use alerts::incident::Incidents;
 use facts::name::NodeName;
 use rusqlite::params;
 
 use super::decision::{
     DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
 };
-use super::unreadable::UnreadableRows;
-use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, MAX_STEPS_READ, Snapshot, leases};
+use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, Snapshot, faults, leases};
 use crate::sql_backend::sql::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
 #[derive(Debug, Default)]
@@ -76,69 +74,22 @@ pub(super) fn records(
     Ok(records)
 }
 
-/// Reads a cluster's leases, and rebuilds its incidents and alerts from their stored changes.
+/// Reads a cluster's present state. It needs no history.
 pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     let head = head(sql, cluster)?;
+    let incidents = Incidents::after(head.last_incident, head.last_fault);
     let kept = LedgerState {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
-        incidents: Arc::new(incidents(sql, cluster, &head)?),
+        incidents: Arc::new(incidents.with_faults(faults::read(sql, cluster)?)),
         leases: Arc::new(leases::read(sql, cluster)?),
-        alerts: Arc::new(alerts(sql, cluster)?),
+        alerts: Arc::new(super::alerts::read(sql, cluster)?),
     };
     Ok(Snapshot {
         revision: head.revision,
         epoch: head.epoch,
         kept,
     })
-}
-
-fn incidents(sql: &dyn Sql, cluster: &str, head: &Head) -> SqlResult<Incidents> {
-    let mut incidents = Incidents::after(head.last_incident, head.last_fault);
-    let mut unreadable = UnreadableRows::new(cluster, "transition");
-    let select = "SELECT place, body, at_unix_ms, closes, fault FROM transition";
-
-    for_each_row(sql, cluster, select, |row| {
-        if let Some(transition) = unreadable.skip(row.count(0)?, row.json(1)) {
-            incidents.apply(&transition);
-        } else if row.get(3)?
-            && let Some(fault) = incidents.get(row.count(4)?)
-        {
-            // The columns say that the fault ended. It must not come back as open.
-            incidents.apply(&IncidentTransition {
-                fault: fault.id,
-                place: fault.place,
-                at_unix_ms: row.get(2)?,
-                step: IncidentStep::Closed {
-                    why: CloseReason::NotFoundAnyMore,
-                    impact: Impact::default(),
-                },
-            });
-        }
-        Ok(())
-    })?;
-    Ok(incidents)
-}
-
-/// A skipped row can make a message go out again, but holds none back.
-fn alerts(sql: &dyn Sql, cluster: &str) -> SqlResult<Alerts> {
-    let mut alerts = Alerts::default();
-    let mut unreadable = UnreadableRows::new(cluster, "alert_step");
-    let select = "SELECT place, body, at_unix_ms, message FROM alert_step";
-
-    for_each_row(sql, cluster, select, |row| {
-        if let Some(transition) = unreadable.skip(row.count(0)?, row.json(1)) {
-            alerts.apply(&transition);
-        } else if row.count(3)? == 0 {
-            // It may have ended any earlier mute, and with it the acceptance of a problem.
-            let at_unix_ms = row.get(2)?;
-            let step =
-                AlertStep::Unmuted(alerts.mutes(at_unix_ms).map(|mute| mute.incident).collect());
-            alerts.apply(&AlertTransition { at_unix_ms, step });
-        }
-        Ok(())
-    })?;
-    Ok(alerts)
 }
 
 /// Returns how far the events of each agent's spool file are stored.
@@ -161,28 +112,6 @@ pub(super) fn spools(
         );
     }
     Ok(spools)
-}
-
-/// Visits the cluster's rows in order, page by page. The first column of `select` must be `place`.
-fn for_each_row(
-    sql: &dyn Sql,
-    cluster: &str,
-    select: &str,
-    mut visit: impl FnMut(&SqlRow) -> SqlResult<()>,
-) -> SqlResult<()> {
-    let select =
-        format!("{select} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
-    let mut after = 0_i64;
-    loop {
-        let rows = sql.query(&select, params![cluster, after])?;
-        for row in &rows {
-            after = row.get(0)?;
-            visit(row)?;
-        }
-        if rows.len() < MAX_STEPS_READ {
-            return Ok(());
-        }
-    }
 }
 
 pub(super) fn events(sql: &dyn Sql, wanted: &EventsWanted) -> SqlResult<Vec<KeptEvent>> {

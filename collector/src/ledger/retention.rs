@@ -40,21 +40,6 @@ impl Default for Retention {
     }
 }
 
-/// The SQL statement that deletes the faults that were closed before the retention period.
-const FORGET_INCIDENTS: &str = "
-    DELETE FROM transition WHERE cluster = ?1 AND fault IN (
-        SELECT fault FROM transition AS last WHERE cluster = ?1 AND closes = 1 AND at_unix_ms < ?2
-            AND place = (SELECT MAX(place) FROM transition
-                         WHERE cluster = ?1 AND fault = last.fault))";
-
-/// The SQL statement that deletes alert messages about deleted faults. The last message always
-/// stays, because the next one is numbered after it.
-const FORGET_MESSAGES: &str = "
-    DELETE FROM alert_step WHERE cluster = ?1 AND at_unix_ms < ?2
-        AND message < (SELECT MAX(message) FROM alert_step WHERE cluster = ?1)
-        AND message IN (SELECT message FROM alert_step AS owed WHERE cluster = ?1 AND head > 0 AND NOT EXISTS (
-            SELECT 1 FROM transition WHERE cluster = ?1 AND fault = owed.head))";
-
 /// The number and size of one node's events.
 #[derive(Debug, Default)]
 pub(super) struct EventShare {
@@ -119,8 +104,7 @@ pub(super) fn delete_expired_batch(
         excess => delete_oldest_events(sql, cluster, "events", excess)?,
     };
 
-    sql.execute(FORGET_INCIDENTS, params![cluster, oldest_ms])?;
-    sql.execute(FORGET_MESSAGES, params![cluster, oldest_ms])?;
+    super::faults::forget_closed(sql, cluster, oldest_ms)?;
     sql.execute(
         "DELETE FROM decision WHERE cluster = ?1 AND revision <= ?2",
         params![cluster, number(revision.saturating_sub(KEPT_DECISIONS))],

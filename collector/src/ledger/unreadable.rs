@@ -10,7 +10,7 @@ pub(super) struct UnreadableRows<'a> {
     cluster: &'a str,
     table: &'a str,
     count: u64,
-    first: Option<(u64, String)>,
+    first: Option<(String, String)>,
 }
 
 impl<'a> UnreadableRows<'a> {
@@ -24,10 +24,10 @@ impl<'a> UnreadableRows<'a> {
     }
 
     /// Returns what was decoded from the row with this key, or counts the row.
-    pub(super) fn skip<T>(&mut self, key: u64, decoded: SqlResult<T>) -> Option<T> {
+    pub(super) fn skip<T>(&mut self, key: impl ToString, decoded: SqlResult<T>) -> Option<T> {
         if let Err(error) = &decoded {
             self.count += 1;
-            self.first.get_or_insert_with(|| (key, error_chain(error)));
+            self.first.get_or_insert_with(|| (key.to_string(), error_chain(error)));
         }
         decoded.ok()
     }

@@ -28,11 +28,12 @@ const LEDGER_TABLES: &[&str] = &[
     "spool",
     "event",
     "event_share",
+    "fault",
     "transition",
     "maintenance",
     "regression",
     "rollout",
-    "alert_step",
+    "alert",
     "trend",
     "retention",
 ];

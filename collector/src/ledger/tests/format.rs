@@ -257,10 +257,8 @@ fn stored_formats_are_unchanged() {
             "transition",
             describe::<IncidentTransition>(&[], &mut named),
         ),
-        (
-            "alert_step",
-            describe::<alerts::alert::AlertTransition>(&[], &mut named),
-        ),
+        ("fault", describe::<alerts::incident::Fault>(&[], &mut named)),
+        ("alert", describe::<alerts::alert::AlertRecord>(&[], &mut named)),
         ("trend", describe::<health::trend::Trends>(&[], &mut named)),
     ] {
         writeln!(text, "{table}.body: {body}").unwrap();

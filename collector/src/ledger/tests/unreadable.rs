@@ -1,8 +1,9 @@
 //! Rows that cannot be decoded, as after a field was renamed.
 
-use alerts::alert::{AlertStep, AlertTransition};
+use alerts::alert::{AlertStep, AlertTransition, PendingMessage};
 
 use super::*;
+use crate::ledger::retention::Retention;
 use crate::ledger::{MAX_STEPS_READ, NewestWanted};
 
 /// Appends to the first cluster.
@@ -84,18 +85,11 @@ async fn unreadable_incident_changes_are_skipped() {
     let mut transitions = Vec::from_iter((1..=last).map(opened));
     transitions.push(closed(last));
     append(&ledger, |made| made.transitions = transitions).await;
-    spoil(
-        &ledger,
-        "transition",
-        &format!("place <= {MAX_STEPS_READ} OR closes = 1"),
-    )
-    .await;
+    let before = ledger.snapshot(&cluster(1)).await.unwrap();
+    let condition = format!("place <= {MAX_STEPS_READ} OR place > {last}");
+    spoil(&ledger, "transition", &condition).await;
 
-    let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
-    assert_eq!(
-        Vec::from_iter(incidents.open().map(|open| open.id)),
-        [last - 1]
-    );
+    assert_eq!(ledger.snapshot(&cluster(1)).await.unwrap(), before);
     assert_eq!(ledger.steps(&cluster(1), 0).await.unwrap().len(), 2);
     let all = NewestWanted {
         cluster: cluster(1),
@@ -107,22 +101,67 @@ async fn unreadable_incident_changes_are_skipped() {
 }
 
 #[tokio::test]
-async fn unreadable_end_of_a_mute_still_ends_it() {
+async fn unreadable_fault_spoils_no_other_and_expires() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
-    let mute =
-        r#"{"incident":1,"headline":"","until_unix_ms":9000,"by":"anna","reason":"","faults":[]}"#;
+    append(&ledger, |made| made.transitions = vec![opened(1), opened(2)]).await;
+    spoil(&ledger, "fault", "id = 2").await;
+
+    let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
+    assert_eq!(Vec::from_iter(incidents.faults().map(|open| open.id)), [1]);
+    assert_eq!(incidents.last(), 2);
+
+    append(&ledger, |made| made.transitions = vec![opened(3)]).await;
+    ledger.retain(Retention::default(), i64::MAX).await.unwrap();
+    let history = ledger.steps(&cluster(1), 0).await.unwrap();
+    assert_eq!(Vec::from_iter(history.iter().map(|kept| kept.step.fault)), [1, 3]);
+}
+
+/// A message about a fault, and a mute with the same number.
+fn message_and_mute(fault: u64) -> Vec<AlertTransition> {
+    let pending = PendingMessage {
+        id: fault,
+        to: ["chat".to_owned()].into(),
+        head: fault,
+        members: [fault].into(),
+        group: String::new(),
+        ends_quietly: false,
+        message: crate::notify::sample::switch_down(),
+    };
+    let mute = serde_json::json!({
+        "incident": fault, "headline": "", "until_unix_ms": 9_000, "by": "anna", "reason": "", "faults": [],
+    });
+
     let steps = [
-        AlertStep::Muted(serde_json::from_str(mute).unwrap()),
-        AlertStep::Unmuted([1].into()),
+        AlertStep::Pending(Box::new(pending)),
+        AlertStep::Muted(serde_json::from_value(mute).unwrap()),
     ];
-    let steps = steps.map(|step| AlertTransition {
+    Vec::from(steps.map(|step| AlertTransition {
         at_unix_ms: 5_000,
         step,
-    });
-    append(&ledger, |made| made.alerts = steps.into()).await;
-    spoil(&ledger, "alert_step", "place = 2").await;
+    }))
+}
 
-    let alerts = ledger.snapshot(&cluster(1)).await.unwrap().kept.alerts;
-    assert_eq!(alerts.mutes(5_000).count(), 0);
+#[tokio::test]
+async fn unreadable_alert_records_hold_nothing_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = new_ledger(dir.path());
+    let steps = [message_and_mute(1), message_and_mute(2)].concat();
+    append(&ledger, |made| made.alerts = steps).await;
+    spoil(&ledger, "alert", "name IN ('message 1', 'mute 2', 'counters')").await;
+
+    // The next write must not bring the thread back.
+    for _ in 0..2 {
+        let alerts = ledger.snapshot(&cluster(1)).await.unwrap().kept.alerts;
+        let threads = Vec::from_iter(alerts.threads_of("chat").map(|(head, _)| head));
+        assert_eq!((threads, alerts.next_message()), (vec![2], 3));
+        assert_eq!(alerts.pending().count(), 1);
+        assert_eq!(alerts.mutes(5_000).count(), 0);
+
+        let step = AlertTransition {
+            at_unix_ms: 5_000,
+            step: AlertStep::ClockRead,
+        };
+        append(&ledger, |made| made.alerts = vec![step]).await;
+    }
 }

@@ -13,7 +13,7 @@ impl Alerts {
     /// could otherwise bring back.
     pub(super) fn must_record_time(&self, now: i64) -> bool {
         self.backward_jump_ms(now).is_some()
-            || self.mutes.iter().any(|mute| mute.until_unix_ms <= now)
+            || self.mutes.values().any(|mute| mute.until_unix_ms <= now)
     }
 
     /// Returns how far the wall clock was set back since the last transition, if beyond the
@@ -27,7 +27,7 @@ impl Alerts {
     pub(super) fn record_time(&mut self, now: i64) {
         let Some(back_ms) = self.backward_jump_ms(now) else {
             self.clock_unix_ms = self.clock_unix_ms.max(now);
-            self.mutes.retain(|mute| now < mute.until_unix_ms);
+            self.mutes.retain(|_, mute| now < mute.until_unix_ms);
             return;
         };
 
@@ -35,7 +35,7 @@ impl Alerts {
         for thread in self.threads.values_mut() {
             thread.notified_unix_ms = thread.notified_unix_ms.saturating_sub(back_ms);
         }
-        for mute in &mut self.mutes {
+        for mute in self.mutes.values_mut() {
             mute.until_unix_ms = mute.until_unix_ms.saturating_sub(back_ms);
         }
         if let Some(week) = &mut self.week {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
+
 use super::{MessageKind, PendingMessage};
 use crate::incident::FaultId;
 
@@ -11,7 +13,7 @@ const MAX_FAULTS: usize = 500;
 const MAX_MESSAGES: usize = 50;
 
 /// The final result of one message about an incident to one receiver.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertDelivery {
     pub receiver: String,
     pub kind: MessageKind,
@@ -23,7 +25,7 @@ pub struct AlertDelivery {
 
 /// The deliveries of each fault, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Deliveries(BTreeMap<FaultId, Vec<AlertDelivery>>);
+pub(super) struct Deliveries(pub(super) BTreeMap<FaultId, Vec<AlertDelivery>>);
 
 impl Deliveries {
     /// Appends the delivery to the history of each fault that the message is about.

@@ -1,7 +1,7 @@
 //! Alerts about incidents: one thread per incident, never lost and never repeated.
 //!
-//! The state is event-sourced: applying a list of [`AlertTransition`]s builds [`Alerts`], which
-//! holds the pending messages, each receiver's message threads and the mutes.
+//! [`Alerts`] holds the pending messages, each receiver's message threads and the mutes. Only
+//! [`AlertTransition`]s change it, and it is stored as [`AlertRecord`]s.
 //! [`decide()`] computes the next transitions from the incidents and the operator's [`Policy`]. It
 //! is stateless and compares what each receiver should know with what it was sent. A route whose
 //! hours begin, a mute that ends and a new receiver therefore need no special case.
@@ -17,6 +17,7 @@ mod mute;
 mod planner;
 mod policy;
 mod progress;
+mod record;
 #[cfg(test)]
 mod tests;
 mod unsent;
@@ -42,6 +43,7 @@ pub use message::{Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, Message
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
+pub use record::AlertRecord;
 
 /// The limit of pending messages per receiver. More are created once some have been delivered.
 /// Critical messages have the same limit of their own, so that warnings cannot keep them out.
@@ -58,7 +60,7 @@ pub const GIVEN_UP_AFTER_MS: i64 = 7 * 86_400_000;
 pub type MessageId = u64;
 
 /// One timestamped change to the alert state. Times are the collector's wall clock.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AlertTransition {
     pub at_unix_ms: i64,
     pub step: AlertStep,
@@ -78,18 +80,9 @@ impl AlertTransition {
             | AlertStep::WeekBegins => 0,
         }
     }
-
-    /// The fault that started the affected message thread, if the step contains it.
-    pub fn head(&self) -> Option<FaultId> {
-        match &self.step {
-            AlertStep::Pending(pending) => Some(pending.head),
-            _ => None,
-        }
-    }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AlertStep {
     /// A new message is pending.
     Pending(Box<PendingMessage>),
@@ -138,7 +131,7 @@ pub struct PendingMessage {
 }
 
 /// The state of a message thread: the messages about one incident that one receiver got.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Thread {
     pub members: BTreeSet<FaultId>,
     /// The members at the last notification. Edits have added the others.
@@ -162,14 +155,14 @@ pub struct Thread {
     pub receipt: Option<String>,
 }
 
-/// All pending and sent alerts of a cluster, built by applying [`AlertTransition`]s in order.
+/// All pending and sent alerts of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Alerts {
     last_message: MessageId,
     pending: BTreeMap<MessageId, Arc<PendingMessage>>,
     threads: BTreeMap<(String, FaultId), Thread>,
     deliveries: Deliveries,
-    mutes: Vec<Mute>,
+    mutes: BTreeMap<Number, Mute>,
     /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
     week: Option<Week>,
     /// The time of the last transition.
@@ -312,11 +305,11 @@ impl Alerts {
                 self.remove_pending(*id, receiver);
             }
             AlertStep::Muted(mute) => {
-                self.mutes.retain(|old| !old.is_replaced_by(mute));
-                self.mutes.push(Mute::clone(mute));
+                self.mutes.retain(|_, old| !old.is_replaced_by(mute));
+                self.mutes.insert(mute.incident, Mute::clone(mute));
             }
             AlertStep::Unmuted(numbers) => {
-                self.mutes.retain(|mute| !numbers.contains(&mute.incident))
+                self.mutes.retain(|number, _| !numbers.contains(number))
             }
             AlertStep::WeekBegins => self.begin_week(at),
             AlertStep::ClockRead => {}

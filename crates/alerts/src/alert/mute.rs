@@ -177,7 +177,7 @@ impl Mute {
 impl Alerts {
     /// The mutes that have not expired.
     pub fn mutes(&self, now_unix_ms: i64) -> impl Iterator<Item = &Mute> {
-        let all = self.mutes.iter();
+        let all = self.mutes.values();
         all.filter(move |mute| now_unix_ms < mute.until_unix_ms)
     }
 
@@ -243,7 +243,7 @@ impl Alerts {
 
     /// Restores [`Self::acceptances`] in a replay, and opens those of their faults that it has not seen.
     pub fn restore_acceptances(&mut self, mutes: Vec<Mute>, incidents: &mut Incidents) {
-        self.mutes.retain(|mute| !mute.accepts);
+        self.mutes.retain(|_, mute| !mute.accepts);
         for mut mute in mutes {
             for known in &mut mute.faults {
                 if let Some(fault) = incidents.about(known.rule, &known.subject)
@@ -266,7 +266,7 @@ impl Alerts {
                     step,
                 });
             }
-            self.mutes.push(mute);
+            self.mutes.insert(mute.incident, mute);
         }
     }
 

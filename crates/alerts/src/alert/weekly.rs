@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _};
+use serde::{Deserialize, Serialize};
 
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
@@ -20,8 +21,8 @@ const SHORTEST_MS: i64 = 2 * DAY_MS;
 const MAX_LINES: usize = 12;
 
 /// The alerts since the last weekly message.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Week {
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Week {
     pub(super) since_unix_ms: i64,
     /// The message threads of this week, each identified by the fault that started it.
     pub(super) heads: BTreeSet<FaultId>,

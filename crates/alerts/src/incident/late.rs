@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use facts::name_list::listed;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
@@ -63,7 +65,7 @@ pub fn reportable_event(line: &JournalEvent) -> Option<(Meaning, i64)> {
 }
 
 /// A summary of the journal events that arrived late.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     who: BTreeMap<Meaning, BTreeSet<NodeName>>,
     first_unix_ms: Option<i64>,

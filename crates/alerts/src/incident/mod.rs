@@ -1,9 +1,9 @@
 //! Faults and incidents. A *fault* is one finding over time. An *incident* is what a person would
 //! call one problem: all faults that carry the same number. Missing data never closes a fault.
 //!
-//! The state is event-sourced: applying a list of [`IncidentTransition`]s deterministically builds
-//! [`Incidents`]. [`IncidentWatch`] decides the next transitions. Its state need not be persisted:
-//! after a restart nothing is known about any node, so nothing closes.
+//! Only [`IncidentTransition`]s change [`Incidents`], and each [`Fault`] is stored as one record.
+//! [`IncidentWatch`] decides the next transitions. Its state need not be persisted: after a restart
+//! nothing is known about any node, so nothing closes.
 
 mod cause;
 mod cost;
@@ -145,6 +145,11 @@ pub enum IncidentStep {
 }
 
 impl IncidentStep {
+    /// Whether this step is about a closed fault.
+    pub fn reopens(&self) -> bool {
+        matches!(self, Self::CameBack { .. })
+    }
+
     /// The details that this step stores, if any.
     pub fn details(&self) -> Option<&IncidentDetails> {
         match self {
@@ -252,7 +257,7 @@ impl Impact {
 }
 
 /// One period in which a fault was open.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     pub opened_unix_ms: i64,
     pub closed_unix_ms: i64,
@@ -287,7 +292,7 @@ impl CloseReason {
 }
 
 /// One finding over time.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
     pub id: FaultId,
     pub place: Place,
@@ -314,7 +319,7 @@ pub struct Fault {
 }
 
 /// One line of a fault's history.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentLine {
     pub at_unix_ms: i64,
     /// The text of the line. It contains no names of people; the fault holds those separately.
@@ -521,7 +526,7 @@ fn is_cluster_wide(rule: RuleId, subject: &Element, severity: Severity) -> bool 
     *subject == Element::Cluster && severity == Severity::Critical && is_acute(rule)
 }
 
-/// All faults of a cluster, built by applying [`IncidentTransition`]s in order.
+/// All faults of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Incidents {
     last: Number,
@@ -540,6 +545,20 @@ impl Incidents {
             last_fault,
             ..Self::default()
         }
+    }
+
+    /// Adds stored faults. The closed ones must come in the order in which they closed.
+    #[must_use]
+    pub fn with_faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
+        for fault in faults {
+            self.ids
+                .insert((fault.rule, fault.subject.clone()), fault.id);
+            match fault.closed_unix_ms {
+                Some(at) => self.add_closed(fault, at),
+                None => drop(self.open.insert(fault.id, fault)),
+            }
+        }
+        self
     }
 
     /// The highest incident number assigned so far.
@@ -682,8 +701,7 @@ impl Incidents {
         self.open.insert(id, fault);
     }
 
-    /// Moves a fault to the closed ones, detaches its effects, and drops the oldest beyond the
-    /// limit.
+    /// Moves a fault to the closed ones, and detaches its effects.
     fn close_fault(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
         let Some(mut fault) = self.open.remove(&id) else {
             return;
@@ -700,6 +718,11 @@ impl Incidents {
             effect.place.under.take_if(|cause| *cause == id);
         }
 
+        self.add_closed(fault, at);
+    }
+
+    /// Adds a closed fault, and drops the oldest beyond the limit.
+    fn add_closed(&mut self, fault: Fault, at: i64) {
         self.closed.push_back(fault);
         while self.closed.len() > MAX_CLOSED && self.can_drop_oldest(at) {
             if let Some(oldest) = self.closed.pop_front() {

@@ -40,7 +40,7 @@ fn database_outage_allows_alerts_but_no_leases() {
     assert_eq!(site::next_state(&fleet)["events_kept"], acknowledged);
     site.postgres.run("start 1").unwrap();
     wait("the alert to be saved", || {
-        site.sql("SELECT count(*) FROM alert_step WHERE body LIKE '%switch-down%'") != "0"
+        site.sql("SELECT count(*) FROM alert WHERE body LIKE '%switch-down%'") != "0"
     });
     site.cluster.rack.revive_switch(1).unwrap();
     site.wait_for_go(0);

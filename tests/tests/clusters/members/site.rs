@@ -18,6 +18,23 @@ const OTHERS: [&str; 4] = ["member-b", "member-c", "member-d", "member-e"];
 pub(super) const DATABASE: &str = "database";
 pub(super) const TAKEOVER_WITHIN: Duration = Duration::from_secs(15);
 
+/// Lets the database note each message that was ever stored: the collector deletes the delivered ones.
+/// One counts as merged if it was deleted while a later notification of its open thread waited.
+const NOTE_MESSAGES: &str = "
+    CREATE TABLE decided (cluster TEXT, name TEXT, body TEXT, merged BOOLEAN);
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN
+        IF TG_OP = 'INSERT' AND NEW.name LIKE 'message %' THEN
+            INSERT INTO decided VALUES (NEW.cluster, NEW.name, NEW.body, FALSE);
+        ELSIF TG_OP = 'DELETE' THEN
+            UPDATE decided SET merged = EXISTS (
+                SELECT FROM alert WHERE cluster = OLD.cluster AND thread = OLD.thread AND thread != 0
+                    AND body::json #>> '{message,message,kind}' NOT IN ('changed', 'over', 'closed', 'joined'))
+            WHERE cluster = OLD.cluster AND name = OLD.name;
+        END IF;
+        RETURN NULL;
+    END $$;
+    CREATE TRIGGER note AFTER INSERT OR DELETE ON alert FOR EACH ROW EXECUTE FUNCTION note();";
+
 pub(super) struct MemberSite {
     pub(super) postgres: PostgresTrio,
     pub(super) others: Vec<Collector>,
@@ -99,6 +116,7 @@ impl MemberSite {
             cluster,
             hooks: Vec::new(),
         };
+        site.sql(NOTE_MESSAGES);
         for number in 0..members {
             let (rack, member) = (&site.cluster.rack, site.member(number));
             let hook =
@@ -169,6 +187,7 @@ impl MemberSite {
     }
 
     pub(super) fn sql(&self, statement: &str) -> String {
+        let statement = statement.replace('$', "\\$");
         self.postgres
             .run(&format!("sql $(primary) \"{statement}\""))
             .unwrap()
@@ -311,27 +330,21 @@ impl MemberSite {
 
     /// The keys of the alerts that notify, except those that were merged into a later one.
     fn decided_alerts(&self) -> BTreeSet<String> {
-        use alerts::alert::{AlertStep, AlertTransition, MessageKind};
+        use alerts::alert::{AlertRecord, MessageKind};
 
-        let (mut keys, mut merged) = (Vec::new(), BTreeSet::new());
-        let rows = self.sql("SELECT cluster || ' ' || body FROM alert_step");
-        for (cluster, body) in rows.lines().filter_map(|row| row.split_once(' ')) {
-            match serde_json::from_str::<AlertTransition>(body).unwrap().step {
-                AlertStep::Pending(pending)
-                    if pending.to.contains("hook")
-                        && !matches!(
-                            pending.message.kind,
-                            MessageKind::Changed | MessageKind::Closed
-                        ) =>
-                {
-                    keys.push(((cluster, pending.id), pending.key("hook")));
-                }
-                AlertStep::Overtaken { id, .. } => drop(merged.insert((cluster, id))),
-                _ => {}
+        let mut keys = BTreeSet::new();
+        for body in self.sql("SELECT body FROM decided WHERE NOT merged").lines() {
+            if let AlertRecord::Message(pending) = serde_json::from_str(body).unwrap()
+                && pending.to.contains("hook")
+                && !matches!(
+                    pending.message.kind,
+                    MessageKind::Changed | MessageKind::Closed
+                )
+            {
+                keys.insert(pending.key("hook"));
             }
         }
-        keys.retain(|(message, _)| !merged.contains(message));
-        keys.into_iter().map(|(_, key)| key).collect()
+        keys
     }
 }
 
