@@ -27,7 +27,8 @@ impl<'a> UnreadableRows<'a> {
     pub(super) fn skip<T>(&mut self, key: impl ToString, decoded: SqlResult<T>) -> Option<T> {
         if let Err(error) = &decoded {
             self.count += 1;
-            self.first.get_or_insert_with(|| (key.to_string(), error_chain(error)));
+            self.first
+                .get_or_insert_with(|| (key.to_string(), error_chain(error)));
         }
         decoded.ok()
     }

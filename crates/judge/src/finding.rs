@@ -68,8 +68,8 @@ pub struct Finding {
     /// The text for when the problem is over: `switch sw-b is back`.
     pub recovery: String,
     pub delay: Delay,
-    /// Whether running guests feel it, although they have lost nothing. It is then sent sooner.
-    pub troubles_guests: bool,
+    /// The running guests that feel it, although they have lost nothing. It is then sent sooner.
+    pub troubled_guests: BTreeSet<u32>,
     /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     pub is_settling: bool,
@@ -114,7 +114,7 @@ impl Finding {
             remedy: Vec::new(),
             recovery: String::new(),
             delay: Delay::CONFIRM,
-            troubles_guests: false,
+            troubled_guests: BTreeSet::new(),
             last_event_ms: None,
             ends_with: None,
             prediction: None,

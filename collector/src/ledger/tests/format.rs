@@ -257,8 +257,14 @@ fn stored_formats_are_unchanged() {
             "transition",
             describe::<IncidentTransition>(&[], &mut named),
         ),
-        ("fault", describe::<alerts::incident::Fault>(&[], &mut named)),
-        ("alert", describe::<alerts::alert::AlertRecord>(&[], &mut named)),
+        (
+            "fault",
+            describe::<alerts::incident::Fault>(&[], &mut named),
+        ),
+        (
+            "alert",
+            describe::<alerts::alert::AlertRecord>(&[], &mut named),
+        ),
         ("trend", describe::<health::trend::Trends>(&[], &mut named)),
     ] {
         writeln!(text, "{table}.body: {body}").unwrap();

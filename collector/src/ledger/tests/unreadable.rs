@@ -104,7 +104,10 @@ async fn unreadable_incident_changes_are_skipped() {
 async fn unreadable_fault_spoils_no_other_and_expires() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
-    append(&ledger, |made| made.transitions = vec![opened(1), opened(2)]).await;
+    append(&ledger, |made| {
+        made.transitions = vec![opened(1), opened(2)]
+    })
+    .await;
     spoil(&ledger, "fault", "id = 2").await;
 
     let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
@@ -114,7 +117,10 @@ async fn unreadable_fault_spoils_no_other_and_expires() {
     append(&ledger, |made| made.transitions = vec![opened(3)]).await;
     ledger.retain(Retention::default(), i64::MAX).await.unwrap();
     let history = ledger.steps(&cluster(1), 0).await.unwrap();
-    assert_eq!(Vec::from_iter(history.iter().map(|kept| kept.step.fault)), [1, 3]);
+    assert_eq!(
+        Vec::from_iter(history.iter().map(|kept| kept.step.fault)),
+        [1, 3]
+    );
 }
 
 /// A message about a fault, and a mute with the same number.
@@ -148,7 +154,12 @@ async fn unreadable_alert_records_hold_nothing_back() {
     let ledger = new_ledger(dir.path());
     let steps = [message_and_mute(1), message_and_mute(2)].concat();
     append(&ledger, |made| made.alerts = steps).await;
-    spoil(&ledger, "alert", "name IN ('message 1', 'mute 2', 'counters')").await;
+    spoil(
+        &ledger,
+        "alert",
+        "name IN ('message 1', 'mute 2', 'counters')",
+    )
+    .await;
 
     // The next write must not bring the thread back.
     for _ in 0..2 {

@@ -308,9 +308,7 @@ impl Alerts {
                 self.mutes.retain(|_, old| !old.is_replaced_by(mute));
                 self.mutes.insert(mute.incident, Mute::clone(mute));
             }
-            AlertStep::Unmuted(numbers) => {
-                self.mutes.retain(|number, _| !numbers.contains(number))
-            }
+            AlertStep::Unmuted(numbers) => self.mutes.retain(|number, _| !numbers.contains(number)),
             AlertStep::WeekBegins => self.begin_week(at),
             AlertStep::ClockRead => {}
         }

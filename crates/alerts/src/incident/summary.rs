@@ -185,19 +185,17 @@ impl<'a> Incident<'a> {
         guests
     }
 
-    /// Returns every element that the incident has ever touched, including the hurt guests.
+    /// Returns every element that the incident has ever touched, including guests.
     pub fn touched(&self) -> BTreeSet<Element> {
         let mut elements = BTreeSet::new();
         for fault in &self.faults {
             let touched = &fault.said.touched;
             elements.insert(fault.subject.clone());
             elements.extend(touched.elements.iter().cloned());
-            elements.extend(
-                touched
-                    .guests
-                    .iter()
-                    .map(|hurt| Element::Guest(hurt.guest.id)),
-            );
+
+            let hurt = touched.guests.iter().map(|hurt| hurt.guest.id);
+            let troubled = touched.troubled_guests.iter().copied();
+            elements.extend(hurt.chain(troubled).map(Element::Guest));
         }
         elements
     }

@@ -5,12 +5,13 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use health::element::Element;
-use health::purpose::Purpose;
 use health::state::{HurtGuest, Stake};
 use judge::finding::Finding;
 
 /// The limit of elements, and that of guests, which are stored with one fault.
 const MAX_TOUCHED: usize = 500;
+/// The limit of guests that are stored only by their number.
+const MAX_TROUBLED: usize = 5_000;
 
 /// The elements and guests that a fault has touched at any time. It only grows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,15 +19,17 @@ pub struct Touched {
     pub elements: BTreeSet<Element>,
     /// Each guest with the worst harm that it had, the worst first.
     pub guests: Vec<HurtGuest>,
+    /// The guests whose network or storage was impaired.
+    pub troubled_guests: BTreeSet<u32>,
 }
 
 impl Touched {
     pub(super) fn add(&mut self, finding: &Finding) {
         let mut affected = Vec::from_iter(finding.nodes.iter().cloned().map(Element::Node));
-        // The effects have only what is lost, and not a storage whose path is impaired.
+        // The effects have only what is lost, and not the paths that are impaired.
         for stake in finding.stakes.keys() {
-            if let Stake::Need(node, storage @ Purpose::Storage(_)) = stake {
-                affected.push(Element::Need(node.clone(), storage.clone()));
+            if let Stake::Need(node, purpose) = stake {
+                affected.push(Element::Need(node.clone(), purpose.clone()));
             }
         }
 
@@ -44,11 +47,17 @@ impl Touched {
 
         HurtGuest::add_to(&mut self.guests, &finding.text.hurt);
         self.guests.truncate(MAX_TOUCHED);
+
+        self.troubled_guests.extend(&finding.troubled_guests);
+        while self.troubled_guests.len() > MAX_TROUBLED {
+            self.troubled_guests.pop_last();
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use health::purpose::Purpose;
     use health::state::State;
     use judge::finding::Severity;
     use judge::testing::name;
@@ -56,14 +65,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn impaired_storage_is_touched() {
+    fn impaired_storage_and_its_guests_are_touched() {
         let (node, nas) = (name("pve-06"), Purpose::Storage("nas".to_owned()));
         let mut finding = Finding::new(Severity::Warning, Element::Cluster, "small MTU");
         let stake = Stake::Need(node.clone(), nas.clone());
         finding.stakes.insert(stake, State::Degraded);
+        finding.troubled_guests.insert(601);
 
         let mut touched = Touched::default();
         touched.add(&finding);
         assert!(touched.elements.contains(&Element::Need(node, nas)));
+        assert!(touched.troubled_guests.contains(&601));
     }
 }

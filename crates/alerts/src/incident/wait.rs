@@ -242,7 +242,7 @@ pub(crate) fn has_outlasted_delay(open: &Fault, finding: Option<&Finding>, now: 
             HURTS_MS.saturating_sub_unsigned(found.delay.ms()).max(0)
         }
         (_, Severity::Critical, _) => CRITICAL_LASTS_MS,
-        (_, _, Some(found)) if found.troubles_guests => TROUBLES_MS,
+        (_, _, Some(found)) if !found.troubled_guests.is_empty() => TROUBLES_MS,
         _ => WARNING_LASTS_MS,
     };
 

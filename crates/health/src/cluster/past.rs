@@ -200,6 +200,15 @@ pub struct PortPast {
 }
 
 impl PortPast {
+    /// Returns what is known of the switch behind this port, for a fault to store.
+    pub fn remembered_switch(&self, port: &IfaceName) -> RememberedValue {
+        RememberedValue::Switch {
+            port: port.clone(),
+            chassis: self.chassis.clone(),
+            lacp_partner: self.lacp_partner.clone(),
+        }
+    }
+
     /// Whether the port's switch sends LLDP frames, so that a working port is never quiet.
     pub fn expects_lldp(&self) -> bool {
         self.chassis.is_some() && !self.lacks_lldp

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
-use crate::cluster::{RememberedValue, witness};
+use crate::cluster::witness;
 use crate::element::Element;
 use crate::fault::{Fault, Kind, LinkFault, NetworkFault, SwitchFault, SwitchSymptom};
 use crate::world::membership::lacks_quorum;
@@ -199,11 +199,7 @@ fn fault(
             PortSignal::NoLacp => Family::Bonds,
             PortSignal::Silent => continue,
         };
-        let switch = RememberedValue::Switch {
-            port: port.iface.clone(),
-            chassis: port.past.chassis.clone(),
-            lacp_partner: port.past.lacp_partner.clone(),
-        };
+        let switch = port.past.remembered_switch(port.iface);
         fault = fault
             .seen_by([port.node], family)
             .recalling(port.node, Some(switch));

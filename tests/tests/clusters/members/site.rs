@@ -333,7 +333,10 @@ impl MemberSite {
         use alerts::alert::{AlertRecord, MessageKind};
 
         let mut keys = BTreeSet::new();
-        for body in self.sql("SELECT body FROM decided WHERE NOT merged").lines() {
+        for body in self
+            .sql("SELECT body FROM decided WHERE NOT merged")
+            .lines()
+        {
             if let AlertRecord::Message(pending) = serde_json::from_str(body).unwrap()
                 && pending.to.contains("hook")
                 && !matches!(

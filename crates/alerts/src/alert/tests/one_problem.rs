@@ -106,7 +106,9 @@ fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
 fn warning_that_guests_feel_is_sent_sooner() {
     for (troubles_guests, wait_s) in [(true, 10), (false, 60)] {
         let mut found = [on("pve-02", rule::faults::MTU_MISMATCH, Severity::Warning)];
-        found[0].troubles_guests = troubles_guests;
+        found[0]
+            .troubled_guests
+            .extend(troubles_guests.then_some(101));
         let mut pipeline = pipeline();
         assert_eq!(pipeline.run(&found, &[0, 3, wait_s - 1]), []);
         assert_eq!(pipeline.run(&found, &[1]).len(), 1);

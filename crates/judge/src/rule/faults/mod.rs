@@ -168,10 +168,9 @@ fn finding(problem: Problem<'_>) -> Finding {
     found.stakes = problem.stakes;
     found.can_be_spike = fault.can_be_spike();
     found.ends_with = problem.ends_with;
-    found.troubles_guests = problem
-        .impaired_needs
-        .iter()
-        .any(|(_, need)| !need.guests.is_empty());
+    for (_, need) in &problem.impaired_needs {
+        found.troubled_guests.extend(&need.guests);
+    }
 
     for (node, family, reading) in &words.readings {
         found = found.with_evidence(node, *family, reading);

@@ -45,6 +45,14 @@ pub(super) fn complete(scene: &Scene<'_>, kind: &Kind, mut lost: Vec<&Need>, fou
     found.text = std::mem::take(&mut found.text).and(&clause);
     for plug in suspect_plugs(scene, kind, &found.subject) {
         found.text = std::mem::take(&mut found.text).and(&words::plugged_into(&plug));
+
+        // A port without a link has no LLDP, so a collector that restarts cannot learn this again.
+        let (node, port) = plug.id;
+        if let Some(past) = scene.cluster.port_past(&node, &port)
+            && plug.switch_port.is_some()
+        {
+            found.recalls.insert((node, past.remembered_switch(&port)));
+        }
     }
 
     match kind {

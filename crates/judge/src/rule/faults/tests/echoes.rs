@@ -374,7 +374,7 @@ fn switch_that_drops_the_large_frames_of_guests_warns_early() {
     let rule = crate::rule::faults::MTU_MISMATCH;
     let findings = crate::rule::findings_of(rule, &fixture.scene());
     let [found] = findings.try_into().unwrap();
-    assert!(found.troubles_guests);
+    assert!(!found.troubled_guests.is_empty());
 }
 
 #[test]

@@ -112,7 +112,11 @@ fn only_the_storage_of_guests_warns_early() {
         set_mtu(&mut fixture, "pve-03", &[interface], 1_400);
 
         let findings = findings_of(MTU_MISMATCH, &fixture.scene());
-        assert_eq!(findings[0].troubles_guests, is_early, "{interface}");
+        assert_eq!(
+            !findings[0].troubled_guests.is_empty(),
+            is_early,
+            "{interface}"
+        );
     }
 }
 
