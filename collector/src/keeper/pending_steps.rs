@@ -24,6 +24,11 @@ use crate::ledger::decision::LedgerState;
 const PROVISIONAL_RANGES: u64 = 900_000;
 const PROVISIONAL_RANGE: u64 = 10_000;
 
+/// Returns the number after which a run's provisional numbers begin.
+pub(crate) fn provisional_start(random: u64) -> u64 {
+    FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE
+}
+
 #[derive(Debug)]
 pub(crate) struct PendingSteps {
     /// Incident steps not yet sent to the ledger.
@@ -55,7 +60,7 @@ impl PendingSteps {
     /// Starts from an empty state while the ledger cannot be read. Incidents and alerts get
     /// temporary numbers from a range that `random` selects.
     pub(crate) fn provisional(random: u64) -> Self {
-        let last = FIRST_PROVISIONAL + random % PROVISIONAL_RANGES * PROVISIONAL_RANGE;
+        let last = provisional_start(random);
         Self::after(&LedgerState {
             incidents: Arc::new(Incidents::after(last, last)),
             alerts: Arc::new(Alerts::after(last)),
@@ -182,20 +187,10 @@ impl PendingSteps {
             return;
         }
 
-        self.drop_history();
-        let left = self.waiting.len() + self.waiting_alerts.len();
-        self.compact_at = MAX_WAITING_STEPS.max(2 * left);
-    }
-
-    /// Drops the queued steps that the present state does not need.
-    pub(crate) fn drop_history(&mut self) {
         self.compact_incidents();
         self.compact_alerts();
-    }
-
-    /// Returns the queued changes to incidents and to alerts.
-    pub(crate) fn queued(&self) -> (&[IncidentTransition], &[alert::AlertTransition]) {
-        (&self.waiting, &self.waiting_alerts)
+        let left = self.waiting.len() + self.waiting_alerts.len();
+        self.compact_at = MAX_WAITING_STEPS.max(2 * left);
     }
 
     /// Keeps the last step of each kind for each fault, and none of a fault that opened, closed

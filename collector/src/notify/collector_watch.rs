@@ -2,15 +2,16 @@
 //!
 //! They take the path of any other: rules, [`IncidentWatch`], the alert planner, the workers. But they
 //! belong to no cluster, and one of them is that the ledger fails. So the rules run on a cluster
-//! without nodes, and the steps stay in memory until they are saved to a file.
+//! without nodes, and the state is saved to a file of its own.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alerts::alert::{
-    self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, Message, Policy, Route,
+    self, AlertInput, AlertRecord, AlertStep, AlertTransition, Alerts, Grouping, Message, Policy,
+    Route,
 };
-use alerts::incident::{Fault, FaultId, IncidentTransition, IncidentWatch};
+use alerts::incident::{Fault, FaultId, IncidentWatch, Incidents};
 use health::cluster::{Cluster, CollectorRecord, Now};
 use health::element::{CollectorPart, Element};
 use judge::finding::{Finding, Severity};
@@ -18,7 +19,7 @@ use proto::v1;
 
 use crate::declarations::Declarations;
 use crate::grpc::incidents::collector_incident;
-use crate::keeper::pending_steps::PendingSteps;
+use crate::keeper::pending_steps::provisional_start;
 
 /// The start of the id that stands in messages where that of a cluster would.
 pub(super) const ID_PREFIX: &str = "collector-";
@@ -42,7 +43,8 @@ pub(super) struct WatchInput<'a> {
 pub(super) struct CollectorWatch {
     watch: IncidentWatch,
     found: Vec<Finding>,
-    steps: PendingSteps,
+    incidents: Incidents,
+    alerts: Arc<Alerts>,
 }
 
 impl Default for CollectorWatch {
@@ -55,35 +57,38 @@ impl CollectorWatch {
     /// Reads what [`Self::to_json`] returned. Invalid data counts as no incidents. `random` selects the
     /// numbers of new incidents, so that a lost file does not make them look like old ones.
     pub(super) fn from_json(json: &[u8], random: u64) -> Self {
-        let (incidents, alerts): (Vec<IncidentTransition>, Vec<AlertTransition>) =
+        let (faults, records): (Vec<Fault>, Vec<AlertRecord>) =
             serde_json::from_slice(json).unwrap_or_default();
 
-        let mut steps = PendingSteps::provisional(random);
-        steps.decide(incidents);
-        steps.decide_alerts(alerts);
+        let last = provisional_start(random);
+        let records = [Alerts::after(last).into_records(), records].concat();
         Self {
             watch: IncidentWatch::default(),
             found: Vec::new(),
-            steps,
+            incidents: Incidents::after(last, last).with_faults(faults),
+            alerts: Arc::new(Alerts::from_records(records)),
         }
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(&self.steps.queued()).unwrap_or_default()
+        let faults = Vec::from_iter(self.incidents.closed().chain(self.incidents.open()));
+        let mut records = Alerts::clone(&self.alerts).into_records();
+        // No view shows the deliveries of these alerts.
+        records.retain(|record| !matches!(record, AlertRecord::Deliveries { .. }));
+        serde_json::to_vec(&(faults, records)).unwrap_or_default()
     }
 
     pub(super) fn alerts(&self) -> Arc<Alerts> {
-        Arc::clone(self.steps.alerts_ahead())
+        Arc::clone(&self.alerts)
     }
 
     pub(super) fn open_incidents(&self) -> Vec<v1::Incident> {
-        let open = self.steps.ahead().open();
+        let open = self.incidents.open();
         Vec::from_iter(open.map(|fault| collector_incident(fault, &self.found)))
     }
 
     pub(super) fn record_step(&mut self, step: AlertStep, at_unix_ms: i64) {
-        self.steps
-            .decide_alerts(vec![AlertTransition { at_unix_ms, step }]);
+        Arc::make_mut(&mut self.alerts).apply(&AlertTransition { at_unix_ms, step });
     }
 
     /// Runs the rules, and decides the incidents and their messages. Returns whether there is a new message.
@@ -94,9 +99,10 @@ impl CollectorWatch {
         cluster.monitoring.collector = Some(input.record.clone());
         let declared = Declarations::default();
         let scene = declared.scene(&cluster, input.now);
-        self.found = self.watch.findings(self.steps.ahead(), &scene);
-        let transitions = self.watch.update(self.steps.ahead(), &self.found, &scene);
-        self.steps.decide(transitions);
+        self.found = self.watch.findings(&self.incidents, &scene);
+        for transition in self.watch.update(&self.incidents, &self.found, &scene) {
+            self.incidents.apply(&transition);
+        }
 
         // Without a receiver, the planner only follows the clock and gives up old messages.
         self.run_planner(&BTreeSet::new(), &Policy::default(), input);
@@ -106,7 +112,6 @@ impl CollectorWatch {
         }
 
         self.drop_removed_receivers(input);
-        self.steps.drop_history();
         self.alerts().next_message() != next_message
     }
 
@@ -158,7 +163,7 @@ impl CollectorWatch {
         input: &WatchInput<'_>,
         is_wanted: impl Fn(&Fault) -> bool,
     ) {
-        let unwanted = self.steps.ahead().open().filter(|open| !is_wanted(open));
+        let unwanted = self.incidents.open().filter(|open| !is_wanted(open));
         let muted = unwanted.map(|fault| fault.id).collect();
 
         let policy = Policy {
@@ -172,7 +177,7 @@ impl CollectorWatch {
     /// Runs the alert planner on the collector's own incidents, and queues the resulting steps.
     fn run_planner(&mut self, muted: &BTreeSet<FaultId>, policy: &Policy, input: &WatchInput<'_>) {
         let alert_input = AlertInput {
-            incidents: self.steps.ahead(),
+            incidents: &self.incidents,
             findings: &self.found,
             cluster_name: input.name,
             cluster_id: input.id,
@@ -180,9 +185,9 @@ impl CollectorWatch {
             rollout: None,
             unix_ms: input.now.unix_ms,
         };
-        let alerts = self.alerts();
-        let steps = alert::decide_with_muted(muted, &alerts, policy, &alert_input);
-        self.steps.decide_alerts(steps);
+        for transition in alert::decide_with_muted(muted, &self.alerts, policy, &alert_input) {
+            Arc::make_mut(&mut self.alerts).apply(&transition);
+        }
     }
 
     /// Drops the pending messages of receivers that are no longer configured.

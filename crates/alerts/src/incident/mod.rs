@@ -551,6 +551,8 @@ impl Incidents {
     #[must_use]
     pub fn with_faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
         for fault in faults {
+            advance_sequence(&mut self.last, fault.place.incident);
+            advance_sequence(&mut self.last_fault, fault.id);
             self.ids
                 .insert((fault.rule, fault.subject.clone()), fault.id);
             match fault.closed_unix_ms {
