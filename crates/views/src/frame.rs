@@ -83,7 +83,7 @@ impl FramedPage<'_> {
             (Tab::Cluster, "Cluster", links.cluster_page()),
             (Tab::Network, "Network", links.network()),
             (Tab::History, "History", links.history()),
-            (Tab::Maintenance, "Updates", links.maintenance()),
+            (Tab::Maintenance, "Maintenance", links.maintenance()),
             (Tab::Settings, "Settings", links.settings()),
         ];
         tabs.into_iter()
