@@ -92,6 +92,15 @@ pub(crate) fn render_below(lines: &[String], width: Option<usize>) -> String {
     text
 }
 
+/// Formats a label with its only item, or with its items below it. Empty if there is none.
+pub(crate) fn render_list(label: &str, items: &[String], width: Option<usize>) -> String {
+    match items {
+        [] => String::new(),
+        [only] => wrap(&escape(&format!("{label}: {only}")), 4, width),
+        _ => wrap(&escape(&format!("{label}:")), 4, width) + &render_below(items, width),
+    }
+}
+
 /// Formats evidence, for printing below the headline that it supports.
 pub(crate) fn render_evidence(evidence: &[v1::Evidence], width: Option<usize>) -> String {
     let lines = evidence_lines(evidence).into_iter();

@@ -45,10 +45,7 @@ fn render_verdict(verdict: &v1::Verdict, is_verbose: bool, width: Option<usize>)
         text += &render_section(verdict, &section, is_verbose, width);
     }
 
-    if !verdict.not_checked.is_empty() {
-        let line = format!("  not checked: {}", verdict.not_checked);
-        text += &styled(PLAIN, &line, 4, width);
-    }
+    text += &terminal::render_list("  not checked", &verdict.not_checked, width);
 
     if is_verbose {
         text += &render_section(verdict, &verdict.details(), true, width);
@@ -156,15 +153,23 @@ fn render_row(answer: v1::Answer, row: &Row<'_>, width: Option<usize>) -> String
         Some(v1::Answer::Warn) => DOUBTFUL,
         Some(_) => BAD,
     };
-    let line = match row.text {
-        // Below a GO, "ok" on each line would be noise.
-        text if answer == v1::Answer::Go && row.answer == Some(v1::Answer::Go) => {
-            format!("  {text}")
-        }
-        "" => format!("  {}", row.word()),
-        text => format!("  {}: {text}", row.word()),
+    let Some((first, others)) = row.lines.split_first() else {
+        return styled(style, &format!("  {}", row.word()), 4, width);
     };
-    styled(style, &line, 4, width)
+
+    // Below a GO, "ok" on each line would be noise.
+    let is_plain = answer == v1::Answer::Go && row.answer == Some(v1::Answer::Go);
+    let label = match is_plain {
+        true => "  ".to_owned(),
+        false => format!("  {}: ", row.word()),
+    };
+
+    let mut text = styled(style, &format!("{label}{first}"), 4, width);
+    for line in others {
+        let indent = label.len();
+        text += &styled(style, &format!("{:indent$}{line}", ""), indent + 2, width);
+    }
+    text
 }
 
 #[cfg(test)]
@@ -195,10 +200,12 @@ mod tests {
     fn go_has_one_line_for_each_promise() {
         expect![[r#"
             GO - safe to reboot pve-02
-              quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+              quorum    2 of 3 votes remain, 2 needed
+                        if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back: VM 100 "guest100"
-              return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
+              return    not checked: too little is known about the kernel and corosync files
+                                     nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
               not checked: whether quorate-collector runs on pve-02
               this answer is valid for 30 s
@@ -209,10 +216,12 @@ mod tests {
     fn verbose_adds_the_background_notes() {
         expect![[r#"
             GO - safe to reboot pve-02
-              quorum    2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
+              quorum    2 of 3 votes remain, 2 needed
+                        if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back: VM 100 "guest100"
-              return    not checked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space
+              return    not checked: too little is known about the kernel and corosync files
+                                     nothing is wrong with the network files, packages and disk space
               note: the clock is not synchronised on pve-01..03
               not checked: whether quorate-collector runs on pve-02
               note: not checked
@@ -226,7 +235,8 @@ mod tests {
                 seen on pve-02: VM 100 "guest100" (12 s ago)
                 What to do: HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.
               note: never checked
-                firmware; guests' block volumes, host features and custom options
+                firmware
+                guests' block volumes, host features and custom options
                 services that guests provide to other guests
               this answer is valid for 30 s
         "#]].assert_eq(&plain(&render_verbose(&judged(HEALTHY), None)));
@@ -250,12 +260,12 @@ mod tests {
                           wait 10 s
                           seen on pve-01: crm_commands: migrate vm:100 pve-01 (1 s ago)
                           What to do: Watch `ha-manager status`.
-              quorum    ok: 2 of 3 votes remain, 2 needed; if another node fails meanwhile,
-                          quorum is lost
+              quorum    ok: 2 of 3 votes remain, 2 needed
+                            if another node fails meanwhile, quorum is lost
               network   ok: no other node depends on pve-02
-              return    not checked: too little is known about the kernel and corosync
-                          files; nothing is wrong with the network files, packages and disk
-                          space
+              return    not checked: too little is known about the kernel and corosync files
+                                     nothing is wrong with the network files, packages and
+                                       disk space
               note: the clock is not synchronised on pve-01..03
               note: pve-02 contradicts the other nodes
               not checked: whether quorate-collector runs on pve-02

@@ -152,11 +152,12 @@ impl Query for Collector {
         request: Request<v1::ListRisksRequest>,
     ) -> Result<Response<v1::ListRisksResponse>, Status> {
         let node = v1::Failure::from(v1::failure::Part::Node("pve-01".to_owned()));
-        let risk = |worst: v1::Rank, sentence: &str| v1::Risk {
+        let risk = |worst: v1::Rank, consequence: &str| v1::Risk {
             failures: vec![node.clone()],
             rank: worst.into(),
             worst: worst.into(),
-            sentence: sentence.to_owned(),
+            premise: "node pve-01 fails".to_owned(),
+            consequences: vec![consequence.to_owned()],
             ..v1::Risk::default()
         };
         Ok(Response::new(v1::ListRisksResponse {
@@ -839,7 +840,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
             Result: might make HA fence nodes; at best, quorum holds, no vote to spare
               - because of this
               ? whether that
-            Not checked: the rest.
+            Not checked: the rest
         "#]],
     );
     check_answer(
@@ -858,9 +859,11 @@ fn risks_command_shows_failures_until_quorum_loss_and_hides_mild_cases() {
             Losing node pve-01 ends quorum.
 
             all nodes lose quorum
-              - the worst
+              If node pve-01 fails: the worst
             This is a simulation. `--all` shows 1 more.
-            Not checked: this; that.
+            Not checked:
+                this
+                that
         "#]],
     );
 }

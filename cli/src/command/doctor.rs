@@ -12,7 +12,7 @@ use views::network_layout::{self, Table};
 use views::node_table::NodeTable;
 
 use crate::answer::OutputArgs;
-use crate::command::{network_table, node_table, rank, severity};
+use crate::command::{network_table, node_table, severity};
 use crate::direct::{DirectError, Survey};
 use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 use crate::{answer, exit};
@@ -186,7 +186,7 @@ fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize
             text += &indented_line(statement, 2, PLAIN, width);
         }
     }
-    text + "\n" + &rank::render_not_checked(&diagnosis.not_checked, width)
+    text + "\n" + &terminal::render_list("Not checked", &diagnosis.not_checked, width)
 }
 
 fn render_heading(title: &str, width: Option<usize>) -> String {
@@ -323,7 +323,7 @@ mod tests {
                 What to do: Fix weak.
               warning: on pve-02 (weak)
 
-            Not checked: the rest.
+            Not checked: the rest
         "#]]
         .assert_eq(&text);
     }

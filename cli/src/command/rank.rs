@@ -1,9 +1,9 @@
-//! Output that all simulations share: the colour of a rank, and the limits of a simulation.
+//! The colour of a simulation's result.
 
 use anstyle::Style;
 use proto::v1::Rank;
 
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, PLAIN};
+use crate::terminal::{BAD, DOUBTFUL, GOOD, PLAIN};
 
 pub(super) fn style(rank: Rank) -> Style {
     match rank {
@@ -17,13 +17,4 @@ pub(super) fn style(rank: Rank) -> Style {
         | Rank::Fencing
         | Rank::QuorumLostEverywhere => BAD,
     }
-}
-
-/// Renders what a simulation cannot tell as one paragraph.
-pub(super) fn render_not_checked(limits: &[String], width: Option<usize>) -> String {
-    if limits.is_empty() {
-        return String::new();
-    }
-    let line = format!("Not checked: {}.", terminal::escape(&limits.join("; ")));
-    terminal::wrap(&line, 2, width)
 }

@@ -42,15 +42,16 @@ fn render_risks(found: &v1::ListRisksResponse, all: bool, width: Option<usize>) 
         text.push('\n');
         text += &terminal::styled(rank::style(risk.worst()), &head, 2, width);
 
-        let line = format!("  - {}", terminal::escape(&risk.sentence));
-        text.push_str(&terminal::wrap(&line, 4, width));
+        let premise = format!("  If {}", risk.premise);
+        text += &terminal::render_list(&premise, &risk.consequences, width);
     }
 
     let line = match found.risks.len() - shown.len() {
         0 => "This is a simulation.".to_owned(),
         rest => format!("This is a simulation. `--all` shows {rest} more."),
     };
-    text + &terminal::wrap(&line, 2, width) + &rank::render_not_checked(&found.not_checked, width)
+    text + &terminal::wrap(&line, 2, width)
+        + &terminal::render_list("Not checked", &found.not_checked, width)
 }
 
 /// Returns the failures that are listed without `--all`.

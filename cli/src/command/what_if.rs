@@ -107,5 +107,5 @@ fn render_simulation(simulation: &v1::WhatIfResponse, width: Option<usize>) -> S
     for line in &simulation.unknowns {
         text += &terminal::wrap(&format!("  ? {}", terminal::escape(line)), 4, width);
     }
-    text + &rank::render_not_checked(&simulation.not_checked, width)
+    text + &terminal::render_list("Not checked", &simulation.not_checked, width)
 }

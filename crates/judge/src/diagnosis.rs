@@ -469,14 +469,11 @@ fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     } else {
         "might depend"
     };
-    let mut detail = risk.sentence();
+    let mut text = Text::from_clauses(format!("{what} {verb} on {part}"), risk.conditional_lines());
     if !similar.is_empty() {
-        detail = format!(
-            "{detail} Likewise for {}.",
-            counted(similar.len(), "similar failure")
-        );
+        let others = counted(similar.len(), "similar failure");
+        text = text.and(&format!("the same goes for {others}"));
     }
-    let text = Text::new(format!("{what} {verb} on {part}"), detail);
 
     // A result that depends on unknown cabling is no reason for a warning.
     let severity = if risk.rank >= Rank::NetworkLost {
@@ -696,7 +693,7 @@ mod tests {
     fn one_card_is_one_weak_point() {
         let diagnosis = diagnose(&crate::network_testing::stock(3));
         expect![[r#"
-            corosync has one link only: if its network fails, all nodes lose each other; If nic0 of pve-01 fails, pve-01 loses corosync link 0, storage nas, storage pbs, guest network vmbr0 and 3 more (affects VM 101 "web-1"); quorum is kept: 2 of 3 votes, 2 needed; pve-01 is cut off without quorum: 1 of 3 votes, 2 needed; pve-01 will keep running with a read-only /etc/pve. Likewise for 2 similar failures. | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
+            corosync has one link only: if its network fails, all nodes lose each other; if nic0 of pve-01 fails, pve-01 loses corosync link 0, storage nas, storage pbs, guest network vmbr0 and 3 more (affects VM 101 "web-1"); quorum is kept: 2 of 3 votes, 2 needed; pve-01 is cut off without quorum: 1 of 3 votes, 2 needed; pve-01 will keep running with a read-only /etc/pve; the same goes for 2 similar failures | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
             every corosync link shares its ports with guests or storage: on pve-01..03; a full port delays corosync, and the node can drop out | Give corosync a link on a card of its own, and the highest `knet_link_priority`; 1 Gbit/s is enough. Until then limit what can fill the ports (`bwlimit` in datacenter.cfg)."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
     }
 
@@ -709,7 +706,7 @@ mod tests {
         let simulated = entries
             .iter()
             .find(|entry| entry.finding.rule == rule::RuleId::UNKNOWN);
-        expect![[r#"quorum depends on one switch pair: If all switches of LACP system 02:1c:73:aa:01:00 die, all three nodes lose corosync link 0, storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is lost everywhere: every node is isolated; all three nodes will keep running with a read-only /etc/pve."#]].assert_eq(&simulated.unwrap().finding.text.to_string());
+        expect![[r#"quorum depends on one switch pair: if all switches of LACP system 02:1c:73:aa:01:00 die, all three nodes lose corosync link 0, storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is lost everywhere: every node is isolated; all three nodes will keep running with a read-only /etc/pve"#]].assert_eq(&simulated.unwrap().finding.text.to_string());
     }
 
     #[test]
@@ -721,9 +718,9 @@ mod tests {
             .find(|entry| entry.finding.rule == crate::advice::MARGIN);
         assert_eq!(entry.unwrap().severity(), Severity::Warning);
         expect![[r#"
-            no node can fail without an outage: all votes are needed; If node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve. Likewise for 1 similar failure. | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
+            no node can fail without an outage: all votes are needed; if node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve; the same goes for 1 similar failure | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
             migrations use the ports of the link that corosync prefers: on pve-01, pve-02; a migration can fill them and delay corosync | Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, or give another link the highest `knet_link_priority`.
-            quorum might depend on one switch: If switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown. | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
+            quorum might depend on one switch: if switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
         assert_eq!(diagnosis.severity(), Severity::Info);
     }
 }

@@ -88,11 +88,11 @@ impl Text {
         self
     }
 
-    /// Returns a text with the given headline, and with this text's headline and detail as its
-    /// detail.
+    /// Returns a text with the given headline, and with this text's title and details below it.
     #[must_use]
     pub fn under(&self, headline: impl Into<String>) -> Self {
-        Self::new(headline, self.to_string()).by(self.people.clone())
+        let lines = [vec![self.title()], self.detail_lines()].concat();
+        Self::from_clauses(headline, lines).by(self.people.clone())
     }
 
     /// Puts a label such as `already over` before the title. The guests become plain words.
@@ -315,8 +315,11 @@ mod tests {
         assert_eq!(text.to_string(), "a");
         assert_eq!(text.attributed(), "a: begun by anna (new kernel)");
         let text = text.and("b").and("").and("c").under("z");
-        assert_eq!(text.to_string(), "z: a: b; c");
-        assert_eq!(text.body_lines(), ["a: b; c", "begun by anna (new kernel)"]);
+        assert_eq!(text.to_string(), "z: a; b; c");
+        assert_eq!(
+            text.body_lines(),
+            ["a", "b", "c", "begun by anna (new kernel)"]
+        );
     }
 
     #[test]

@@ -86,7 +86,7 @@ mod tests {
         let known = running("9.2.0");
         let usual = gate::check(&known.scene(), &rule::findings(&known.scene()), &request);
         assert_eq!(verdict.answer, usual.answer);
-        assert_eq!(verdict.not_checked.matches(phrase).count(), 1);
+        assert_eq!(verdict.not_checked.join("; ").matches(phrase).count(), 1);
 
         let not_checked = Diagnosis::new(&scene, Background::default()).not_checked;
         assert_eq!(not_checked.join("; ").matches(phrase).count(), 1);

@@ -182,6 +182,19 @@ pub(crate) fn lines_html(lines: &[String]) -> Html {
     Safe(lines.join("<br>"))
 }
 
+/// Renders what an answer does not cover, if anything.
+pub(crate) fn not_checked_html(limits: &[String]) -> Html {
+    let gap = match limits {
+        [] => return Safe(String::new()),
+        [_] => " ",
+        _ => "<br>",
+    };
+    let lines = lines_html(limits).0;
+    Safe(format!(
+        r#"<p class="lead quiet">Not checked:{gap}{lines}</p>"#
+    ))
+}
+
 /// Renders the steps that fix a problem.
 pub(crate) fn remedy_html(steps: &[String]) -> Html {
     lines_html(&numbered(steps))

@@ -23,7 +23,7 @@ pub(crate) struct RiskRow {
     pub(crate) symbol: Symbol,
     pub(crate) result: String,
     /// The main consequences.
-    pub(crate) consequences: String,
+    pub(crate) consequences: Vec<String>,
 }
 
 /// Builds one row for each group of failures with the same effect, in the order of `risks`.
@@ -76,10 +76,9 @@ fn result_label(risk: &Risk) -> String {
 }
 
 /// Returns the first consequence. If that is about fencing, the next one names the guests.
-fn main_consequences(risk: &Risk) -> String {
+fn main_consequences(risk: &Risk) -> Vec<String> {
     let shown = if risk.worst() >= Rank::Fencing { 2 } else { 1 };
-    let clauses = risk.consequences.iter().take(shown);
-    Vec::from_iter(clauses.map(String::as_str)).join("; ")
+    risk.consequences.iter().take(shown).cloned().collect()
 }
 
 /// Says what fails in a row: `pve-01..08 fails` or `switch sw-a hangs`.

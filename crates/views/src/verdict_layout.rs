@@ -19,7 +19,7 @@ pub struct Section<'a> {
 pub struct Row<'a> {
     /// `None` for a note, and for a promise that was not checked.
     pub answer: Option<Answer>,
-    pub text: &'a str,
+    pub lines: &'a [String],
     pub reason: Option<&'a Reason>,
     /// Whether to show the reason's remedy. One that several reasons share is shown once.
     pub shows_remedy: bool,
@@ -29,7 +29,7 @@ impl<'a> Row<'a> {
     fn of_reason(reason: &'a Reason) -> Self {
         Self {
             answer: Some(reason.answer()).filter(|answer| *answer != Answer::Go),
-            text: &reason.headline,
+            lines: std::slice::from_ref(&reason.headline),
             reason: Some(reason),
             shows_remedy: true,
         }
@@ -38,7 +38,7 @@ impl<'a> Row<'a> {
     fn of_promise(line: &'a PromiseLine) -> Self {
         Self {
             answer: line.answer.is_some().then(|| line.answer()),
-            text: &line.text,
+            lines: &line.lines,
             reason: None,
             shows_remedy: false,
         }
@@ -226,7 +226,7 @@ mod tests {
             (Answer::NoGo, "port a"),
         ] {
             verdict.set_answer(answer);
-            assert_eq!(verdict.sections()[0].rows[0].text, first);
+            assert_eq!(verdict.sections()[0].rows[0].lines, [first]);
         }
     }
 
@@ -235,7 +235,7 @@ mod tests {
         let line = |promise: Promise, answer: Answer| PromiseLine {
             promise: promise.into(),
             answer: Some(answer.into()),
-            text: "line".to_owned(),
+            lines: vec!["line".to_owned()],
         };
         let network = Some(Promise::Network.into());
         let verdict = Verdict {
@@ -259,7 +259,7 @@ mod tests {
             for row in &section.rows {
                 let name = section.name.unwrap_or("-");
                 let remedy = row.remedy().filter(|_| row.shows_remedy);
-                text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.text);
+                text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.lines[0]);
             }
         }
         expect![[r#"

@@ -1255,8 +1255,8 @@ pub struct Verdict {
     #[prost(message, repeated, tag = "10")]
     pub promises: ::prost::alloc::vec::Vec<PromiseLine>,
     /// What the verdict does not cover, such as `firmware`. It has no effect on the answer, and can be empty.
-    #[prost(string, tag = "11")]
-    pub not_checked: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "11")]
+    pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// What a verdict says about one promise.
 #[derive(serde::Serialize)]
@@ -1276,9 +1276,9 @@ pub struct PromiseLine {
         serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
     )]
     pub answer: ::core::option::Option<i32>,
-    /// For GO, what was checked. Without an answer, why it was not, or empty. Otherwise the headline of the promise's first reason.
-    #[prost(string, tag = "3")]
-    pub text: ::prost::alloc::string::String,
+    /// For GO, what was checked, a line each. Without an answer, why it was not, or empty. Otherwise the headline of the promise's first reason.
+    #[prost(string, repeated, tag = "3")]
+    pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// One reason for a verdict or a refusal.
 #[derive(serde::Serialize)]
@@ -5775,9 +5775,9 @@ pub struct Risk {
         serialize_with = "crate::json::field::word::<crate::v1::Rank, _>"
     )]
     pub worst: i32,
-    /// The failures and their consequence in one sentence, for people.
+    /// The failures, for people: `switch sw-a dies`.
     #[prost(string, tag = "4")]
-    pub sentence: ::prost::alloc::string::String,
+    pub premise: ::prost::alloc::string::String,
     /// The consequences alone, one clause each, for people: `quorum is kept: 7 of 8 votes, 5 needed`.
     #[prost(string, repeated, tag = "5")]
     pub consequences: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,

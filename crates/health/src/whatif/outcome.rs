@@ -112,7 +112,7 @@ impl Partition {
 }
 
 impl Outcome {
-    /// Describes the failures and their consequence: `If switch sw-a dies, all eight nodes lose
+    /// Describes the failures and their consequence in one line, for logs: `If switch sw-a dies, all eight nodes lose
     /// corosync link 0; quorum is kept: 8 of 8 votes, 5 needed.`
     pub fn sentence(&self) -> String {
         let consequence = self.consequences.join("; ");
@@ -120,6 +120,15 @@ impl Outcome {
             return format!("Now {consequence}.");
         }
         format!("If {}, {consequence}.", self.premise)
+    }
+
+    /// Returns the consequences, the first of them with its condition: `if switch sw-a dies, …`.
+    pub fn conditional_lines(&self) -> Vec<String> {
+        let mut lines = self.consequences.clone();
+        if let Some(first) = lines.first_mut() {
+            *first = format!("if {}, {first}", self.premise);
+        }
+        lines
     }
 
     /// Whether both do the same to networks, storage, quorum and fencing.

@@ -53,7 +53,7 @@ pub(super) fn describe(fault: &KnetFault, witnesses: &[(NodeName, Family)]) -> W
     };
 
     let mut words = Words::new(headline(fault), detail)
-        .and(&describe_place(fault))
+        .and_all(&describe_place(fault))
         .fix(fix(&fault.trouble));
     for (node, family) in witnesses {
         words = words.seen_on(node, *family, reading);
@@ -93,21 +93,19 @@ fn headline(fault: &KnetFault) -> String {
     }
 }
 
-fn describe_place(fault: &KnetFault) -> String {
+fn describe_place(fault: &KnetFault) -> Vec<String> {
     let place = &fault.place;
     match &place.extent {
-        Extent::Node(_) => String::new(),
+        Extent::Node(_) => Vec::new(),
         Extent::Port(plug) if plug.switch.is_none() && plug.peer.is_none() => {
-            format!("it fails at {} or its switch port", plug.id.1)
+            vec![format!("it fails at {} or its switch port", plug.id.1)]
         }
-        Extent::Between if fault.is_whole_network => path::alternatives(place),
+        Extent::Between if fault.is_whole_network => vec![path::alternatives(place)],
         Extent::Between => path::suspects(place),
-        _ if place.alternatives.is_empty() => format!("it fails at {}", path::name(place)),
-        _ => format!(
-            "it fails at {}; {}",
-            path::name(place),
-            path::alternatives(place)
-        ),
+        _ => vec![
+            format!("it fails at {}", path::name(place)),
+            path::alternatives(place),
+        ],
     }
 }
 

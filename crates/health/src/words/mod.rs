@@ -145,6 +145,10 @@ impl Words {
         self
     }
 
+    fn and_all(self, clauses: &[String]) -> Self {
+        clauses.iter().fold(self, |words, clause| words.and(clause))
+    }
+
     /// Appends the reason why a daemon has exited, if the journal has one.
     fn quoting(self, reason: Option<&ExitReason>) -> Self {
         match reason {

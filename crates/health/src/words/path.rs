@@ -32,7 +32,8 @@ pub(super) fn describe(fault: &PathFault) -> Words {
         }
         (Trouble::Unreachable, Some(end)) => {
             let (node, card) = (&end.node, &end.port);
-            let words = Words::new(format!("{node} is unreachable over {card}"), "its agent is silent for the same reason; the node itself runs")
+            let words = Words::new(format!("{node} is unreachable over {card}"), "the node itself runs")
+                .and("its agent is silent for the same reason")
                 .fix(format!("Check the cable and the switch port of {card} on {node}. The node answers on its other corosync address."));
             (words, "unreachable")
         }
@@ -75,7 +76,7 @@ pub(super) fn describe(fault: &PathFault) -> Words {
 fn failed_tests(fault: &PathFault) -> Words {
     let place = &fault.place;
     let (name, (traffic, count)) = (name(place), traffic(place));
-    let at = |headline: String| Words::new(headline, suspects(place));
+    let at = |headline: String| Words::new(headline, "").and_all(&suspects(place));
     let check_vlans = match place.is_at_ends {
         true => "On the switch, compare the port's VLANs with those of another node's port.",
         false => "Check the VLANs of these switch ports, and of the links between the switches.",
@@ -165,7 +166,7 @@ fn partial_loss(fault: &PathFault) -> Words {
             format!("it passed nothing for some seconds, at least {times} times within 5 min"),
         ),
     };
-    words = words.and(&suspects(place));
+    words = words.and_all(&suspects(place));
 
     let purposes = BTreeSet::from_iter(fault.users.iter().map(|(_, purpose)| purpose));
     if !purposes.is_empty() {
@@ -195,7 +196,8 @@ fn narrow(fault: &PathFault, bytes: u32) -> Words {
         _ => "Check the frame size of these switch ports, and of the links between the switches.",
     };
 
-    Words::new(drops_frames(&name(place), bytes), suspects(place))
+    Words::new(drops_frames(&name(place), bytes), "")
+        .and_all(&suspects(place))
         .and(&format!("{small} pass in {traffic}, but not {bytes} bytes"))
         .fix(fix)
 }
@@ -284,12 +286,9 @@ pub fn plugged_into(plug: &Plug) -> String {
     }
 }
 
-/// Names the ports at which a place shows, and all that can be at fault. Empty if its name says it all.
-pub(super) fn suspects(place: &Place) -> String {
-    Words::new("", failing_ports(place))
-        .and(&alternatives(place))
-        .details
-        .join("; ")
+/// Names the ports at which a place shows, and all that can be at fault. Both are empty if its name says it all.
+pub(super) fn suspects(place: &Place) -> Vec<String> {
+    vec![failing_ports(place), alternatives(place)]
 }
 
 pub(super) fn alternatives(place: &Place) -> String {

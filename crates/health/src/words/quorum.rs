@@ -59,11 +59,11 @@ pub(super) fn describe(kind: &QuorumFault) -> Words {
 fn describe_loss(loss: &QuorumLoss) -> Words {
     let reporters = Vec::from_iter(loss.reporters());
     let stopped = listed(&loss.stopped);
-    let cuts = Vec::from_iter(loss.cuts.iter().take(MAX_CUTS).map(describe_cut)).join("; ");
+    let cuts = Vec::from_iter(loss.cuts.iter().take(MAX_CUTS).flat_map(describe_cut));
 
     let mut words = match &loss.extent {
         LossExtent::Partition { unknown } => {
-            let words = Words::new(lack_quorum(&reporters), describe_votes(loss)).and(&cuts);
+            let words = Words::new(lack_quorum(&reporters), describe_votes(loss)).and_all(&cuts);
             match unknown.as_slice() {
                 [] => words.and("the others keep running"),
                 names => words.and(&format!(
@@ -80,7 +80,7 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
             };
             Words::new("no quorum", absent)
                 .and(&describe_votes(loss))
-                .and(&cuts)
+                .and_all(&cuts)
                 .in_short(lack_quorum(&reporters))
         }
         LossExtent::Stopped {
@@ -114,12 +114,12 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
     )
 }
 
-fn describe_cut(place: &Place) -> String {
+fn describe_cut(place: &Place) -> Vec<String> {
     let ports = BTreeSet::from_iter(place.ends.keys().map(|end| &end.port));
     match &place.extent {
-        Extent::Node(node) => format!("no peer answers on {} of {node}", listed(ports)),
+        Extent::Node(node) => vec![format!("no peer answers on {} of {node}", listed(ports))],
         Extent::Between => path::suspects(place),
-        _ => format!("corosync fails at {}", path::name(place)),
+        _ => vec![format!("corosync fails at {}", path::name(place))],
     }
 }
 

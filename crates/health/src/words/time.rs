@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
+use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
 
 static ZONE: OnceLock<TimeZone> = OnceLock::new();
 
@@ -12,33 +12,36 @@ pub fn set_time_zone(zone: TimeZone) {
     ZONE.get_or_init(|| zone);
 }
 
-fn local(unix_ms: i64) -> Zoned {
-    let at = Timestamp::from_millisecond(unix_ms).unwrap_or_default();
-    at.to_zoned(ZONE.get().cloned().unwrap_or(TimeZone::UTC))
+fn format(unix_ms: i64, pattern: &str) -> String {
+    let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
+        return "an unknown time".to_owned();
+    };
+    let zone = ZONE.get().cloned().unwrap_or(TimeZone::UTC);
+    at.to_zoned(zone).strftime(pattern).to_string()
 }
 
 /// Formats a Unix time in milliseconds as `2026-11-21 14:02 CET`.
 pub fn clock(unix_ms: i64) -> String {
-    local(unix_ms).strftime("%F %R %Z").to_string()
+    format(unix_ms, "%F %R %Z")
 }
 
 /// Formats a Unix time in milliseconds as `2026-11-21 14:02:11 CET`.
 pub fn exact_time(unix_ms: i64) -> String {
-    local(unix_ms).strftime("%F %T %Z").to_string()
+    format(unix_ms, "%F %T %Z")
 }
 
 /// Formats a Unix time in milliseconds as `03:13:05 CET`.
 pub fn time_of_day(unix_ms: i64) -> String {
-    local(unix_ms).strftime("%T %Z").to_string()
+    format(unix_ms, "%T %Z")
 }
 
 /// Formats a period as `2026-11-21 14:02 to 15:02 CET`. The second date appears only if it differs.
 pub fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
-    let (from, to) = (local(from_unix_ms), local(to_unix_ms));
-    let end = if from.date() == to.date() {
-        "%R %Z"
-    } else {
-        "%F %R %Z"
-    };
-    format!("{} to {}", from.strftime("%F %R"), to.strftime(end))
+    let is_same_day = format(from_unix_ms, "%F") == format(to_unix_ms, "%F");
+    let end = if is_same_day { "%R %Z" } else { "%F %R %Z" };
+    format!(
+        "{} to {}",
+        format(from_unix_ms, "%F %R"),
+        format(to_unix_ms, end)
+    )
 }

@@ -27,13 +27,13 @@ pub(super) struct Proven {
 pub(super) enum Claim {
     /// The evidence is complete. The text follows the notes that form the promise's line.
     Checked(Option<String>),
-    /// Evidence is missing. The text says which, or is empty if a reason does.
-    Unchecked(String),
+    /// Evidence is missing. The lines say which. There are none if a reason does.
+    Unchecked(Vec<String>),
 }
 
 impl Default for Claim {
     fn default() -> Self {
-        Self::Unchecked(String::new())
+        Self::Unchecked(Vec::new())
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) struct Claims {
     pub(super) guests: Claim,
     pub(super) next_boot: Claim,
     /// What no node can read about the return of the targets and their guests.
-    pub(super) unknowable: Option<String>,
+    pub(super) unknowable: Vec<String>,
 }
 
 impl Claims {
@@ -75,40 +75,43 @@ impl Claims {
 
 /// Lists what no agent can check about the return of the targets and their guests, such as
 /// firmware.
-fn uncheckable_after_restart(case: &Case<'_>, reasons: &[Reason]) -> Option<String> {
+fn uncheckable_after_restart(case: &Case<'_>, reasons: &[Reason]) -> Vec<String> {
     let request = case.request;
     if !request.elements.is_empty() {
-        return Some(format!("the return of {}", enumerated(&request.elements)));
+        return vec![format!("the return of {}", enumerated(&request.elements))];
     }
     if !request.action.stops_guests() {
-        return None;
+        return Vec::new();
     }
 
     let uses_boot_tool = case
         .targets()
         .filter_map(|node| node.boot()?.kernels.as_ref())
         .any(|kernels| kernels.loader.kind == LoaderKind::BootTool);
-    let mut unread = "firmware".to_owned();
+    let mut unread = vec!["firmware"];
     if uses_boot_tool {
-        unread += "; what proxmox-boot-tool last wrote to the boot partitions";
+        unread.push("what proxmox-boot-tool last wrote to the boot partitions");
     }
-    Some(unread + uncheckable_for_guests(reasons))
+    unread.extend(uncheckable_for_guests(reasons));
+    unread.into_iter().map(str::to_owned).collect()
 }
 
 /// Sums up the limits in `docs/reference/guests.md`, if a guest is meant to move or start.
-fn uncheckable_for_guests(reasons: &[Reason]) -> &'static str {
+fn uncheckable_for_guests(reasons: &[Reason]) -> Option<&'static str> {
     use ReasonKind::{
         FitsNowhere, GuestStranded, GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart,
     };
 
-    let mut unread = "";
+    let mut unread = None;
     for reason in reasons {
         match reason.kind {
             GuestsMove | GuestsRelocate | GuestStranded | FitsNowhere => {
-                return "; guests' block volumes, host features, custom options, QEMU versions and space for copies";
+                return Some(
+                    "guests' block volumes, host features, custom options, QEMU versions and space for copies",
+                );
             }
             GuestsRestart | GuestsFrozen => {
-                unread = "; guests' block volumes, host features and custom options";
+                unread = Some("guests' block volumes, host features and custom options");
             }
             _ => {}
         }
@@ -122,7 +125,7 @@ fn network_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         && !has_reason(reasons, ReasonKind::ReadingMissing)
         && are_targets_traced(case);
     if !is_known {
-        return Claim::Unchecked("the paths of some nodes are not known".to_owned());
+        return Claim::Unchecked(vec!["the paths of some nodes are not known".to_owned()]);
     }
 
     if has_reason(reasons, ReasonKind::CephOk)
@@ -164,7 +167,9 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         .iter()
         .any(|reason| reason.kind == ReasonKind::NetworkLost && reason.answer == Answer::NoGo);
     if is_network_lost {
-        return Claim::Unchecked("guests may depend on what the nodes would lose".to_owned());
+        return Claim::Unchecked(vec![
+            "guests may depend on what the nodes would lose".to_owned(),
+        ]);
     }
 
     if request.nodes.is_empty() || !request.action.stops_guests() {
@@ -176,7 +181,7 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
         running.extend(guests.here.iter().map(|guest| guest.running));
     }
     if running.contains(&None) {
-        return Claim::Unchecked("it is not known which guests run".to_owned());
+        return Claim::Unchecked(vec!["it is not known which guests run".to_owned()]);
     }
 
     let is_described = reasons
@@ -199,7 +204,9 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
     }
 
     if case.has_stranded_target() {
-        return Claim::Unchecked("the problem that it has now can outlast the work".to_owned());
+        return Claim::Unchecked(vec![
+            "the problem that it has now can outlast the work".to_owned(),
+        ]);
     }
 
     let (mut read, mut unread) = (Vec::new(), Vec::new());
@@ -216,9 +223,12 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
     if unread.is_empty() {
         return Claim::Checked(Some(format!("{} are in order", enumerated(read))));
     }
-    let mut text = format!("too little is known about the {}", enumerated(unread));
+    let mut lines = vec![format!(
+        "too little is known about the {}",
+        enumerated(unread)
+    )];
     if !read.is_empty() {
-        text += &format!("; nothing is wrong with the {}", enumerated(read));
+        lines.push(format!("nothing is wrong with the {}", enumerated(read)));
     }
-    Claim::Unchecked(text)
+    Claim::Unchecked(lines)
 }

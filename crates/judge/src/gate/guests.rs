@@ -152,7 +152,6 @@ fn fate_note(
             None => names,
         });
     }
-    let lists = lists.join("; ");
 
     let all = Vec::from_iter(by_node.values().flatten().copied());
     let verb = if all.len() == 1 { singular } else { plural };
@@ -160,13 +159,13 @@ fn fate_note(
     let text: Text = match kind {
         ReasonKind::GuestsMove => what.into(),
         // Somebody has to start each of these.
-        ReasonKind::GuestsStop => Text::new(what, lists.as_str()),
+        ReasonKind::GuestsStop => Text::from_clauses(what, lists.clone()),
         _ => Text::new(what, first_few(all, MAX_IN_HEADLINE)),
     };
 
     let seen = case
         .targets()
-        .find_map(|node| case.evidence(node, Family::Guests, lists.as_str()));
+        .find_map(|node| case.evidence(node, Family::Guests, lists.join("; ")));
     let note = Reason::note(kind, case.subject(), text).seen(seen);
     if kind != ReasonKind::GuestsFrozen {
         return note;

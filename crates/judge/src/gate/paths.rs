@@ -620,13 +620,11 @@ fn blackholing_switch_warning(case: &Case<'_>, what_if: &mut WhatIf) -> Option<R
         return None;
     }
 
-    let text = Text::new(
-        format!(
-            "{} can keep its links up and drop all traffic",
-            enumerated(switches)
-        ),
-        format!("for example while it boots; then: {}", outcome.sentence()),
+    let headline = format!(
+        "{} can keep its links up and drop all traffic, for example while it boots",
+        enumerated(switches)
     );
+    let text = Text::from_clauses(headline, outcome.conditional_lines());
     let remedy = "Pull its cables, or shut its ports down, before it starts again.";
     Some(Reason::warning(ReasonKind::MayBeMute, Element::Cluster, text).remedy(remedy))
 }

@@ -30,8 +30,8 @@ pub struct PromiseLine {
     /// The answer as far as this promise goes. `None` if no reason speaks against the promise, but
     /// its evidence is incomplete.
     pub answer: Option<Answer>,
-    /// What was checked, why it was not, or the headline of the promise's first reason.
-    pub text: String,
+    /// What was checked, a line each, why it was not, or the headline of the promise's first reason.
+    pub lines: Vec<String>,
 }
 
 /// Formats the line for snapshots: `Quorum Go: 7 of 8 votes remain, 5 needed`.
@@ -41,10 +41,10 @@ impl fmt::Display for PromiseLine {
             Some(answer) => write!(f, "{:?} {answer:?}", self.promise)?,
             None => write!(f, "{:?} NotChecked", self.promise)?,
         }
-        match self.text.as_str() {
-            "" => Ok(()),
-            text => write!(f, ": {text}"),
+        if self.lines.is_empty() {
+            return Ok(());
         }
+        write!(f, ": {}", self.lines.join("; "))
     }
 }
 
@@ -182,13 +182,13 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
         }
     }
 
-    let (answer, text) = match (first, claim) {
-        (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), text),
+    let (answer, lines) = match (first, claim) {
+        (Some((answer, text)), _) if answer > Answer::Go => (Some(answer), vec![text]),
         (_, Claim::Unchecked(why)) => (None, why.clone()),
         (_, Claim::Checked(more)) => {
-            let mut parts = Vec::from_iter(notes.iter().map(|note| note.text.to_string()));
-            parts.extend(more.clone());
-            (Some(Answer::Go), parts.join("; "))
+            let mut lines = Vec::from_iter(notes.iter().map(|note| note.text.to_string()));
+            lines.extend(more.clone());
+            (Some(Answer::Go), lines)
         }
     };
 
@@ -204,17 +204,17 @@ fn promise_line(promise: Promise, claim: &Claim, reasons: &mut [Reason]) -> Prom
     PromiseLine {
         promise,
         answer,
-        text,
+        lines,
     }
 }
 
-/// Returns the text of the "not checked" line.
-pub(super) fn not_checked(reasons: &[Reason]) -> String {
-    let mut parts: Vec<&str> = Vec::new();
+/// Returns what the verdict lists as not checked.
+pub(super) fn not_checked(reasons: &[Reason]) -> Vec<String> {
+    let mut lines = Vec::new();
     for reason in reasons {
         if reason.is_note_with_style(NoteStyle::NotChecked) {
-            parts.extend(reason.text.clauses.iter().map(String::as_str));
+            lines.extend_from_slice(&reason.text.clauses);
         }
     }
-    parts.join("; ")
+    lines
 }

@@ -193,7 +193,7 @@ pub struct Verdict {
     /// One line for each promise.
     pub promises: Vec<PromiseLine>,
     /// What the verdict does not cover. It can be empty.
-    pub not_checked: String,
+    pub not_checked: Vec<String>,
     /// The reasons, heaviest first. Among warnings, the most specific comes first.
     pub reasons: Vec<Reason>,
     pub valid_ms: u32,
@@ -261,8 +261,8 @@ impl Verdict {
         claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        if let Some(always) = &claims.unknowable {
-            let mut text = Text::new("never checked", always);
+        if !claims.unknowable.is_empty() {
+            let mut text = Text::from_clauses("never checked", claims.unknowable.clone());
             for note in reasons.extract_if(.., |reason| reason.kind == ReasonKind::NeverChecked) {
                 text.clauses.extend(note.text.clauses);
             }

@@ -38,7 +38,7 @@ pub fn risks(forecasts: &[Forecast]) -> Vec<v1::Risk> {
                 .collect(),
             rank: v1::Rank::from_model(outcome.rank).into(),
             worst: v1::Rank::from_model(outcome.worst).into(),
-            sentence: outcome.sentence(),
+            premise: outcome.premise.clone(),
             consequences,
             effect_group: saturating_u32(group.unwrap_or_default()),
             guests: saturating_u32(forecast.guests.len()),

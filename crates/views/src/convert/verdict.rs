@@ -54,7 +54,7 @@ impl FromModel<PromiseLine> for v1::PromiseLine {
             answer: line
                 .answer
                 .map(|answer| v1::Answer::from_model(answer).into()),
-            text: line.text,
+            lines: line.lines,
         }
     }
 }

@@ -405,7 +405,7 @@ fn links_do_not_depend_on_wording() {
             *label = label.chars().rev().collect();
         }
         for risk in &mut sample.risks.risks {
-            risk.sentence = "reworded".to_owned();
+            risk.premise = "reworded".to_owned();
         }
         assert_eq!(links_of(&sample), before, "{}", sample.name);
     }

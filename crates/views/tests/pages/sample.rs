@@ -165,10 +165,7 @@ fn risk(part: Part, rank: v1::Rank, consequence: &str) -> v1::Risk {
     let failure = v1::Failure::from(part);
     v1::Risk {
         guests: 0,
-        sentence: format!(
-            "If {} fails, {consequence}.",
-            views::convert::describe_failure(&failure)
-        ),
+        premise: format!("{} fails", views::convert::describe_failure(&failure)),
         failures: vec![failure],
         rank: rank.into(),
         worst: rank.into(),

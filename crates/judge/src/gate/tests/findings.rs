@@ -306,5 +306,5 @@ fn each_overloaded_node_has_its_own_reason() {
     );
     let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
     assert_eq!(warnings.len(), 7);
-    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded: processes wait for a CPU 85 % of the time, at load 40 on 16 threads (and 6 more reasons)"].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded; processes wait for a CPU 85 % of the time, at load 40 on 16 threads (and 6 more reasons)"].assert_eq(&verdict.sentence());
 }

@@ -212,7 +212,7 @@ fn advice_that_is_missing_is_not_checked() {
     expect_test::expect![
         "whether quorate-collector runs on pve-02; the LLDP neighbours of pve-01..04"
     ]
-    .assert_eq(&verdict.not_checked);
+    .assert_eq(&verdict.not_checked.join("; "));
 }
 
 #[test]

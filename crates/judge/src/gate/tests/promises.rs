@@ -16,7 +16,7 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
         let least = line.answer.unwrap_or(Answer::Go);
         assert_eq!(is_opposed, least != Answer::Go, "{verdict:#?}");
         assert!(verdict.answer >= least, "{verdict:#?}");
-        assert!(line.answer.is_none() || !line.text.is_empty());
+        assert!(line.answer.is_none() || !line.lines.is_empty());
     }
 
     // Every objection is shown.
@@ -42,7 +42,7 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     lines.extend(
         shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.text.title())),
     );
-    lines.push(format!("not checked: {}", verdict.not_checked));
+    lines.push(format!("not checked: {}", verdict.not_checked.join("; ")));
     lines.join("\n")
 }
 
@@ -174,12 +174,12 @@ fn untested_standby_port_leads_the_warning_about_its_switch() {
     let verdict = without_these(&fixture, &switch);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
     expect![[r#"
-        Quorum Warn: switch sw-a can keep its links up and drop all traffic
+        Quorum Warn: switch sw-a can keep its links up and drop all traffic, for example while it boots
         Network Warn: pve-01..03 would fail over to nic1, which is untested
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
           Warn Some(Network): pve-01..03 would fail over to nic1, which is untested
-          Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic
+          Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic, for example while it boots
           Go Some(Quorum): 3 of 3 votes remain, 2 needed
           Go Some(Network): every node keeps a path to its storages and networks
         not checked: whether quorate-collector depends on switch sw-a"#]]

@@ -249,7 +249,7 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
             is_proven,
             "{events:?}"
         );
-        let not_checked = reboot(&fixture, "pve-01").not_checked;
+        let not_checked = reboot(&fixture, "pve-01").not_checked.join("; ");
         assert_eq!(
             not_checked.ends_with("last had traffic on pve-02..04"),
             is_proven,
@@ -262,7 +262,7 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
 fn move_to_a_card_without_tests_lists_loss_as_not_checked() {
     for (site, is_listed) in [("separate", true), ("stock", false)] {
         let (_, fixture) = start(Site::load(site).unwrap());
-        let not_checked = reboot(&fixture, "pve-01").not_checked;
+        let not_checked = reboot(&fixture, "pve-01").not_checked.join("; ");
         assert_eq!(not_checked.contains("packet loss"), is_listed, "{site}");
     }
 }

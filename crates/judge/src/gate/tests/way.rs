@@ -64,7 +64,7 @@ fn verdict_says_what_it_has_not_tried() {
 
         let verdict = reboot(&fixture, "pve-01");
         assert_eq!(verdict.answer, answer);
-        assert_eq!(verdict.not_checked.contains("ssh"), is_noted);
+        assert_eq!(verdict.not_checked.join("; ").contains("ssh"), is_noted);
     }
 }
 
@@ -107,7 +107,10 @@ fn ports_of_insecure_migration_are_not_checked() {
         );
         let verdict = reboot(&fixture, "pve-01");
         assert_eq!(verdict.answer, Answer::Go);
-        assert_eq!(verdict.not_checked.contains("60000"), is_insecure);
+        assert_eq!(
+            verdict.not_checked.join("; ").contains("60000"),
+            is_insecure
+        );
     }
 }
 

@@ -285,7 +285,12 @@ fn unseen_edit_is_compared_with_the_running_network() {
         let verdict = reboot(&in_place(&fixture, LastApplied::Unknown, &after), "pve-02");
         assert_eq!(verdict.answer, answer, "{option}");
         if answer == Answer::Go {
-            assert!(verdict.not_checked.contains("network files of pve-02"));
+            assert!(
+                verdict
+                    .not_checked
+                    .join("; ")
+                    .contains("network files of pve-02")
+            );
         }
     }
 }

@@ -260,14 +260,14 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
         reboot_reasons(&fixture, ReasonKind::NodeUnwell)
     };
 
-    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses packets: about 30 % of the test packets; it carries storage nas, storage pbs, guest network vmbr0 and 4 more"].assert_eq(&with_loss(stock(3), "", 2));
+    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses packets; about 30 % of the test packets; it carries storage nas, storage pbs, guest network vmbr0 and 4 more"].assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
     assert_ne!(
         with_loss(stock(5), "", 2),
         "",
         "it holds up the token for all"
     );
-    expect!["WARN: quorum would depend on pve-02: sw-c port Ethernet2 (pve-02 nic1) loses packets: about 30 % of the test packets; it carries corosync link 0"].assert_eq(&with_loss(separate(), "10.20.", 2));
+    expect!["WARN: quorum would depend on pve-02: sw-c port Ethernet2 (pve-02 nic1) loses packets; about 30 % of the test packets; it carries corosync link 0"].assert_eq(&with_loss(separate(), "10.20.", 2));
 }
 
 #[test]

@@ -390,7 +390,7 @@ fn needs_a_lost_link_on_the_card_and_a_working_one_elsewhere() {
         .advance_s(60);
     assert!(fixture.found(PORT_UNREACHABLE).is_empty());
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
-    expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: its agent is silent for the same reason; the node itself runs; no path to storage pbs, the gateway and the management network, corosync link 1 is down"].assert_eq(&alarms(&fixture));
+    expect!["critical pve-03/nic0: pve-03 is unreachable over nic0: the node itself runs; its agent is silent for the same reason; no path to storage pbs, the gateway and the management network, corosync link 1 is down"].assert_eq(&alarms(&fixture));
     disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
     assert!(fixture.found(PORT_UNREACHABLE).is_empty());
 }
