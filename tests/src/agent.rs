@@ -168,7 +168,12 @@ impl Agent {
 
     /// Starts the agent and waits until it has read every source once.
     pub fn start(&mut self, rack: &Rack) -> Result<()> {
-        let program = rack.agent(&self.node, &["run"])?;
+        self.start_program(rack, &agent_binary()?)
+    }
+
+    /// Like `start`, with another build of the agent.
+    pub fn start_program(&mut self, rack: &Rack, binary: &Path) -> Result<()> {
+        let program = rack.start(&self.node, &binary.to_string_lossy(), &["run"])?;
         let is_ready = |line: &crate::program::Line| is_agent_ready(&line.text);
         program.stderr.expect("ready", TIMEOUT, is_ready)?;
         self.running = Some(program);

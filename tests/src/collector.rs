@@ -2,7 +2,7 @@
 //! identity to query it.
 
 use std::net::TcpStream;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
@@ -156,12 +156,22 @@ impl Collector {
 
     /// Like `run`, with more variables in the environment, each as `NAME=VALUE`.
     pub fn run_with(&mut self, rack: &Rack, variables: &[&str]) -> Result<()> {
-        self.run_through(rack, "env", variables)
+        self.run_through(rack, "env", variables, &collector_binary()?)
+    }
+
+    /// Like `run`, with another build of the collector.
+    pub fn run_program(&mut self, rack: &Rack, binary: &Path) -> Result<()> {
+        self.run_through(rack, "env", &[], binary)
     }
 
     /// Like `run`, through a program that executes its last arguments.
-    fn run_through(&mut self, rack: &Rack, wrapper: &str, options: &[&str]) -> Result<()> {
-        let binary = collector_binary()?;
+    fn run_through(
+        &mut self,
+        rack: &Rack,
+        wrapper: &str,
+        options: &[&str],
+        binary: &Path,
+    ) -> Result<()> {
         let binary = binary.to_string_lossy();
         let program = rack.start(
             self.station,
@@ -180,7 +190,7 @@ impl Collector {
         let script = format!("chown -R nobody:nogroup {STATE} && chmod a+rx {STATE}/..");
         output(rack.command(self.station, "sh")?, &["-c", &script])?;
         let user = ["--reuid=nobody", "--regid=nogroup", "--clear-groups"];
-        self.run_through(rack, "setpriv", &user)
+        self.run_through(rack, "setpriv", &user, &collector_binary()?)
     }
 
     /// Kills the collector with SIGKILL.

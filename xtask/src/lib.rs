@@ -20,6 +20,7 @@ mod fuzz;
 mod gather;
 mod hand_over;
 mod lint;
+pub mod next_version;
 mod test;
 mod tidy;
 

@@ -52,6 +52,7 @@ mod run;
 mod shutdown;
 mod stopped_collector;
 mod units;
+mod upgrade;
 mod why;
 mod wire;
 
