@@ -59,14 +59,18 @@ pub(super) fn attach(socket: &Socket, program: &[Op]) -> std::io::Result<()> {
     socket.attach_filter(&Vec::from_iter(program.iter().map(convert)))
 }
 
-/// Picks what the card sends beyond its node and expects an answer to.
+/// Picks what the card sends beyond its node and expects an answer to. That includes the lookups with
+/// which it checks a neighbour that it knows, because only those go to one address.
 pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
     let port = op(LOAD_HALF_AFTER_IP, PAYLOAD + 2);
     let protocols = [
         when(TCP, &[COUNT]),
         when(UDP, &count_only(port, &ANSWERED_PORTS)),
         when(ICMP, &count_only(ICMP_TYPE, &[PING])),
-        when(ICMP6, &count_only(ICMP_TYPE, &[PING6])),
+        when(
+            ICMP6,
+            &count_only(ICMP_TYPE, &[PING6, NEIGHBOUR_SOLICITATION]),
+        ),
         vec![IGNORE],
     ];
 
@@ -77,7 +81,8 @@ pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
         require(0),
         ignore_addresses(DESTINATION, locals),
         by_ip_protocol(&protocols.concat()),
-        vec![IGNORE],
+        require(ARP),
+        count_only(ARP_OPERATION, &[1]),
     ]
     .concat()
 }

@@ -26,8 +26,8 @@ pub(super) struct History {
     answered_in: VecDeque<u64>,
     /// Whether each round with any talk had an answer, the newest first.
     outcomes: VecDeque<bool>,
-    /// By how many the questions outnumbered the answers in the last round that had any.
-    left_open: u32,
+    /// By how many the questions outnumbered the answers in the last two rounds that had any.
+    left_open: [u32; 2],
     has_had_contact: bool,
     wait: Option<Wait>,
 }
@@ -49,13 +49,17 @@ impl History {
     pub(super) fn record(
         &mut self,
         round: u64,
-        counts: Counts,
+        mut counts: Counts,
         has_firewall: impl FnOnce() -> bool,
     ) {
+        // A reply settles the check of a neighbour, but does not show that anything else passes.
+        counts.questions = counts.questions.saturating_sub(counts.replies);
+
         self.has_had_contact |= counts.answers > 0 || counts.replies > 0;
         if counts.answers > 0 {
             self.wait = None;
-            self.left_open = counts.questions.saturating_sub(counts.answers);
+            let [_, before] = self.left_open;
+            self.left_open = [before, counts.questions.saturating_sub(counts.answers)];
             self.answered_in.push_front(round);
             self.answered_in.truncate(STEADY_ROUNDS);
             return self.add_outcome(true);
@@ -80,10 +84,13 @@ impl History {
         }
 
         // A cut that comes as the guest checks its neighbour leaves it only seconds for questions,
-        // and those can fall into the round of its last answer.
+        // and those can fall into the rounds of its last answers.
         let mut questions = wait.questions;
         if self.answered_in.front().map(|last| last + 1) == Some(wait.first_round) {
-            questions = questions.saturating_add(self.left_open);
+            questions = self
+                .left_open
+                .into_iter()
+                .fold(questions, u32::saturating_add);
         }
 
         // Many guests look for some machine that is off, so lookups alone rarely count.
@@ -151,16 +158,17 @@ mod tests {
     use Answers::{GivenUp, Idle, Missing, Occasional, Steady};
 
     /// Plays a round for each letter: `a` is answered, `A` only at first, `q` asks in vain, `Q` does
-    /// so with a working lookup, `l` looks up in vain, and `r` with a reply.
+    /// so with a working lookup, `l` looks up in vain, and `r` with a reply. `c` is answered, except
+    /// for its checks of a known neighbour, and `k` only checks one that replies.
     fn play(rounds: &str, has_firewall: bool) -> Answers {
         let mut history = History::default();
         for (round, letter) in (1..).zip(rounds.chars()) {
             let count = |letters: &str| 2 * u32::from(letters.contains(letter));
             let counts = Counts {
-                questions: count("aqQ") + 3 * count("A"),
-                answers: count("aA"),
-                lookups: count("Qlr"),
-                replies: count("Qr"),
+                questions: count("aqk") + 2 * count("Qc") + 3 * count("A"),
+                answers: count("aAc"),
+                lookups: count("Qlrck"),
+                replies: count("Qrk"),
             };
             history.record(round, counts, || has_firewall);
         }
@@ -184,6 +192,8 @@ mod tests {
             ("trying a retired server", "qqqqqqqqaaaa", Occasional),
             ("cut off", "aaaqqlll", Missing),
             ("cut off as it checks its router", "aaAlllll", Missing),
+            ("losing only the replies to ARP", "aacclllll", Missing),
+            ("checking its router", "akkkkkkkk", Occasional),
             ("uploading, and looking later", "AAA.llllllll", Steady),
             ("asking every ten seconds", "aaaq.q.q.q.q", Missing),
             ("filtered, except for ARP", "aaaqQqqQ", Missing),

@@ -144,12 +144,20 @@ fn kernel_counts_each_kind_of_frame() {
         ("ARP", GUEST, EVERYBODY, arp(1, 5, 1), "lookup"),
         ("announcement", GUEST, EVERYBODY, arp(1, 5, 5), ""),
         ("ARP probe", GUEST, EVERYBODY, arp(1, 0, 5), ""),
+        ("ARP check", GUEST, ROUTER, arp(1, 5, 1), "question lookup"),
         (
             "solicitation",
             GUEST,
-            ROUTER,
+            EVERYBODY,
             ipv6(0xfe, 58, &[135]),
             "lookup",
+        ),
+        (
+            "IPv6 check",
+            GUEST,
+            ROUTER,
+            ipv6(0xfe, 58, &[135]),
+            "question lookup",
         ),
         ("IPv6 probe", GUEST, EVERYBODY, ipv6(0, 58, &[135]), ""),
         ("ARP reply", ROUTER, GUEST, arp(2, 1, 5), "reply"),
@@ -162,7 +170,7 @@ fn kernel_counts_each_kind_of_frame() {
         ),
     ] {
         lab.send(from, to, &payload, 50);
-        let count = |wanted: &str| if kind == wanted { 50 } else { 0 };
+        let count = |wanted: &str| if kind.contains(wanted) { 50 } else { 0 };
         let expected = Counts {
             questions: count("question"),
             answers: count("answer"),
