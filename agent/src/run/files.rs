@@ -22,6 +22,10 @@ const MODULES: &str = "/usr/lib/modules";
 const WATCHED: &[(&str, Wake)] = &[
     ("/etc/network", Wake::Boot),
     ("/etc/network/interfaces.d", Wake::Boot),
+    ("/etc/network/if-pre-up.d", Wake::Boot),
+    ("/etc/network/if-up.d", Wake::Boot),
+    ("/etc/network/ifupdown2", Wake::Boot),
+    ("/etc/network/ifupdown2/policy.d", Wake::Boot),
     // ifupdown2 saves its state here after it has applied the files.
     ("/run/network", Wake::Boot),
     ("/etc/systemd/network", Wake::Boot),

@@ -26,6 +26,9 @@ pub struct Boot {
     /// The unit of a firewall that is enabled, and does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_firewall: Option<String>,
+    /// The scripts and settings of ifupdown2 that were edited since the boot.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub edited_network_scripts: Vec<String>,
 }
 
 /// An entry of `/etc/fstab` that the boot cannot do without.

@@ -14,11 +14,20 @@ use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::{Host, RawText};
+use crate::source::power;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";
 const PENDING: &str = "interfaces.new";
+/// What ifupdown2 runs and reads at the boot, besides the interfaces.
+const NETWORK_SCRIPTS: &[&str] = &[
+    "etc/default/networking",
+    "etc/network/if-pre-up.d/",
+    "etc/network/if-up.d/",
+    "etc/network/ifupdown2/*.conf",
+    "etc/network/ifupdown2/policy.d/",
+];
 pub(super) const MOUNTS: &str = "proc/mounts";
 /// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
 /// read-only.
@@ -47,6 +56,13 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         stopped_firewall: firewall::stopped_unit(host).map(str::to_owned),
         ..Boot::default()
     };
+
+    // The files of a capture have the time at which they were copied.
+    if !host.is_captured()
+        && let Some(booted_at) = power::booted_at(host, &mut builder)
+    {
+        boot.edited_network_scripts = edited_network_scripts(host, booted_at, &mut builder);
+    }
 
     if host.is_captured() || host.exists(SYSTEMD) {
         // Looking into an automounted directory would mount it.
@@ -85,6 +101,25 @@ fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRea
         }
     }
     Ok(found)
+}
+
+fn edited_network_scripts(
+    host: &Host,
+    booted_at: Timestamp,
+    builder: &mut ReadingBuilder,
+) -> Vec<String> {
+    let mut edited = Vec::new();
+    for pattern in NETWORK_SCRIPTS {
+        let paths = builder.or_record_error(pattern, host.expand_pattern(pattern).map(Some));
+        for path in paths.unwrap_or_default() {
+            // A package gives its files the whole second of its build, and an upgrade is no edit.
+            let is_edit = |at: Timestamp| at > booted_at && at.subsec_nanosecond() != 0;
+            if host.written_at(&path).is_some_and(is_edit) {
+                edited.push(format!("/{path}"));
+            }
+        }
+    }
+    edited
 }
 
 fn has_pending_network_config(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
@@ -134,6 +169,23 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         known(collect(&Host::captured(dir.path()).unwrap()))
+    }
+
+    #[test]
+    fn only_edits_since_the_boot_count() {
+        let dir = tempfile::tempdir().unwrap();
+        let hooks = dir.path().join("etc/network/if-up.d");
+        fs::create_dir_all(&hooks).unwrap();
+        for (name, written_ms) in [("old", 1_500), ("packaged", 9_000), ("new", 9_500)] {
+            let at = Timestamp::from_millisecond(written_ms).unwrap();
+            let file = fs::File::create(hooks.join(name)).unwrap();
+            file.set_modified(at.into()).unwrap();
+        }
+
+        let host = Host::captured(dir.path()).unwrap();
+        let booted_at = Timestamp::from_second(5).unwrap();
+        let edited = edited_network_scripts(&host, booted_at, &mut ReadingBuilder::default());
+        assert_eq!(edited, ["/etc/network/if-up.d/new"]);
     }
 
     #[track_caller]

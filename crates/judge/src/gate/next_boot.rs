@@ -9,6 +9,7 @@ use crate::kind::ReasonKind;
 use crate::text::Text;
 use facts::interfaces::{Configuration, LastApplied};
 use facts::name::NodeName;
+use facts::name_list::listed;
 use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use facts::shell;
@@ -40,6 +41,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
             premature_reload_reason(case, node).or_else(|| network_change_reason(case, node)),
         );
         reasons.extend(unchecked_edits_note(node));
+        reasons.extend(edited_scripts_warning(case, node));
         reasons.extend(stopped_firewall_warning(case, node));
     }
     super::reload::evaluate(case, reasons);
@@ -234,6 +236,22 @@ fn undo_note(case: &Case<'_>) -> Option<Reason> {
         "the steps are in /usr/share/doc/quorate/network-changes.md",
     );
     Some(Reason::note(ReasonKind::NetworkUndo, case.subject(), text))
+}
+
+/// Warns of scripts that have never run at a boot. Nobody can predict what they do.
+fn edited_scripts_warning(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
+    let scripts = &node.boot()?.edited_network_scripts;
+    if scripts.is_empty() || !case.request.action.stops_guests() {
+        return None;
+    }
+
+    let name = node.name();
+    let text = Text::new(
+        format!("the network of {name} may come up differently"),
+        format!("edited since its last boot: {}", listed(scripts)),
+    );
+    let reason = Reason::warning(ReasonKind::BootRisk, Element::Node(name.clone()), text);
+    Some(reason.remedy("Read the change, and have the node's console at hand during the boot."))
 }
 
 /// Notes that an edit may have changed options that are not judged, and nobody knows which.

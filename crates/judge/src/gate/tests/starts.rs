@@ -243,6 +243,16 @@ fn stopped_firewall_warns_if_the_boot_starts_it() {
 }
 
 #[test]
+fn edited_network_script_warns_on_its_own_node() {
+    let mut fixture = stock(3);
+    fixture.edit("pve-01", |report| {
+        value(&mut report.boot).edited_network_scripts = vec!["/etc/default/networking".to_owned()];
+    });
+    expect(&reboot(&fixture, "pve-01"), Warn, ReasonKind::BootRisk);
+    assert_eq!(reboot(&fixture, "pve-02").answer, Go);
+}
+
+#[test]
 fn limits_are_named_only_if_guests_move_or_start() {
     let mut fixture = stock(3);
     let limits = |fixture: &ClusterFixture| {
