@@ -12,7 +12,7 @@ use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::{Fault, InterfaceMtu, Kind, MtuMismatch, NetworkFault, Segment};
 use crate::purpose::Purpose;
-use crate::topology::{Need, Path, PathState, Stack, is_uplink};
+use crate::topology::{DEFAULT_MTU, Need, Path, PathState, Stack, is_uplink};
 use crate::world::World;
 
 /// How long a node's MTUs are awaited after it or the collector started. Both discard its facts.
@@ -126,7 +126,8 @@ fn check_guests(world: &World<'_>, places: &mut Places) {
     for (node, traced) in world.graph.current() {
         let mut reported = BTreeSet::new();
         for need in &traced.needs {
-            if let Some((wanted_bytes, guest)) = need.guest_mtu
+            if let Some((wanted_bytes, guest)) =
+                need.guest_mtu.or_else(|| default_mtu(world, node, need))
                 && let Some(stack) = need.only_stack().filter(|stack| !stack.is_internal)
                 && let Some((name, bytes)) = &stack.narrowest
                 && *bytes < wanted_bytes
@@ -145,6 +146,21 @@ fn check_guests(world: &World<'_>, places: &mut Places) {
             }
         }
     }
+}
+
+/// Returns the MTU that a running guest has without a setting, and that guest. `None` unless all
+/// other nodes pass it: a network can be narrow on purpose.
+fn default_mtu(world: &World<'_>, node: &NodeName, need: &Need) -> Option<(u32, u32)> {
+    let guest = *need.guests.first()?;
+    let own = need.only_stack()?.usable_bytes()?;
+    if own >= DEFAULT_MTU || !matches!(need.purpose, Purpose::Guests { .. }) {
+        return None;
+    }
+
+    let others = world.graph.current().filter(|(other, _)| *other != node);
+    let stacks = others.filter_map(|(_, traced)| traced.need(&need.purpose)?.only_stack());
+    let narrowest = stacks.filter_map(Stack::usable_bytes).min()?;
+    (narrowest >= DEFAULT_MTU).then_some((DEFAULT_MTU, guest))
 }
 
 /// The top interfaces of a segment, each with the stack below it.

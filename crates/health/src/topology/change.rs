@@ -7,14 +7,15 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use super::directory::Directory;
-use super::{Basis, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping, Stack};
+use super::{
+    Basis, DEFAULT_MTU, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping,
+    Stack,
+};
 use crate::purpose::Purpose;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
 use facts::network::view::NodeView;
 use facts::planned::Doubt;
-
-const DEFAULT_MTU: u32 = 1_500;
 
 /// The effect of applying a node's network files, by `ifreload -a` or at a boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -54,6 +54,9 @@ pub use switch::{Switch, SwitchBasis, SwitchId, SwitchOf};
 pub(crate) use switch::{chassis, chassis_labels};
 pub(crate) use trace::running_guests;
 
+/// The MTU of an interface without a setting.
+pub(crate) const DEFAULT_MTU: u32 = 1_500;
+
 /// The graph, with the switch behind each port.
 #[derive(Debug, Clone, Default)]
 pub struct Topology {

@@ -56,8 +56,8 @@ impl Health<'_> {
 
         problem.shows_at = fault.cards.iter().map(|card| card.need()).collect();
         if fault.trouble == CardTrouble::Unanswered {
-            // Stopping the guest ends the problem too.
-            problem.ends_with = Some(Element::Cluster);
+            // Stopping the guest ends the problem too, but the loss of its whole network does not.
+            problem.ends_with = problem.shows_at.first().cloned();
             return;
         }
 

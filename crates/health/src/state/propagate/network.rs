@@ -267,6 +267,17 @@ impl Health<'_> {
             match mismatch {
                 MtuMismatch::Stacked { upper, .. } => senders.push((&upper.node, &upper.name)),
                 MtuMismatch::Odd { mtu, top, .. } => senders.push((&mtu.node, top)),
+                MtuMismatch::Guest {
+                    mtu,
+                    purpose,
+                    is_arriving: false,
+                    ..
+                } => {
+                    let need = self.world.graph.need(&mtu.node, purpose);
+                    problem
+                        .impaired_needs
+                        .extend(need.map(|need| (&mtu.node, need)));
+                }
                 MtuMismatch::Guest { .. } | MtuMismatch::Tie(_) => {}
             }
         }

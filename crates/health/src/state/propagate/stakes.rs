@@ -10,7 +10,7 @@ use crate::element::Element;
 use crate::fault::*;
 use crate::purpose::Purpose;
 use crate::state::{Health, State};
-use crate::topology::{Need, PathState};
+use crate::topology::{DEFAULT_MTU, Need, PathState};
 
 /// Something that work on a cluster can rely on.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -175,27 +175,34 @@ impl Health<'_> {
         }
 
         if let Kind::Network(NetworkFault::Mtu(all)) = &fault.kind {
-            let narrow = all.iter().filter_map(narrowed_storage);
+            let narrow = all.iter().filter_map(narrowed_need);
             stakes.extend(narrow.map(|stake| (stake, State::Broken)));
         }
         stakes
     }
 }
 
-/// Returns the storage of a node whose MTU is below the others'. Its server goes on sending large
-/// frames in the connections that are open, so a guest that arrives hangs at its first large read.
-fn narrowed_storage(mismatch: &MtuMismatch) -> Option<Stake> {
-    let MtuMismatch::Odd {
-        mtu,
-        usual_bytes,
-        segment,
-        ..
-    } = mismatch
-    else {
-        return None;
+/// Returns the need whose MTU is too small for any guest that arrives. A storage server goes on sending
+/// large frames in the connections that are open, and a guest keeps the MTU that it started with.
+fn narrowed_need(mismatch: &MtuMismatch) -> Option<Stake> {
+    let (mtu, purpose) = match mismatch {
+        MtuMismatch::Odd {
+            mtu,
+            usual_bytes,
+            segment,
+            ..
+        } if mtu.bytes < *usual_bytes && matches!(segment.purpose, Purpose::Storage(_)) => {
+            (mtu, &segment.purpose)
+        }
+        MtuMismatch::Guest {
+            mtu,
+            wanted_bytes: ..=DEFAULT_MTU,
+            purpose,
+            ..
+        } => (mtu, purpose),
+        _ => return None,
     };
-    (mtu.bytes < *usual_bytes && matches!(segment.purpose, Purpose::Storage(_)))
-        .then(|| Stake::Need(mtu.node.clone(), segment.purpose.clone()))
+    Some(Stake::Need(mtu.node.clone(), purpose.clone()))
 }
 
 /// Returns one stake for the node that has the problem, and for each that suffers from it.

@@ -87,9 +87,9 @@ fn nodes_differ_from_the_majority() {
     assert!(with_mtus(&[9_000; 3]).found(MTU_MISMATCH).is_empty());
 
     let fixture = with_mtus(&[9_000, 9_000, 1_500]);
-    expect!["warning pve-03/eno3: pve-03 eno3 drops jumbo frames: MTU 1500, others 9000 for corosync link 1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    expect!["warning pve-03/eno3: pve-03 eno3 drops jumbo frames: MTU 1500, but the other nodes use 9000 for corosync link 1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
     assert!(is_corosync_at_stake(&fixture));
-    expect!["warning pve-03/eno3: pve-03 eno3 sends frames that the others drop: MTU 9000, others 1500 for corosync link 1"].assert_eq(&with_mtus(&[1_500, 1_500, 9_000]).sentences(MTU_MISMATCH));
+    expect!["warning pve-03/eno3: pve-03 eno3 sends frames that the others drop: MTU 9000, but the other nodes use 1500 for corosync link 1"].assert_eq(&with_mtus(&[1_500, 1_500, 9_000]).sentences(MTU_MISMATCH));
 
     let fixture = with_mtus(&[9_000, 1_500, 9_000, 9_000, 1_500, 9_000, 9_000, 9_000]);
     assert_eq!(
@@ -102,12 +102,17 @@ fn nodes_differ_from_the_majority() {
 fn nodes_with_one_server_are_peers() {
     let mut fixture = trunk(LACP);
     set_mtu(&mut fixture, "pve-03", &["bond0.40"], 1_500);
-    expect!["warning pve-03/bond0.40: pve-03 bond0.40 drops jumbo frames: MTU 1500, others 9000 for storage nas"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+    expect!["warning pve-03/bond0.40: pve-03 bond0.40 drops jumbo frames: MTU 1500, but the other nodes use 9000 for storage nas"].assert_eq(&fixture.sentences(MTU_MISMATCH));
 }
 
 #[test]
-fn only_the_storage_of_guests_warns_early() {
-    for (interface, is_early) in [("bond0.40", true), ("nic1", true), ("vmbr0", false)] {
+fn only_the_paths_of_guests_warn_early() {
+    for (interface, is_early) in [
+        ("bond0.40", true),
+        ("nic1", true),
+        ("vmbr0", true),
+        ("bond0.20", false),
+    ] {
         let mut fixture = trunk(LACP);
         set_mtu(&mut fixture, "pve-03", &[interface], 1_400);
 
@@ -185,6 +190,18 @@ fn guest_sends_more_than_its_bridge_passes() {
     fixture.edit("pve-03", |report| card(report).mtu_bytes = Some(9_000));
     expect!["warning pve-03/vmbr0: pve-03 vmbr0 drops jumbo frames: MTU 1500, but guest 103 sends 9000 in guest VLAN 30 on vmbr0"].assert_eq(&alarms(&fixture));
     assert!(!is_corosync_at_stake(&fixture));
+}
+
+#[test]
+fn guests_without_a_setting_need_what_the_other_nodes_pass() {
+    let mut fixture = crate::network_testing::separate();
+    set_mtu(&mut fixture, "pve-02", &["nic3", "vmbr1"], 1_200);
+    expect!["warning pve-02/vmbr1: pve-02 vmbr1 drops large frames: MTU 1200, but guest 102 sends 1500 in guest network vmbr1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
+
+    for node in ["pve-01", "pve-03"] {
+        set_mtu(&mut fixture, node, &["nic3", "vmbr1"], 1_200);
+    }
+    assert!(fixture.found(MTU_MISMATCH).is_empty());
 }
 
 #[test]
