@@ -258,9 +258,9 @@ fn html_body(sending: &OutgoingMessage<'_>) -> String {
     for (label, words) in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, HTML_BYTES) {
         let words = match &link {
             Some(link) if label == MessageLine::LINK_LABEL => {
-                format!("<a href=\"{link}\">{link}</a>")
+                format!("<a href=\"{link}\" style=\"word-break: break-all\">{link}</a>")
             }
-            _ => words.replace('\n', "<br>"),
+            _ => words.trim_start().replace('\n', "<br>"),
         };
         html.push_str(&format!(
             "<tr><td style=\"color: #666; vertical-align: top\">{label}</td><td>{words}</td></tr>\n"

@@ -291,9 +291,17 @@ impl PortPast {
 
     /// Records that the port has received a frame. Nothing else ends the unanswered time, not even a
     /// reboot.
-    fn learn_arrival(&mut self, name: &IfaceName, neighbours: &[Neighbour]) {
+    fn learn_arrival(&mut self, name: &IfaceName, seen: &NodeFacts) {
         self.unanswered_s = None;
-        self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
+
+        // Frames that came just before the link was lost do not show a switch without LLDP.
+        if seen
+            .link(name)
+            .is_none_or(|link| link.carrier != Some(false))
+        {
+            let neighbours = seen.lldp().map_or(&[][..], Vec::as_slice);
+            self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
+        }
     }
 
     /// Adds the `seconds` between two readings without a received frame to the unanswered time, if
@@ -629,8 +637,7 @@ impl NodePast {
         if has_new_fact(Family::Host, before, seen)
             && let (Some(was), Some(is)) = (before.host(), seen.host())
         {
-            let neighbours = seen.lldp().map_or(&[][..], Vec::as_slice);
-            self.learn_traffic(was, is, neighbours, now);
+            self.learn_traffic(was, is, seen, now);
         }
         if has_new_fact(Family::Host, before, seen) || has_new_fact(Family::Tests, before, seen) {
             self.learn_congestion(seen, now);
@@ -885,7 +892,7 @@ impl NodePast {
     }
 
     /// Updates each port's traffic history from two readings of the host's counters.
-    fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, neighbours: &[Neighbour], now: Now) {
+    fn learn_traffic(&mut self, was: &HostLoad, is: &HostLoad, seen: &NodeFacts, now: Now) {
         let Some(seconds) = NonZeroU64::new(is.uptime_s.saturating_sub(was.uptime_s)) else {
             return;
         };
@@ -899,7 +906,7 @@ impl NodePast {
                 if port.rx_packets == before.rx_packets {
                     past.learn_unanswered(before, port, seconds.get(), now);
                 } else {
-                    past.learn_arrival(&port.name, neighbours);
+                    past.learn_arrival(&port.name, seen);
                 }
             }
         }

@@ -46,7 +46,7 @@ impl fmt::Display for Setting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Mtu => "MTU",
-            Self::Master => "port of",
+            Self::Master => "bridge or bond",
             Self::Addresses => "addresses",
             Self::BondMode => "mode",
             Self::LacpRate => "LACP rate",

@@ -203,8 +203,16 @@ fn loss(
     let mut forced = reporters.clone();
     forced.retain(|name| world.node(name).is_some_and(is_quorate));
 
+    let readings = reporters
+        .iter()
+        .filter_map(|name| world.node(name)?.corosync());
+    let devices = readings.filter_map(|corosync| corosync.qdevice.as_ref());
+    let devices = devices.filter(|device| device.votes_if_cast != Some(0));
+    let lacks_qdevice = devices.filter_map(|device| device.votes).max() == Some(0);
+
     let stopped = Vec::from_iter(world.nodes.iter().filter(|node| lacks_corosync(node)));
     let loss = QuorumLoss {
+        lacks_qdevice,
         extent,
         partitions,
         forced,

@@ -42,6 +42,8 @@ pub struct QuorumLoss {
     /// The nodes of the cluster on which corosync has ended.
     pub stopped: Vec<NodeName>,
     pub exit_reason: Option<ExitReason>,
+    /// Whether there is a QDevice, and it votes for none of these partitions.
+    pub lacks_qdevice: bool,
     /// The places at which running nodes have lost their links to these partitions.
     pub cuts: Vec<Place>,
     /// The time in which a restart, a boot or a returning network could still explain it.

@@ -46,7 +46,7 @@ fn detached(first: &GuestCard, count: usize) -> Words {
 
     Words::new(headline, reading(first))
         .fix(format!("Migrate each guest, or restart it from {node}, as with `{command}`. Both plug its cards in again."))
-        .fix("Apply network changes with `ifreload -a`. A restart of networking detaches all guests.")
+        .fix("In future, apply network changes with `ifreload -a`. A restart of networking detaches all guests.")
 }
 
 fn unanswered(at: &Element, fault: &CardFault, first: &GuestCard) -> Words {

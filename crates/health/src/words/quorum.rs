@@ -78,7 +78,13 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
                 [name] => format!("{name} is down or cut off"),
                 names => format!("{} are down or cut off", listed(names)),
             };
+            let qdevice = if loss.lacks_qdevice {
+                "the qdevice does not vote"
+            } else {
+                ""
+            };
             Words::new("no quorum", absent)
+                .and(qdevice)
                 .and(&describe_votes(loss))
                 .and_all(&cuts)
                 .in_short(lack_quorum(&reporters))
@@ -110,7 +116,7 @@ fn describe_loss(loss: &QuorumLoss) -> Words {
     }
     words.recovers_as("quorum is back").fix(
         "Bring back the nodes or the network between them, and touch nothing else. `corosync-cfgtool -s` on each shows which \
-         links are down. Do not use `pvecm expected`: two halves that both write destroy data.",
+         links are down. Do not use `pvecm expected`: it can cause a split brain, which destroys data.",
     )
 }
 

@@ -79,7 +79,7 @@ impl fmt::Display for RejoinProblem {
             Self::RingName(name, None) => write!(f, "the ring address {name} does not resolve"),
             Self::RingName(name, Some(address)) => write!(
                 f,
-                "the ring address {name} resolves to {address}, which the cluster does not run with"
+                "the ring address {name} resolves to {address} there, but corosync runs with another address"
             ),
             Self::ForeignAddress(name, address) => write!(
                 f,
@@ -152,7 +152,7 @@ impl RejoinProblem {
                 "In /etc/hosts, give the host name the node's management address. `getent ahosts $(hostname)` shows the result."
             }
             Self::RingName(..) => {
-                "Give the name its running address in /etc/hosts or DNS; `corosync-cmapctl runtime.members` lists those."
+                "Correct the name in /etc/hosts of the node that would not rejoin, or in DNS. `corosync-cmapctl runtime.members` lists the right addresses."
             }
             Self::MissedVersion { .. } => {
                 "When the node is up again, copy /etc/corosync/corosync.conf to it from another node, and run `systemctl start corosync` there."

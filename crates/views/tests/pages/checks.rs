@@ -78,7 +78,7 @@ pub(crate) fn words(html: &str) -> String {
             .next()
             .unwrap();
         let is_block = [
-            "section", "h1", "h2", "p", "li", "tr", "td", "th", "figure", "div",
+            "section", "h1", "h2", "p", "li", "tr", "td", "th", "figure", "div", "br",
         ];
         if is_block.contains(&element) && !text.ends_with('\n') {
             text.push('\n');

@@ -159,7 +159,8 @@ fn ranking_counts_guests_and_explains_fencing() {
     expect![[r#"
 
         Worst single failures
-        If pve-01 fails all nodes lose quorum HA fences pve-02: no quorum (1 of 2 votes, 2 needed) VM 101 &quot;proxy&quot;, VM 102 &quot;ldap&quot;, VM 103 &quot;dns&quot; and 3 more stay down (HA needs quorum)
+        If pve-01 fails all nodes lose quorum HA fences pve-02: no quorum (1 of 2 votes, 2 needed)
+        VM 101 &quot;proxy&quot;, VM 102 &quot;ldap&quot;, VM 103 &quot;dns&quot; and 3 more stay down (HA needs quorum)
         If storage nas fails hurts 8 guests pve-01 and pve-02 lose storage nas (affects VM 101 &quot;proxy&quot;, VM 102 &quot;ldap&quot;, VM 103 &quot;dns&quot; and 5 more)
         If switch sw-a hangs might hurt 8 guests pve-01 and pve-02 might lose storage backup, storage nas, guest VLANs 101..103 on vmbr0 and 3 more (affects VM 101 &quot;proxy&quot;, VM 102 &quot;ldap&quot;, VM 103 &quot;dns&quot; and 5 more)
         If eno1 or eno2 of pve-01 hangs might hurt 4 guests pve-01 might lose storage backup, storage nas, guest VLANs 101..103 on vmbr0 and 3 more (affects VM 101 &quot;proxy&quot;, VM 102 &quot;ldap&quot;, VM 103 &quot;dns&quot; and 1 more)

@@ -75,10 +75,10 @@ fn describe_one(mismatch: &MtuMismatch) -> Words {
         }
         MtuMismatch::Odd { mtu, top, usual_bytes, segment } => Words::new(
             headline(mtu, *usual_bytes),
-            format!("MTU {}, others {usual_bytes} for {}", mtu.bytes, segment.purpose),
+            format!("MTU {}, but the other nodes use {usual_bytes} for {}", mtu.bytes, segment.purpose),
         )
         .fix(format!(
-            "Give {top} and the interfaces below it `mtu {usual_bytes}` in /etc/network/interfaces of {}.",
+            "Give {top} and any ports that it runs on `mtu {usual_bytes}` in /etc/network/interfaces of {}.",
             mtu.node
         ))
         .fix(APPLY)

@@ -153,7 +153,7 @@ fn guests_send_1500_bytes_into_a_tunnel_that_passes_1450() {
     };
     let mut fixture = migrating(network::separate());
     narrow(&mut fixture, "pve-02");
-    expect![[r#"WARN VM 101 "web-1" might not work on pve-02: guest network vmbr1 has an MTU of 1450 on pve-02, not 1500; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO VM 101 "web-1" might not work on pve-02: guest network vmbr1 has an MTU of 1450 on pve-02, not 1500; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
     narrow(&mut fixture, "pve-01");
     narrow(&mut fixture, "pve-03");
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
