@@ -2,7 +2,7 @@
 # Passes one alert to Proxmox VE's notification system. quorate-notify@.service runs it.
 #
 # Standard input has a line with the severity, a line with the title, and then the text. They are only
-# data for Quorate's templates. agent/src/notify.rs reads the output, which includes Proxmox VE's log.
+# data for Quorate's templates. agent/src/host/notify.rs reads the output, which includes Proxmox VE's log.
 use strict;
 use warnings;
 

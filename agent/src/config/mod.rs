@@ -12,7 +12,7 @@ use facts::report::Family;
 use serde::Deserialize;
 use toml::de::{DeTable, DeValue, Deserializer};
 
-use crate::journal::JournalSettings;
+use crate::source::journal::follow::JournalSettings;
 
 const DEFAULT_FILE: &str = "/etc/quorate/agent.toml";
 /// Maximum length of a socket path: `sun_path` in unix(7), without the terminating NUL.

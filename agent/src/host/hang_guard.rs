@@ -19,7 +19,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::timeouts::CommandSlot;
-use crate::lock::locked;
+use crate::process::lock::locked;
 
 /// Stack size of the worker thread. It can be small, because the thread only calls libraries.
 const STACK_BYTES: usize = 128 << 10;

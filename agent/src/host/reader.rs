@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 
 use super::hang_guard::open_with_shared_lock;
 use super::{HostError, file, pmxcfs};
-use crate::helper::{self, send};
+use crate::process::helper::{self, send};
 
 /// A test binary has no main function of ours, so it runs the test that calls [`serve`].
 const ARGS: &[&str] = if cfg!(test) {

@@ -10,7 +10,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::command::{kill, spawn, wait_for_exit};
 use super::file::is_not_found_error;
-use crate::lock::locked;
+use crate::process::lock::locked;
 
 /// Maximum amount of standard error that is kept.
 const MAX_STDERR_BYTES: u64 = 4 << 10;

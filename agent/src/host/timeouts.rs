@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::hang_guard::HangGuard;
 use super::mounts::{MountTable, ServedMounts, local_storage};
 use super::reader::Reader;
-use crate::lock::locked;
+use crate::process::lock::locked;
 
 /// Maximum number of concurrent commands, including killed ones stuck in the kernel.
 const MAX_COMMANDS: usize = 4;

@@ -7,7 +7,7 @@ use proto::fact::ReadFact;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::clock::boottime_ms;
+use crate::process::clock::boottime_ms;
 
 fn ceph(kind: v1::ceph_ok_to_stop::Kind, ids: &[&str]) -> Result<ProbeQuestion, ProbeRefusal> {
     let ids = ids.iter().map(|id| (*id).to_owned()).collect();

@@ -3,34 +3,16 @@
 //! A source gets texts from the host, passes them to a parser and combines the results into one
 //! reading. A source that fails or panics never stops the others.
 
-mod agent;
-mod bonding;
 mod boot;
-mod bridges;
-mod ceph;
-mod certificates;
-mod clock;
 pub(crate) mod corosync;
-mod corosync_conf;
-mod guests;
-mod ha;
-mod interfaces;
 pub(crate) mod journal;
-mod links;
-mod lldp;
-mod load;
-mod members;
-pub(crate) mod ovs;
-mod packages;
-pub(crate) mod power;
-pub(crate) mod pve_version;
-mod quorumtool;
+pub(crate) mod latest_facts;
+pub(crate) mod network;
+pub(crate) mod proxmox;
 mod reading_builder;
 pub(crate) mod rehearsal;
-pub(crate) mod routes;
-mod storage;
-mod task_logs;
-mod tasks;
+pub(crate) mod system;
+pub(crate) mod wakes;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
@@ -39,8 +21,8 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
-use crate::exit::panic_message;
 use crate::host::{Host, HostCommand};
+use crate::process::exit::panic_message;
 
 /// A data source: the kind of data, the function that reads it, and its schedule in the running
 /// agent.
@@ -77,7 +59,7 @@ pub(crate) enum Wake {
     /// A verdict waits for Ceph's state, or the membership changed a moment ago.
     Ceph,
     /// A configuration file below `/etc/pve` changed. Only polling detects this (see
-    /// [`pve_version::poll_changes`]).
+    /// [`proxmox::pve_version::poll_changes`]).
     Pve,
     /// A file directly in `/etc` changed, such as `hosts` or `hostname`.
     Etc,
@@ -101,31 +83,31 @@ pub(crate) enum Wake {
 /// All sources, in report order.
 #[rustfmt::skip]
 pub(crate) const SOURCES: &[Source] = &[
-    source(Family::Bonds, |host| Fact::Bonds(bonding::collect(host))).woken_by(&[Wake::Network]),
-    source(Family::Links, |host| Fact::Links(links::collect(host))).woken_by(&[Wake::Network]),
-    source(Family::Bridges, |host| Fact::Bridges(bridges::collect(host))).woken_by(&[Wake::Network]),
-    source(Family::Routes, |host| Fact::Routes(routes::collect(host))).woken_by(&[Wake::Routes, Wake::Pve, Wake::Boot]),
-    source(Family::Interfaces, |host| Fact::Interfaces(interfaces::collect(host))).woken_by(&[Wake::Boot]),
+    source(Family::Bonds, |host| Fact::Bonds(network::bonding::collect(host))).woken_by(&[Wake::Network]),
+    source(Family::Links, |host| Fact::Links(network::links::collect(host))).woken_by(&[Wake::Network]),
+    source(Family::Bridges, |host| Fact::Bridges(network::bridges::collect(host))).woken_by(&[Wake::Network]),
+    source(Family::Routes, |host| Fact::Routes(network::routes::collect(host))).woken_by(&[Wake::Routes, Wake::Pve, Wake::Boot]),
+    source(Family::Interfaces, |host| Fact::Interfaces(network::interfaces::collect(host))).woken_by(&[Wake::Boot]),
     source(Family::Corosync, |host| Fact::Corosync(corosync::collect(host))).woken_by(&[Wake::Corosync]),
-    source(Family::CorosyncConf, |host| Fact::CorosyncConf(corosync_conf::collect(host))).woken_by(&[Wake::Pve, Wake::Etc]),
+    source(Family::CorosyncConf, |host| Fact::CorosyncConf(corosync::conf::collect(host))).woken_by(&[Wake::Pve, Wake::Etc]),
     source(Family::Cmap, |host| Fact::Cmap(corosync::cmap(host))).woken_by(&[Wake::Corosync]),
-    source(Family::Quorumtool, |host| Fact::Quorumtool(quorumtool::collect(host))).woken_by(&[Wake::Membership]).once_settled_for(Duration::from_secs(5)),
-    source(Family::Members, |host| Fact::Members(members::collect(host))).woken_by(&[Wake::Pve]),
-    source(Family::Ha, |host| Fact::Ha(ha::collect(host))).woken_by(&[Wake::Pve]),
-    source(Family::Guests, |host| Fact::Guests(guests::collect(host))).woken_by(&[Wake::Guests, Wake::Tasks]).once_settled_for(Duration::from_millis(20)),
-    source(Family::Tasks, |host| Fact::Tasks(tasks::collect(host))).woken_by(&[Wake::Tasks]),
-    source(Family::Storage, |host| Fact::Storage(storage::collect(host))).woken_by(&[Wake::Pve]),
-    source(Family::Certificates, |host| Fact::Certificates(certificates::collect(host))),
-    source(Family::Packages, |host| Fact::Packages(packages::collect(host))).woken_by(&[Wake::Boot, Wake::Updates]),
-    source(Family::Lldp, |host| Fact::Lldp(lldp::collect(host))),
-    source(Family::Ovs, |host| Fact::Ovs(ovs::collect(host))).woken_by(&[Wake::Network, Wake::Ovs]),
-    source(Family::Ceph, |host| Fact::Ceph(ceph::collect(host))).woken_by(&[Wake::Ceph]),
+    source(Family::Quorumtool, |host| Fact::Quorumtool(corosync::tool::collect(host))).woken_by(&[Wake::Membership]).once_settled_for(Duration::from_secs(5)),
+    source(Family::Members, |host| Fact::Members(proxmox::members::collect(host))).woken_by(&[Wake::Pve]),
+    source(Family::Ha, |host| Fact::Ha(proxmox::ha::collect(host))).woken_by(&[Wake::Pve]),
+    source(Family::Guests, |host| Fact::Guests(proxmox::guests::collect(host))).woken_by(&[Wake::Guests, Wake::Tasks]).once_settled_for(Duration::from_millis(20)),
+    source(Family::Tasks, |host| Fact::Tasks(proxmox::tasks::collect(host))).woken_by(&[Wake::Tasks]),
+    source(Family::Storage, |host| Fact::Storage(proxmox::storage::collect(host))).woken_by(&[Wake::Pve]),
+    source(Family::Certificates, |host| Fact::Certificates(proxmox::certificates::collect(host))),
+    source(Family::Packages, |host| Fact::Packages(proxmox::packages::collect(host))).woken_by(&[Wake::Boot, Wake::Updates]),
+    source(Family::Lldp, |host| Fact::Lldp(network::lldp::collect(host))),
+    source(Family::Ovs, |host| Fact::Ovs(network::ovs::collect(host))).woken_by(&[Wake::Network, Wake::Ovs]),
+    source(Family::Ceph, |host| Fact::Ceph(proxmox::ceph::collect(host))).woken_by(&[Wake::Ceph]),
     source(Family::Journal, |host| Fact::Journal(journal::collect(host))).woken_by(&[Wake::Journal]),
-    source(Family::Power, |host| Fact::Power(power::collect(host))).woken_by(&[Wake::Power]),
+    source(Family::Power, |host| Fact::Power(system::power::collect(host))).woken_by(&[Wake::Power]),
     source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]).once_settled_for(Duration::from_millis(200)),
-    source(Family::Time, |host| Fact::Time(clock::collect(host))),
-    source(Family::Host, |host| Fact::Host(load::collect(host))),
-    source(Family::Agent, |host| Fact::Agent(agent::collect(host))),
+    source(Family::Time, |host| Fact::Time(system::clock::collect(host))),
+    source(Family::Host, |host| Fact::Host(system::load::collect(host))),
+    source(Family::Agent, |host| Fact::Agent(system::agent::collect(host))),
     // Only the running agent sends packets, and it delivers the results itself.
     source(Family::Tests, |_| Fact::Tests(Reading::Absent)),
     source(Family::GuestPorts, |_| Fact::GuestPorts(Reading::Absent)),
@@ -169,9 +151,9 @@ impl Source {
 /// family's interval.
 pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
-        Fact::Storage(reading) => storage::due_in(reading.known()?),
-        Fact::Ceph(reading) => ceph::due_in(reading.known()?),
-        Fact::Tasks(reading) => tasks::due_in(reading.known()?),
+        Fact::Storage(reading) => proxmox::storage::due_in(reading.known()?),
+        Fact::Ceph(reading) => proxmox::ceph::due_in(reading.known()?),
+        Fact::Tasks(reading) => proxmox::tasks::due_in(reading.known()?),
         _ => None,
     }
 }
@@ -180,7 +162,7 @@ pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
 pub(crate) fn next_turn(host: &Host, fact: &Fact) -> Option<Duration> {
     match fact {
         Fact::Ceph(reading) => {
-            ceph::time_until_next_turn(host, reading.known()?, jiff::Timestamp::now())
+            proxmox::ceph::time_until_next_turn(host, reading.known()?, jiff::Timestamp::now())
         }
         _ => None,
     }
@@ -201,69 +183,73 @@ pub(crate) fn pvecm_status(host: &Host) -> Reading<String> {
 }
 
 pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
-    ceph::is_set_up(host)
+    proxmox::ceph::is_set_up(host)
 }
 
 /// All commands of all sources, which a capture records. The agent runs no others, except that it
 /// asks Ceph through [`Host::ask_ceph`], tests logins through [`Host::ssh`], and rehearses a boot
 /// through [`Host::run_tool`].
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
-    links::COMMANDS,
-    bridges::COMMANDS,
+    network::links::COMMANDS,
+    network::bridges::COMMANDS,
     corosync::COMMANDS,
-    lldp::COMMANDS,
-    ceph::COMMANDS,
-    certificates::COMMANDS,
+    network::lldp::COMMANDS,
+    proxmox::ceph::COMMANDS,
+    proxmox::certificates::COMMANDS,
     journal::COMMANDS,
-    power::COMMANDS,
-    clock::COMMANDS,
+    system::power::COMMANDS,
+    system::clock::COMMANDS,
 ];
 
 /// The files that the data sources read, as relative path patterns for [`Host::expand_pattern`].
 pub(crate) const FILES: &[&[&str]] = &[
-    bonding::FILES,
-    links::FILES,
-    interfaces::FILES,
-    corosync_conf::FILES,
-    members::FILES,
-    ha::FILES,
-    guests::FILES,
-    tasks::FILES,
-    storage::FILES,
-    ceph::FILES,
-    ovs::FILES,
-    packages::FILES,
-    power::FILES,
+    network::bonding::FILES,
+    network::links::FILES,
+    network::interfaces::FILES,
+    corosync::conf::FILES,
+    proxmox::members::FILES,
+    proxmox::ha::FILES,
+    proxmox::guests::FILES,
+    proxmox::tasks::FILES,
+    proxmox::storage::FILES,
+    proxmox::ceph::FILES,
+    network::ovs::FILES,
+    proxmox::packages::FILES,
+    system::power::FILES,
     boot::FILES,
 ];
 
 /// Returns the files of the network configuration, including those included by `source` lines.
 pub(crate) fn sourced_files(host: &Host) -> Vec<String> {
-    interfaces::files(host)
+    network::interfaces::files(host)
 }
 
 /// Returns the daemon sockets to query, each with its request.
 pub(crate) fn json_rpc_calls(host: &Host) -> Vec<(String, String)> {
-    ovs::json_rpc_calls(host)
+    network::ovs::json_rpc_calls(host)
 }
 
 /// Returns the reason to skip a command on this node, even if it is installed.
 pub(crate) fn reason_to_skip(host: &Host, command: &HostCommand) -> Option<&'static str> {
-    let is_ceph = ceph::COMMANDS.iter().any(|ceph| ceph.path == command.path);
-    if is_ceph && !ceph::is_set_up(host) {
+    let is_ceph = proxmox::ceph::COMMANDS
+        .iter()
+        .any(|ceph| ceph.path == command.path);
+    if is_ceph && !proxmox::ceph::is_set_up(host) {
         return Some("this node has no ceph.conf");
     }
 
-    let is_lldp = lldp::COMMANDS.iter().any(|lldp| lldp.path == command.path);
-    if is_lldp && !host.exists(lldp::SOCKET) {
+    let is_lldp = network::lldp::COMMANDS
+        .iter()
+        .any(|lldp| lldp.path == command.path);
+    if is_lldp && !host.exists(network::lldp::SOCKET) {
         return Some("lldpd does not run here");
     }
 
-    let is_certificate = certificates::COMMANDS
+    let is_certificate = proxmox::certificates::COMMANDS
         .iter()
         .any(|openssl| openssl.args == command.args);
     // If the listing fails, run the command: it reports the error itself.
-    if is_certificate && !certificates::certificate_exists(host, command).unwrap_or(true) {
+    if is_certificate && !proxmox::certificates::certificate_exists(host, command).unwrap_or(true) {
         return Some("this node has no such certificate");
     }
     None

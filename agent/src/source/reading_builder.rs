@@ -8,8 +8,8 @@ use facts::reading::{Problem, Reading};
 use facts::text::{BadLine, Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
+use crate::host::netlink::{KernelAnswer, NetlinkError};
 use crate::host::{Host, HostCommand, HostError, RawText};
-use crate::netlink::{KernelAnswer, NetlinkError};
 
 /// Marks data that exists but could not be read. The builder has recorded the reason. Never treat
 /// such data as absent.

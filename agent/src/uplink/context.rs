@@ -18,10 +18,10 @@ use super::UplinkOptions;
 use super::event_queue::MAX_BATCH_EVENTS;
 use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
-use crate::journal::SharedSpool;
-use crate::latest_facts::LatestFacts;
-use crate::lock::locked;
 use crate::probe::Prober;
+use crate::process::lock::locked;
+use crate::source::journal::follow::SharedSpool;
+use crate::source::latest_facts::LatestFacts;
 use crate::spool::{SpoolError, SpoolItem};
 
 /// The state of the connection, as the agent's socket shows it.
@@ -265,9 +265,9 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::logins::LoginHandle;
-    use crate::source::pve_version::CounterChecks;
-    use crate::wakes::Wakes;
+    use crate::probe::logins::LoginHandle;
+    use crate::source::proxmox::pve_version::CounterChecks;
+    use crate::source::wakes::Wakes;
 
     #[tokio::test]
     async fn waiting_for_data_to_be_sent_blocks_only_while_connected() {
@@ -281,7 +281,7 @@ mod tests {
             counter_checks: CounterChecks::default(),
             wakes: Wakes::default(),
             logins: LoginHandle::default(),
-            tester: crate::network_test::TesterHandle::default(),
+            tester: crate::probe::network_test::TesterHandle::default(),
         });
         shared.note_welcome("c:7460", v1::Dropped::default());
         latest_facts.post(ReadFact {

@@ -21,10 +21,10 @@ use tonic::{Status, Streaming};
 use super::backoff::Backoff;
 use super::context::UplinkContext;
 use super::session::{Effect, ProtocolError, Session};
-use crate::clock::ClockReading;
-use crate::exit::panic_message;
 use crate::identity::enrolled::{EnrolledError, NodeEnrolment};
-use crate::source::routes;
+use crate::process::clock::ClockReading;
+use crate::process::exit::panic_message;
+use crate::source::network::routes;
 use crate::spool::{SpoolError, SpoolItem};
 
 /// The time that the collector has to accept the stream.

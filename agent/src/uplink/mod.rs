@@ -16,15 +16,15 @@ mod tests;
 use std::path::PathBuf;
 
 use crate::host::Timeouts;
-use crate::journal::SharedSpool;
-use crate::latest_facts::LatestFacts;
-use crate::lock::locked;
-use crate::logins::LoginHandle;
-use crate::network_test::TesterHandle;
-use crate::source::pve_version::CounterChecks;
-use crate::wakes::Wakes;
+use crate::probe::logins::LoginHandle;
+use crate::probe::network_test::TesterHandle;
+use crate::process::lock::locked;
+use crate::source::journal::follow::SharedSpool;
+use crate::source::latest_facts::LatestFacts;
+use crate::source::proxmox::pve_version::CounterChecks;
+use crate::source::wakes::Wakes;
 
-pub use crate::clock::ClockReading;
+pub use crate::process::clock::ClockReading;
 pub use session::{Effect, MAX_PROBES, ProtocolError, Session};
 
 /// The paths and shared state needed to run the connection to the collector.

@@ -17,9 +17,9 @@ use tokio::time::{Instant, sleep};
 
 use super::context::UplinkContext;
 use super::outage_votes::{AlertState, vote, withdraw};
-use crate::lock::locked;
-use crate::network_test::Snapshot;
-use crate::notify;
+use crate::host::notify;
+use crate::probe::network_test::Snapshot;
+use crate::process::lock::locked;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the collector must be unreachable before an alert is sent. It allows for an update or a

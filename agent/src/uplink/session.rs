@@ -18,7 +18,7 @@ use proto::v1::collector_message::Message as FromCollector;
 
 use super::delta_encoder::DeltaEncoder;
 use super::event_queue::EventQueue;
-use crate::clock::ClockReading;
+use crate::process::clock::ClockReading;
 use crate::spool::SpoolItem;
 
 /// The default heartbeat interval, and the limits for the one that the collector sets.

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::context::UplinkContext;
 use super::link::CollectorLink;
 use crate::identity::enrolled::NodeEnrolment;
-use crate::lock::locked;
+use crate::process::lock::locked;
 
 /// Interval between rereads of the enrolment files.
 const REREAD_INTERVAL: Duration = Duration::from_secs(10);

@@ -18,18 +18,18 @@ use tokio::time::timeout;
 use tonic::{Status, Streaming};
 
 use super::*;
-use crate::clock::boottime_ms;
 use crate::host::{Host, Timeouts};
 use crate::identity::enrolled::NodeEnrolment;
 use crate::identity::enrolment_client::Invitation;
 use crate::identity::join::{JoinOutcome, join};
 use crate::identity::membership::{self, ClusterMembership};
 use crate::identity::testing::{FakeCollector, node};
-use crate::logins::LoginHandle;
-use crate::source::pve_version::CounterChecks;
+use crate::probe::logins::LoginHandle;
+use crate::process::clock::boottime_ms;
+use crate::source::proxmox::pve_version::CounterChecks;
+use crate::source::wakes::Wakes;
 use crate::spool::{MIN_MAX_BYTES, NewRecord, RecordKind, Spool};
 use crate::testing::wait_until_async;
-use crate::wakes::Wakes;
 
 /// A generous timeout, for busy machines.
 const LONG: Duration = Duration::from_secs(60);
@@ -82,7 +82,7 @@ impl UplinkFixture {
             counter_checks: CounterChecks::default(),
             wakes: Wakes::default(),
             logins: LoginHandle::default(),
-            tester: crate::network_test::TesterHandle::default(),
+            tester: crate::probe::network_test::TesterHandle::default(),
             spool: Some(Arc::clone(&self.spool)),
         })
     }

@@ -17,7 +17,7 @@ use facts::report::Family;
 const SOURCES: [&str; 4] = [
     "crates/facts/src",
     "crates/quorum/src",
-    "agent/src/run/change_writer.rs",
+    "agent/src/daemon/change_writer.rs",
     "agent/src/spool/record.rs",
 ];
 /// Events, and the questions and answers of probes. They have no number, so they can only grow.

@@ -14,8 +14,8 @@ use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::{Host, RawText};
-use crate::source::power;
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
+use crate::source::system::power;
 use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";

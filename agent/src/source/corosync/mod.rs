@@ -3,6 +3,11 @@
 //! A live node is queried through corosync's libraries. In a captured tree, the votes come from the
 //! quorum tool and the rest from corosync's map.
 
+pub(crate) mod conf;
+#[cfg_attr(not(feature = "libcorosync"), path = "corosync/unlinked.rs")]
+pub(crate) mod library;
+pub(crate) mod tool;
+
 #[cfg(test)]
 mod tests;
 
@@ -12,10 +17,10 @@ use facts::parse::{cmapctl, quorumtool};
 use facts::reading::Reading;
 use facts::text::Parsed;
 
-use super::quorumtool::STATUS;
-use crate::corosync::{map, read_once};
 use crate::host::{Host, HostCommand};
+use crate::source::corosync::library::{map, read_once};
 use crate::source::reading_builder::ReadingBuilder;
+use tool::STATUS;
 
 const MAP: HostCommand = HostCommand {
     path: "/usr/sbin/corosync-cmapctl",

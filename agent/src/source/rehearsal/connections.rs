@@ -16,8 +16,9 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 
 use crate::host::Host;
+use crate::source::corosync::conf;
+use crate::source::proxmox::{ceph, storage};
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{ceph, corosync_conf, storage};
 
 const TABLES: [&str; 2] = ["proc/net/tcp", "proc/net/tcp6"];
 const MONITOR_PORTS: [u16; 2] = [3_300, 6_789];
@@ -42,7 +43,7 @@ struct Services {
 
 impl Services {
     fn read(host: &Host, storages: &[StorageConfig], builder: &mut ReadingBuilder) -> Self {
-        let conf = corosync_conf::parse_any_copy(host);
+        let conf = conf::parse_any_copy(host);
         let mut services = Self {
             has_ceph: ceph::is_set_up(host),
             has_qdevice: conf.is_some_and(|conf| conf.quorum.device.is_some()),

@@ -17,9 +17,9 @@ use facts::rehearsal::{BlockedConnection, Rehearsal, Rejection, Tester};
 use jiff::Timestamp;
 
 use crate::host::{Host, is_denial};
-use crate::lock::locked;
+use crate::process::lock::locked;
+use crate::source::proxmox::{guests, storage};
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{guests, storage};
 
 /// The shortest pause between two tries of a step, whatever a collector asks.
 const MIN_PAUSE: Duration = Duration::from_secs(10);

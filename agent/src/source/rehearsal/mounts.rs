@@ -8,9 +8,10 @@ use facts::rehearsal::LostMount;
 use facts::storage::{StorageConfig, StorageKind};
 
 use crate::host::Host;
-use crate::source::guests::devices::Devices;
+use crate::source::boot;
+use crate::source::proxmox::guests;
+use crate::source::proxmox::guests::devices::Devices;
 use crate::source::reading_builder::ReadingBuilder;
-use crate::source::{boot, guests};
 
 const FSTAB: &str = "etc/fstab";
 const SYSTEMCTL: &str = "/usr/bin/systemctl";

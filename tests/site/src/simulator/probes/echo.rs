@@ -1,4 +1,4 @@
-//! The echo tests of one path. Packets, rounds and limits are those of `agent/src/network_test/echo`.
+//! The echo tests of one path. Packets, rounds and limits are those of `agent/src/probe/network_test/echo`.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

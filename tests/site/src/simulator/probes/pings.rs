@@ -1,4 +1,4 @@
-//! The unanswered pings of one node's corosync, as `agent/src/corosync/pings` counts them.
+//! The unanswered pings of one node's corosync, as `agent/src/source/corosync/library/pings` counts them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,0 +1,262 @@
+//! The process that has the kernel count the frames of guests. It alone needs raw sockets, and it
+//! tells the agent nothing but numbers.
+//!
+//! Each number is the statistics of a packet socket that has a filter, and that is never read. Such a
+//! socket cannot drop or change traffic. The process ends with its connection to the agent, and the
+//! sockets with it.
+
+use std::collections::BTreeMap;
+use std::io::{self, BufRead as _, BufReader};
+use std::os::fd::{AsRawFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, Stdio};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use facts::name::is_guest_interface;
+use nix::ifaddrs::getifaddrs;
+use nix::libc;
+use nix::sys::socket::{LinkAddr, MsgFlags, bind, getsockopt, recv};
+use serde::{Deserialize, Serialize};
+use socket2::{Domain, Protocol, Socket, Type};
+
+use super::filter::{self, Mac, Op};
+use crate::probe::network_test::socket::Statistics;
+use crate::process::helper::{self, send};
+
+const SOCKET: &str = "/run/quorate/counter.sock";
+/// Started under this name, the agent's program becomes the counter.
+pub(crate) const PROCESS_NAME: &str = "quorate-counter";
+const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Each card takes four sockets.
+const MAX_CARDS: usize = 1_000;
+/// The time in each round for opening sockets. Each waits some milliseconds for the kernel.
+const SETUP_TIME: Duration = Duration::from_secs(2);
+/// A card with more frames in a round is busy. It is only sampled, so that it is not slowed.
+const BUSY_FRAMES: u64 = 10_000;
+const SAMPLE_TIME: Duration = Duration::from_millis(20);
+const SAMPLES_PER_ROUND: usize = 4;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct Request {
+    /// By the name of their interface.
+    pub(super) cards: BTreeMap<String, Card>,
+    /// The addresses of the node and of its guests.
+    pub(super) locals: Vec<Mac>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Card {
+    pub(super) index: u32,
+    pub(super) mac: Mac,
+}
+
+/// The frames of one card since the last request. [`filter`] defines the four kinds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Counts {
+    pub(super) questions: u32,
+    pub(super) answers: u32,
+    pub(super) lookups: u32,
+    pub(super) replies: u32,
+}
+
+/// The counts by interface. A card is left out if it was not watched in this round.
+pub(super) type Round = BTreeMap<String, Counts>;
+
+/// The agent's end of the connection.
+#[derive(Debug)]
+pub(super) struct Connection(BufReader<UnixStream>);
+
+impl Connection {
+    pub(super) fn open() -> io::Result<Self> {
+        let socket = match UnixStream::connect(SOCKET) {
+            // Without systemd, the counter is a child with the agent's privileges.
+            Err(error) if error.kind() == io::ErrorKind::NotFound => start_child()?,
+            socket => socket?,
+        };
+        socket.set_read_timeout(Some(TIMEOUT))?;
+        socket.set_write_timeout(Some(TIMEOUT))?;
+        Ok(Self(BufReader::new(socket)))
+    }
+
+    pub(super) fn count(&mut self, request: &Request) -> io::Result<Round> {
+        send(self.0.get_ref(), request)?;
+        let mut line = String::new();
+        if self.0.read_line(&mut line)? == 0 {
+            return Err(io::Error::other(format!("{PROCESS_NAME} has ended")));
+        }
+        serde_json::from_str::<Result<Round, String>>(&line)?.map_err(io::Error::other)
+    }
+}
+
+fn start_child() -> io::Result<UnixStream> {
+    let (ours, theirs) = UnixStream::pair()?;
+    let mut child = Command::new("/proc/self/exe")
+        .arg0(PROCESS_NAME)
+        .stdin(OwnedFd::from(theirs))
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()?;
+    thread::Builder::new().spawn(move || child.wait())?;
+    Ok(ours)
+}
+
+/// The counter's main function. Answers requests until the agent closes the socket.
+pub(crate) fn serve() -> io::Result<()> {
+    let permission = Socket::new(Domain::PACKET, Type::from(libc::SOCK_RAW), None).map(drop);
+
+    let mut counter = Counter::default();
+    helper::serve(PROCESS_NAME, |request| match &permission {
+        Ok(()) => counter.count(request).map_err(|error| error.to_string()),
+        Err(error) => Err(format!(
+            "{PROCESS_NAME} cannot open a packet socket: {error}"
+        )),
+    })
+}
+
+#[derive(Default)]
+pub(super) struct Counter {
+    watched: BTreeMap<Card, Sockets>,
+    locals: Vec<Mac>,
+    /// The frames that each interface had passed at the last round.
+    totals: BTreeMap<String, u64>,
+    /// The guests' interfaces by their index. No other one is ever watched.
+    addresses: BTreeMap<usize, LinkAddr>,
+    samples_taken: usize,
+}
+
+impl Counter {
+    pub(super) fn count(&mut self, request: Request) -> io::Result<Round> {
+        let until = Instant::now() + SETUP_TIME;
+        let before = std::mem::replace(&mut self.totals, total_frames()?);
+        let mut unused = std::mem::take(&mut self.watched);
+        if request.locals != self.locals {
+            self.locals = request.locals;
+            unused.retain(|card, sockets| sockets.set_locals(card.mac, &self.locals).is_ok());
+        }
+
+        let (mut round, mut busy) = (Round::new(), Vec::new());
+        for (name, card) in request.cards.into_iter().take(MAX_CARDS) {
+            let Some(&total) = self.totals.get(&name) else {
+                continue;
+            };
+            if before
+                .get(&name)
+                .is_some_and(|before| total > before + BUSY_FRAMES)
+            {
+                busy.push((name, card));
+            } else if let Some(sockets) = unused.remove(&card) {
+                round.insert(name, sockets.take_counts());
+                self.watched.insert(card, sockets);
+            } else if Instant::now() < until
+                && let Ok(sockets) = self.open(card)
+            {
+                self.watched.insert(card, sockets);
+            }
+        }
+
+        // Closing hundreds of sockets would hold up the answer.
+        if !unused.is_empty() {
+            thread::Builder::new().spawn(move || drop(unused))?;
+        }
+        self.sample(&busy, &mut round);
+        Ok(round)
+    }
+
+    /// Counts the frames of the next few busy cards, each for a moment.
+    fn sample(&mut self, busy: &[(String, Card)], round: &mut Round) {
+        let first = self.samples_taken.checked_rem(busy.len()).unwrap_or(0);
+        let in_turn = busy.iter().cycle().skip(first);
+        for (name, card) in in_turn.take(busy.len().min(SAMPLES_PER_ROUND)) {
+            self.samples_taken += 1;
+            if let Ok(sockets) = self.open(*card) {
+                thread::sleep(SAMPLE_TIME);
+                round.insert(name.clone(), sockets.take_counts());
+            }
+        }
+    }
+
+    fn open(&mut self, card: Card) -> io::Result<Sockets> {
+        let index = card.index as usize;
+        if !self.addresses.contains_key(&index) {
+            self.addresses = getifaddrs()?
+                .filter(|interface| is_guest_interface(&interface.interface_name))
+                .filter_map(|interface| interface.address?.as_link_addr().copied())
+                .map(|address| (address.ifindex(), address))
+                .collect();
+        }
+
+        // Answers come first and are read last, so that none is missed whose question is counted.
+        let address = self.addresses.get(&index).ok_or(io::ErrorKind::NotFound)?;
+        Ok(Sockets {
+            answers: open_socket(address, &filter::answers(card.mac, &self.locals))?,
+            replies: open_socket(address, &filter::replies(card.mac))?,
+            questions: open_socket(address, &filter::questions(card.mac, &self.locals))?,
+            lookups: open_socket(address, &filter::lookups(card.mac))?,
+        })
+    }
+}
+
+/// Returns the number of frames that each interface has received and sent.
+fn total_frames() -> io::Result<BTreeMap<String, u64>> {
+    let mut totals = BTreeMap::new();
+    for line in std::fs::read_to_string("/proc/thread-self/net/dev")?.lines() {
+        if let Some((name, numbers)) = line.split_once(':') {
+            // Each direction has eight columns, and the frames are its second.
+            let frames = numbers.split_ascii_whitespace().skip(1).step_by(8);
+            totals.insert(
+                name.trim().to_owned(),
+                frames.flat_map(str::parse::<u64>).sum(),
+            );
+        }
+    }
+    Ok(totals)
+}
+
+struct Sockets {
+    questions: Socket,
+    answers: Socket,
+    lookups: Socket,
+    replies: Socket,
+}
+
+impl Sockets {
+    fn set_locals(&self, card: Mac, locals: &[Mac]) -> io::Result<()> {
+        filter::attach(&self.questions, &filter::questions(card, locals))?;
+        filter::attach(&self.answers, &filter::answers(card, locals))
+    }
+
+    fn take_counts(&self) -> Counts {
+        Counts {
+            questions: take_count(&self.questions),
+            lookups: take_count(&self.lookups),
+            answers: take_count(&self.answers),
+            replies: take_count(&self.replies),
+        }
+    }
+}
+
+fn open_socket(address: &LinkAddr, program: &[Op]) -> io::Result<Socket> {
+    // Only a socket for all protocols sees both directions of a bridge port.
+    let all = Protocol::from(i32::from((libc::ETH_P_ALL as u16).to_be()));
+    let socket = Socket::new(Domain::PACKET, Type::from(libc::SOCK_RAW), Some(all))?;
+    // The smallest buffer is full after a few frames. From then on the kernel only counts.
+    socket.set_recv_buffer_size(0)?;
+    filter::attach(&socket, program)?;
+    bind(socket.as_raw_fd(), address)?;
+
+    // Discard, unread, what came before the filter was in place.
+    for _ in 0..take_count(&socket) {
+        if recv(socket.as_raw_fd(), &mut [], MsgFlags::MSG_DONTWAIT).is_err() {
+            break;
+        }
+    }
+    Ok(socket)
+}
+
+/// Returns the number of frames that have passed the filter since the last call.
+fn take_count(socket: &Socket) -> u32 {
+    getsockopt(socket, Statistics).map_or(0, |statistics| statistics.tp_packets)
+}
