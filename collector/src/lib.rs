@@ -1,37 +1,18 @@
 //! `quorate-collector`: compares the reports of all nodes in each of its clusters.
 
-pub mod addresses;
-pub mod authority;
-pub mod authorization;
-mod backlog;
-pub mod backup;
-pub mod clusters;
-mod command;
+pub mod access;
+pub mod api;
+pub mod cluster;
+pub mod command;
 mod config;
-pub mod declarations;
-mod exit;
-pub mod grpc;
-mod health;
-pub mod identity;
-mod identity_watch;
-pub mod keeper;
-pub mod ledger;
-mod monitoring;
-mod network_test;
+pub mod listen;
+mod metrics;
 mod notify;
 mod process;
-pub mod recording;
 mod replay;
-#[cfg(feature = "testing")]
-pub mod send_sample;
-pub mod serve;
-mod setting;
 #[cfg(test)]
 mod simulation;
-pub mod sql_backend;
-pub mod tls_listener;
-mod trends;
-mod wall_clock;
+pub mod store;
 mod web;
 
 use std::panic::catch_unwind;
@@ -41,15 +22,15 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use facts::text::error_chain;
 
+use command::exit::{NO_ANSWER, USAGE, print_error};
 use command::{check_config, init, key, node, operator, receiver, run, token};
-use exit::{NO_ANSWER, USAGE, print_error};
 
 pub use command::run::{RELOADED, TRENDS_NOT_SAVED};
-pub use identity_watch::CONNECTION_CLOSED;
+pub use listen::revocations::CONNECTION_CLOSED;
 
 /// Collects the reports of Proxmox VE nodes, sends alerts, and answers `quorate`.
 #[derive(Debug, Parser)]
-#[command(name = "quorate-collector", version, after_help = exit::EXIT_CODES)]
+#[command(name = "quorate-collector", version, after_help = command::exit::EXIT_CODES)]
 #[command(disable_help_subcommand = true, propagate_version = true)]
 struct CollectorCli {
     #[command(subcommand)]

@@ -15,10 +15,10 @@ use proto::codec::MAX_MESSAGE_BYTES;
 use proto::codec::check_fields;
 use proto::fact::family_to_wire;
 use proto::v1;
-use quorate_collector::grpc::enrol::applicant;
-use quorate_collector::keeper::intake::Intake;
-use quorate_collector::keeper::{Now, hello};
-use quorate_collector::ledger::decision::SpoolId;
+use quorate_collector::api::enrol::applicant;
+use quorate_collector::cluster::keeper::intake::Intake;
+use quorate_collector::cluster::keeper::{Now, hello};
+use quorate_collector::store::ledger::decision::SpoolId;
 use v1::agent_message::Message;
 
 const CLUSTER: &str = "0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c";

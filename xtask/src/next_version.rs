@@ -27,7 +27,7 @@ const EDITS: &[(&str, &str, &str)] = &[
         r#"#[serde(rename = "holder")] pub owner: String,"#,
     ),
     (
-        "collector/src/sql_backend/schema.rs",
+        "collector/src/store/sql/schema.rs",
         r#".sql")];"#,
         r##".sql"), r#"
             UPDATE fault SET body = replace(body, '"said":', '"details":');

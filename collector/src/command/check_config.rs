@@ -2,9 +2,9 @@
 //! summary.
 
 use super::{ConfigArg, switch_to_state_dir_owner};
+use crate::access::identity::Identities;
+use crate::command::exit::{note, print};
 use crate::config::Config;
-use crate::exit::{note, print};
-use crate::identity::Identities;
 use health::words::unmatched_route;
 
 /// Checks the configuration

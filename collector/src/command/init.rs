@@ -5,11 +5,11 @@ use jiff::Timestamp;
 
 use super::move_store::TargetStore;
 use super::{ConfigArg, add_permission_hint};
-use crate::addresses::HostAddress;
+use crate::access::addresses::HostAddress;
+use crate::access::identity::Identities;
+use crate::access::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
+use crate::command::exit::print;
 use crate::config::Config;
-use crate::exit::print;
-use crate::identity::Identities;
-use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken};
 use crate::process::machine::host_name;
 
 /// Sets up a new collector: its CA, its id and a first token

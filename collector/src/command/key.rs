@@ -9,10 +9,10 @@ use serde::Serialize;
 use super::operator::parse_name;
 use super::table::table;
 use super::{ConfigArg, ListArgs, ScopeArg};
-use crate::exit::{print, print_json};
-use crate::identity::access_token::AccessTokenKind;
-use crate::identity::audit::AuditActor;
-use crate::identity::node::KnownCluster;
+use crate::access::identity::access_token::AccessTokenKind;
+use crate::access::identity::audit::AuditActor;
+use crate::access::identity::node::KnownCluster;
+use crate::command::exit::{print, print_json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum KeyCommand {

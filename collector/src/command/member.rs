@@ -12,13 +12,13 @@ use serde::Serialize;
 
 use super::table::table;
 use super::{ConfigArg, ListArgs};
-use crate::backup;
-use crate::clusters::locks::{self, Locks};
-use crate::exit::{note, print, print_json};
-use crate::identity::Identities;
-use crate::identity::member::CollectorMember;
-use crate::sql_backend::postgres::Postgres;
-use crate::sql_backend::sql::SqlAccess;
+use crate::access::identity::Identities;
+use crate::access::identity::member::CollectorMember;
+use crate::cluster::registry::locks::{self, Locks};
+use crate::command::backup::archive;
+use crate::command::exit::{note, print, print_json};
+use crate::store::sql::postgres::Postgres;
+use crate::store::sql::transaction::SqlAccess;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum MemberCommand {
@@ -73,7 +73,7 @@ fn add_member(args: &AddMemberArgs) -> Result<()> {
         "members need PostgreSQL: stop this collector, and run `quorate-collector move --to postgres://…` first"
     );
     // Write the file before dropping root. The new member finds its own entry in the store.
-    backup::write(&config.state_dir, &args.out, None, now, |_| {})?;
+    archive::write(&config.state_dir, &args.out, None, now, |_| {})?;
     args.config_file.open()?.1.add_member(&member)?;
     let (name, file) = (&member.name, args.out.display());
     print(format!(

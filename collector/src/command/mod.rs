@@ -1,7 +1,8 @@
 //! The subcommands of `quorate-collector`, one file each.
 
-pub(crate) mod backup;
+pub mod backup;
 pub(crate) mod check_config;
+pub(crate) mod exit;
 pub(crate) mod init;
 pub(crate) mod key;
 pub(crate) mod lifetime;
@@ -14,6 +15,8 @@ pub(crate) mod replace_ca;
 pub(crate) mod replay;
 pub(crate) mod reset_ledger;
 pub(crate) mod run;
+#[cfg(feature = "testing")]
+pub mod send_sample;
 pub(crate) mod table;
 pub(crate) mod token;
 
@@ -24,11 +27,11 @@ use facts::identity::ClusterId;
 use facts::text::error_chain;
 use rusqlite::ErrorCode;
 
+use crate::access::identity::{Identities, IdentityError};
+use crate::command::exit::{note, print_warning};
 use crate::config::Config;
-use crate::exit::{note, print_warning};
-use crate::identity::{Identities, IdentityError};
-use crate::ledger::LedgerError;
 use crate::process::owner;
+use crate::store::ledger::LedgerError;
 
 /// Arguments common to all commands.
 #[derive(Debug, clap::Args)]

@@ -6,16 +6,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 
 use super::ConfigArg;
+use crate::access::identity::member::{self, CollectorMember};
+use crate::access::identity::{Identities, IdentityError};
+use crate::command::exit::{note, print};
 use crate::config::Config;
-use crate::exit::{note, print};
-use crate::identity::member::{self, CollectorMember};
-use crate::identity::{Identities, IdentityError};
-use crate::ledger::sqlite_schema;
 use crate::process::machine::host_name;
-use crate::sql_backend::DATABASE;
-use crate::sql_backend::postgres::{Postgres, synchronous_standbys};
-use crate::sql_backend::schema::{self, MIGRATIONS};
-use crate::sql_backend::sql::{Sql, SqlAccess, SqlResult};
+use crate::store::ledger::sqlite_schema;
+use crate::store::sql::DATABASE;
+use crate::store::sql::postgres::{Postgres, synchronous_standbys};
+use crate::store::sql::schema::{self, MIGRATIONS};
+use crate::store::sql::transaction::{Sql, SqlAccess, SqlResult};
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 

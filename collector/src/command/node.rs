@@ -6,10 +6,10 @@ use judge::lease::Lease;
 
 use super::table::table;
 use super::{ConfigArg, ListArgs};
-use crate::exit::{print, print_json};
-use crate::identity::node::{EnrolmentState, KnownNode};
-use crate::ledger::LedgerError;
-use crate::ledger::current_lease::current_lease;
+use crate::access::identity::node::{EnrolmentState, KnownNode};
+use crate::command::exit::{print, print_json};
+use crate::store::ledger::LedgerError;
+use crate::store::ledger::current_lease::current_lease;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum NodeCommand {

@@ -17,11 +17,11 @@ use serde::Serialize;
 use super::table::table;
 use super::{ConfigArg, ListArgs, ScopeArg, add_permission_hint, switch_to_state_dir_owner};
 
-use crate::addresses::AgentAddresses;
+use crate::access::addresses::AgentAddresses;
+use crate::access::identity::ca::pem;
+use crate::access::identity::{Identities, IdentityError};
+use crate::command::exit::{note, print, print_json};
 use crate::config::Config;
-use crate::exit::{note, print, print_json};
-use crate::identity::ca::pem;
-use crate::identity::{Identities, IdentityError};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum OperatorCommand {

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::ConfigArg;
-use crate::exit::print;
+use crate::command::exit::print;
 
 /// Replaces a stolen CA, and locks out all nodes and people until they get new certificates
 ///

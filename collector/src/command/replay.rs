@@ -12,7 +12,7 @@ use proto::v1;
 use serde::Serialize;
 
 use super::OutputArg;
-use crate::exit::print;
+use crate::command::exit::print;
 use crate::replay::{Outcome, replay};
 
 /// Judges a file of `quorate export` again, and prints its messages, verdicts and incidents

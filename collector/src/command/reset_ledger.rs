@@ -9,11 +9,11 @@ use anyhow::{Context as _, bail, ensure};
 use jiff::Timestamp;
 
 use super::ConfigArg;
-use crate::exit::print;
-use crate::identity::CACHE;
-use crate::identity::audit::AuditActor;
-use crate::ledger::{LedgerError, sqlite_schema};
-use crate::sql_backend::DATABASE;
+use crate::access::identity::CACHE;
+use crate::access::identity::audit::AuditActor;
+use crate::command::exit::print;
+use crate::store::ledger::{LedgerError, sqlite_schema};
+use crate::store::sql::DATABASE;
 
 /// Replaces a damaged or missing collector.db. Keeps nodes and people, and forgets the rest. First make sure that no node is in maintenance
 #[derive(Debug, clap::Args)]

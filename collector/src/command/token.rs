@@ -10,9 +10,9 @@ use super::init::{join_address, join_command};
 use super::lifetime;
 use super::table::table;
 use super::{ConfigArg, ListArgs, OutputArg};
-use crate::exit::{print, print_json};
-use crate::identity::Identities;
-use crate::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenState};
+use crate::access::identity::Identities;
+use crate::access::identity::token::{JOIN_LIFETIME, JOIN_USES, NewToken, Token, TokenState};
+use crate::command::exit::{print, print_json};
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum TokenCommand {

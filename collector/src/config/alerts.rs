@@ -12,8 +12,8 @@ use judge::rule;
 use serde::{Deserialize, Deserializer};
 
 use super::Config;
+use crate::notify::setting::{KeyError, must_be, parse_text};
 use crate::notify::{DeliveryConfig, Heartbeat, Secret};
-use crate::setting::{KeyError, must_be, parse_text};
 
 /// The default of `alerts.settle_ms`.
 const SETTLE_MS: u32 = 300;

@@ -10,7 +10,7 @@ use tempfile::NamedTempFile;
 use toml_edit::{Decor, DocumentMut, Item, RawString, Table};
 
 use super::{Config, DEFAULT_FILE};
-use crate::notify::draft::Draft;
+use crate::notify::setup::draft::Draft;
 
 /// The mode of a new file: root writes it, and the collector's group reads it.
 const MODE: u32 = 0o640;

@@ -8,7 +8,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use toml::de::{DeTable, DeValue, Deserializer};
 
 use super::{Config, DEFAULT_FILE};
-use crate::setting::KeyError;
+use crate::notify::setting::KeyError;
 
 const UNKNOWN_KEY: &str =
     "is an unknown key: correct or remove it; `man quorate-collector.toml` lists the keys";

@@ -17,11 +17,11 @@ use health::topology::{DeclaredSwitch, Dependency};
 use judge::scene::{Override, Thresholds};
 use serde::{Deserialize, Deserializer};
 
-use crate::addresses::{AgentAddresses, BadAddress, HostAddress};
-use crate::identity::Identities;
+use crate::access::addresses::{AgentAddresses, BadAddress, HostAddress};
+use crate::access::identity::Identities;
+use crate::api::serve::Listen;
 use crate::notify::ReceiverTables;
-use crate::serve::Listen;
-use crate::setting::{KeyError, parse_path, parse_text};
+use crate::notify::setting::{KeyError, parse_path, parse_text};
 use alerts::{AlertsTable, RouteRow};
 use web::{OidcTable, WebTable};
 

@@ -12,8 +12,8 @@ use judge::scene::Thresholds;
 use serde::Serialize;
 
 use super::Config;
-use crate::declarations::Declarations;
-use crate::setting::KeyError;
+use crate::cluster::declarations::Declarations;
+use crate::notify::setting::KeyError;
 
 /// The maximum length of a switch name, which appears in messages.
 const MAX_NAME_CHARS: usize = 100;

@@ -7,11 +7,11 @@ use facts::identity::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::{Config, WEB_PORT, is_open, parse_optional_address, wildcard_address};
-use crate::addresses::{BadAddress, HostAddress};
-use crate::identity::Identities;
+use crate::access::addresses::{BadAddress, HostAddress};
+use crate::access::identity::Identities;
 use crate::notify::Secret;
+use crate::notify::setting::{KeyError, parse_optional_path, parse_text};
 use crate::process::machine;
-use crate::setting::{KeyError, parse_optional_path, parse_text};
 use crate::web::{OidcSettings, PageSettings, ProxyLogin};
 
 /// The path prefix of the page.

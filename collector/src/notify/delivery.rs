@@ -15,15 +15,15 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{sleep, timeout};
 
 use super::health::DeliveryHealth;
-use super::heartbeat::Heartbeat;
 use super::outbox::Outbox;
+use super::own::heartbeat::Heartbeat;
+use super::own::self_check::SelfCheck;
 use super::receivers::OpenReceiver;
-use super::self_check::SelfCheck;
 use super::worker::Worker;
 use super::{ReceiverTables, Transport};
-use crate::clusters::keepers::Keepers;
+use crate::cluster::registry::keepers::Keepers;
 
-use crate::grpc::receivers::Receivers;
+use crate::api::receivers::Receivers;
 
 /// The pause before a receiver is opened again. It is also the time after which one that is still
 /// being opened counts as disabled.

@@ -8,12 +8,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::collector_watch::CollectorWatch;
 use super::delivery_record::DeliveryRecord;
+use super::own::collector_watch::CollectorWatch;
 use super::receivers::OpenReceiver;
 use super::{Transport, test_message};
-use crate::grpc::receivers::ReceiverHealth;
-use crate::wall_clock;
+use crate::api::receivers::ReceiverHealth;
+use crate::cluster::wall_clock;
 
 /// How long a restart of a receiver's service can take.
 pub(super) const RECEIVER_RESTART: Duration = Duration::from_secs(60);

@@ -4,24 +4,20 @@
 //! network I/O; only [`transport`] does.
 
 mod backoff;
-mod collector_watch;
 mod delivery;
 pub(crate) mod delivery_record;
-pub(crate) mod draft;
 mod health;
-mod heartbeat;
 mod mask;
-mod message_json;
 pub(crate) mod outbox;
+pub(crate) mod own;
 mod parts;
-pub(crate) mod questions;
 pub(crate) mod receiver_service;
 pub(crate) mod receivers;
-mod row;
 pub(crate) mod sample;
 mod secret;
-mod self_check;
-mod template;
+pub(crate) mod service;
+pub(crate) mod setting;
+pub(crate) mod setup;
 pub(crate) mod test_message;
 #[cfg(test)]
 mod testing;
@@ -35,11 +31,11 @@ use alerts::alert::Message;
 use facts::notification::Notification;
 use serde::Deserialize;
 
-use crate::setting::KeyError;
+use crate::notify::setting::KeyError;
 pub(crate) use delivery::{DeliveryConfig, DeliveryService};
 pub(crate) use health::DeliveryHealth;
-pub(crate) use heartbeat::Heartbeat;
 pub(crate) use mask::SecretMask;
+pub(crate) use own::heartbeat::Heartbeat;
 use receivers::ReceiverRow;
 pub(crate) use secret::{Secret, SecretError, SecretText};
 #[cfg(test)]
@@ -47,21 +43,6 @@ pub(crate) use transport::SIMULATED_SERVER;
 pub(crate) use transport::Transport;
 
 // The supported services.
-mod alertmanager;
-mod command;
-mod discord;
-mod gotify;
-mod mail;
-mod matrix;
-mod mattermost;
-mod ntfy;
-mod pagerduty;
-mod proxmox;
-mod rocketchat;
-mod slack;
-mod teams;
-mod telegram;
-mod webhook;
 
 /// Generates the `[[receiver.NAME]]` tables of the configuration, one for each service.
 macro_rules! chats {
@@ -73,8 +54,8 @@ macro_rules! chats {
         }
 
         /// Returns an empty receiver of each kind.
-        pub(crate) fn drafts() -> Vec<draft::Draft> {
-            vec![$(draft::Draft::new::<$file::$row>(stringify!($file))),+]
+        pub(crate) fn drafts() -> Vec<setup::draft::Draft> {
+            vec![$(setup::draft::Draft::new::<$file::$row>(stringify!($file))),+]
         }
 
         impl ReceiverTables {

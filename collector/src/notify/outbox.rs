@@ -16,7 +16,7 @@ use alerts::incident::Number;
 use facts::identity::ClusterId;
 use judge::finding::Severity;
 
-use crate::keeper::view::ClusterView;
+use crate::cluster::keeper::view::ClusterView;
 
 /// The cluster that a message is about, or `None` for a fault of the collector itself.
 pub(super) type Origin = Option<ClusterId>;

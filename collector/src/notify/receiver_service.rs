@@ -12,9 +12,9 @@ use tonic::{Request, Response, Status};
 
 use super::receivers::find_name;
 use super::{DeliveryHealth, DeliveryService, Transport};
-use crate::authorization::rate_limit::RateLimit;
-use crate::authorization::role::authorized_caller;
-use crate::grpc::receivers::ReceiverHealth;
+use crate::access::permission::rate_limit::RateLimit;
+use crate::access::permission::role::authorized_caller;
+use crate::api::receivers::ReceiverHealth;
 
 const MESSAGE_BYTES: usize = 1 << 10;
 /// For each receiver, from all callers together. Tests must not use up a service's own limit.

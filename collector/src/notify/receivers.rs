@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Chat, Receiver, ReceiverTables, SecretError};
-use crate::setting::KeyError;
+use crate::notify::setting::KeyError;
 
 /// A receiver that is ready to send.
 #[derive(Debug)]

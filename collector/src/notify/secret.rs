@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Deserializer};
 
-use crate::setting::parse_text;
+use crate::notify::setting::parse_text;
 
 /// The size limit of a secret. Real keys and URLs are shorter.
 const MAX_BYTES: usize = 4_096;

@@ -4,7 +4,7 @@ use alerts::alert::Message;
 
 use super::receivers::OpenReceiver;
 use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport, sample};
-use crate::wall_clock;
+use crate::cluster::wall_clock;
 
 /// Sends the test message once, without retries. The error contains no secrets.
 pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Result<(), String> {

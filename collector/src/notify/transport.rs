@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{ChatAnswer, ChatRequest, HttpRequest};
-use crate::clusters::keepers::Keepers;
+use crate::cluster::registry::keepers::Keepers;
 
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most bytes of a response body that are read.

@@ -17,16 +17,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
 use super::backoff::DeliveryBackoff;
-use super::collector_watch::for_delivery;
 use super::health::DeliveryHealth;
 use super::outbox::{NextMessage, Origin, Outbox};
+use super::own::collector_watch::for_delivery;
 use super::receivers::OpenReceiver;
 use super::{ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, SecretMask, Transport};
-use crate::clusters::keepers::Keepers;
+use crate::cluster::registry::keepers::Keepers;
 
-use crate::keeper::handle::ClustersWithPendingAlerts;
-use crate::keeper::view::ClusterView;
-use crate::wall_clock;
+use crate::cluster::keeper::handle::ClustersWithPendingAlerts;
+use crate::cluster::keeper::view::ClusterView;
+use crate::cluster::wall_clock;
 
 /// The most messages delivered between two scans of all clusters with pending alerts.
 const BATCH: usize = 32;

@@ -184,9 +184,9 @@ mod tests {
     use tracing::subscriber::with_default;
 
     use super::*;
-    use crate::identity::Identities;
-    use crate::identity::audit::AuditActor;
-    use crate::identity::login_binding::ProviderUser;
+    use crate::access::identity::Identities;
+    use crate::access::identity::audit::AuditActor;
+    use crate::access::identity::login_binding::ProviderUser;
 
     /// Returns the lines that `work` logs.
     fn log_of(work: impl FnOnce()) -> String {

@@ -40,7 +40,7 @@ fn hardware_address(interface: &Path) -> Option<HardwareAddress> {
 pub(crate) fn host_name() -> Option<String> {
     let name = std::fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
     let name = name.trim();
-    crate::addresses::HostAddress::parse(name).ok()?;
+    crate::access::addresses::HostAddress::parse(name).ok()?;
     Some(name.to_owned())
 }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use nix::unistd::{Gid, Uid, geteuid, setgid, setgroups, setuid};
 
-use crate::identity::audit::AuditActor;
+use crate::access::identity::audit::AuditActor;
 
 /// If running as root, permanently switches to the owner of the state directory. Does nothing if
 /// the directory does not exist yet. Call this before starting any thread.

@@ -20,10 +20,10 @@ use tokio::sync::watch;
 use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::Keeper;
-use crate::ledger::store::LedgerStore;
-use crate::ledger::writer::Writer;
+use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::registry::keepers::Keepers;
+use crate::store::ledger::store::LedgerStore;
+use crate::store::ledger::writer::Writer;
 
 /// The interval of status updates if systemd's watchdog is off.
 const STATUS_EVERY: Duration = Duration::from_secs(20);

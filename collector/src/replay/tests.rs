@@ -10,7 +10,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use super::*;
-use crate::recording::anonymize::tests::anonymize;
+use crate::store::recording::anonymize::tests::anonymize;
 
 const HEALTHY: &str = include_str!("../../../crates/judge/testdata/verdicts/healthy.jsonl");
 const HANGING: &str =

@@ -16,15 +16,15 @@ use tokio::sync::{mpsc, watch};
 use super::faults::{Faults, ReceiverFault, Timeline};
 use super::store::{FailingStore, Log, Observation};
 use super::{CLUSTER_ID, CLUSTER_NAME, VERSION};
-use crate::clusters::keepers::Keepers;
+use crate::cluster::declarations::Declarations;
+use crate::cluster::keeper::handle::{Keeper, ToAgent, agent_channel};
+use crate::cluster::keeper::intake::Intake;
+use crate::cluster::keeper::{CollectorRole, hello};
+use crate::cluster::registry::keepers::Keepers;
+use crate::cluster::wall_clock;
 use crate::config::Config;
-use crate::declarations::Declarations;
-use crate::keeper::handle::{Keeper, ToAgent, agent_channel};
-use crate::keeper::intake::Intake;
-use crate::keeper::{CollectorRole, hello};
-use crate::ledger::testing::Memory;
 use crate::notify::{ChatAnswer, DeliveryService, HttpRequest, SIMULATED_SERVER, Transport};
-use crate::wall_clock;
+use crate::store::ledger::testing::Memory;
 
 const COLLECTOR_ID: &str = "11111111-6a36-4d0a-9f3c-0c6f7f1e2d3c";
 const CONFIG: &str = "

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use facts::identity::ClusterId;
 
 use super::faults::{StoreFault, Timeline};
-use crate::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
-use crate::ledger::testing::{Faults, Memory};
-use crate::ledger::{
+use crate::store::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};
+use crate::store::ledger::testing::{Faults, Memory};
+use crate::store::ledger::{
     AppendOutcome, EventsWanted, Ledger, LedgerError, Newest, NewestWanted, Snapshot,
 };
 

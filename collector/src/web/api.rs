@@ -17,7 +17,7 @@ use super::server::WebServer;
 use super::target::{last_query_value, query_values};
 use super::validator::etag;
 use super::visitor::bearer_key;
-use crate::authorization::peer::Peer;
+use crate::access::permission::peer::Peer;
 
 /// Handles `GET /api/v1/NAME`: authenticates the caller, and returns that endpoint's JSON.
 pub(super) async fn serve_api(

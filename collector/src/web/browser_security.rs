@@ -12,8 +12,8 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 
 use super::server::WebServer;
-use crate::authorization::peer::UnauthenticatedClient;
-use crate::authorization::refusal::RefusalReason;
+use crate::access::permission::peer::UnauthenticatedClient;
+use crate::access::permission::refusal::RefusalReason;
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \

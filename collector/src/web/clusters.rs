@@ -13,7 +13,7 @@ use super::live::RenderedPage;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::target::{PagePlace, Target};
-use crate::identity::node;
+use crate::access::identity::node;
 
 impl WebServer {
     /// Returns the clusters that this identity can see, ordered by name.

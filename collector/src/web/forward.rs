@@ -23,7 +23,7 @@ use tower::ServiceExt as _;
 use super::forms::MAX_BODY_BYTES;
 use super::server::WebServer;
 use super::target::{Target, last_query_value, query_values};
-use crate::authorization::peer::{Peer, UnauthenticatedClient};
+use crate::access::permission::peer::{Peer, UnauthenticatedClient};
 
 /// The address that the forwarding member got the request from. Only members can set it.
 const CLIENT: HeaderName = HeaderName::from_static("x-quorate-client");

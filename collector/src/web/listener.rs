@@ -20,13 +20,13 @@ use tonic::codegen::tokio_stream::StreamExt as _;
 use tonic::transport::server::Connected as _;
 
 use super::plain_http::BrowserAdmission;
-use crate::authorization::peer::UnauthenticatedClient;
-use crate::authorization::refusal::Refusals;
-use crate::backlog::Backlog;
-use crate::serve::ServeError;
-use crate::tls_listener::accept::serve_plain;
-use crate::tls_listener::connections::Connections;
-use crate::tls_listener::listener::{self, Connection};
+use crate::access::permission::peer::UnauthenticatedClient;
+use crate::access::permission::refusal::Refusals;
+use crate::api::serve::ServeError;
+use crate::listen::accept::serve_plain;
+use crate::listen::backlog::Backlog;
+use crate::listen::connections::Connections;
+use crate::listen::listener::{self, Connection};
 
 /// The connection limits, in total and per address. All clients of a proxy share one address.
 const MAX_CONNECTIONS: usize = 2_048;

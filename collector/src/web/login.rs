@@ -28,11 +28,11 @@ use super::password::PasswordForm;
 use super::server::WebServer;
 use super::target::Target;
 use super::visitor::{Origin, cookie_value};
-use crate::authorization::peer::Peer;
-use crate::authorization::refusal::RefusalReason;
-use crate::identity::IdentityError;
-use crate::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
-use crate::tls_listener::handshakes::source;
+use crate::access::identity::IdentityError;
+use crate::access::identity::access_token::{AccessTokenKind, SESSION_LIFETIME};
+use crate::access::permission::peer::Peer;
+use crate::access::permission::refusal::RefusalReason;
+use crate::listen::handshakes::source;
 
 /// The time in which a login leads to the page that was asked for.
 const WANTED_PAGE_S: u64 = 900;

@@ -12,10 +12,10 @@ use tonic::{Request, Response, Status};
 
 use super::certificate::PageCertificateError;
 use super::settings::PageSettings;
-use crate::authorization::role::authorized_caller;
-use crate::grpc::query::run_blocking;
-use crate::identity::access_token::{AccessTokenKind, LINK_LIFETIME};
-use crate::identity::{Identities, IdentityError};
+use crate::access::identity::access_token::{AccessTokenKind, LINK_LIFETIME};
+use crate::access::identity::{Identities, IdentityError};
+use crate::access::permission::role::authorized_caller;
+use crate::api::query::run_blocking;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LinkError {

@@ -13,8 +13,8 @@ use super::outlook::VerdictOutlook;
 use super::page_version::PageSources;
 use super::server::WebServer;
 use super::services::PersonalServices;
-use crate::authorization::peer::Peer;
-use crate::declarations::Declarations;
+use crate::access::permission::peer::Peer;
+use crate::cluster::declarations::Declarations;
 
 /// How long a single answer, such as one of the API, waits for the first computation of which nodes are safe to take down.
 const FIRST_OUTLOOK: Duration = Duration::from_millis(1_500);

@@ -26,7 +26,7 @@ use serde::Deserialize;
 use super::login::{login_error_page, logins_unavailable};
 use super::server::WebServer;
 use super::visitor::{Origin, cookie_value};
-use crate::identity::random;
+use crate::access::identity::random;
 use crate::notify::SecretText;
 use account::NoAccount;
 use provider::{LoginAttempt, OidcError};

@@ -17,17 +17,17 @@ use views::take_down::{TakeDown, TakeDownAnswer};
 
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};
-use crate::clusters::keepers::Keepers;
-use crate::grpc::gate::GateService;
-use crate::grpc::network::network;
-use crate::grpc::node_questions;
-use crate::grpc::preview::Preview;
-use crate::grpc::query::run_blocking;
-use crate::grpc::what_if::risks;
-use crate::identity::node::KnownCluster;
-use crate::keeper::Now;
-use crate::keeper::fresh_answers::FreshAnswers;
-use crate::keeper::view::ClusterView;
+use crate::access::identity::node::KnownCluster;
+use crate::api::gate::GateService;
+use crate::api::network::network;
+use crate::api::node_questions;
+use crate::api::preview::Preview;
+use crate::api::query::run_blocking;
+use crate::api::what_if::risks;
+use crate::cluster::keeper::Now;
+use crate::cluster::keeper::fresh_answers::FreshAnswers;
+use crate::cluster::keeper::view::ClusterView;
+use crate::cluster::registry::keepers::Keepers;
 
 /// The interval for recomputing the outlook if nothing changes.
 const RECOMPUTE_EVERY: Duration = Duration::from_secs(10);

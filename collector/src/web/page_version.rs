@@ -11,9 +11,9 @@ use tokio::time::timeout;
 
 use super::outlook::VerdictOutlook;
 use super::shared::SharedReceiver;
-use crate::keeper::handle::Keeper;
-use crate::keeper::view::ClusterView;
-use crate::ledger::decision::Revision;
+use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::keeper::view::ClusterView;
+use crate::store::ledger::decision::Revision;
 
 /// The displayed state of a cluster, without elapsed times. It is compared to detect that a page
 /// must be rendered again.

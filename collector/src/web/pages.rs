@@ -28,7 +28,7 @@ use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
 use super::trends::TrendsCache;
-use crate::grpc::incidents::pending_reset;
+use crate::api::incidents::pending_reset;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
 const FULL_CHECK_LIFETIME: Duration = Duration::from_secs(25);

@@ -19,12 +19,12 @@ use views::settings::MIN_PASSWORD_CHARS;
 
 use super::server::WebServer;
 use super::visitor::Origin;
-use crate::authorization::peer::Peer;
-use crate::authorization::rate_limit::{MAX_SOURCES, RateLimit};
-use crate::authorization::refusal::RefusalReason;
-use crate::identity::password::{StoredPassword, hash_error};
-use crate::identity::{Identities, IdentityError};
-use crate::tls_listener::handshakes::source;
+use crate::access::identity::password::{StoredPassword, hash_error};
+use crate::access::identity::{Identities, IdentityError};
+use crate::access::permission::peer::Peer;
+use crate::access::permission::rate_limit::{MAX_SOURCES, RateLimit};
+use crate::access::permission::refusal::RefusalReason;
+use crate::listen::handshakes::source;
 
 const WINDOW_MINUTES: u64 = 15;
 const GUESSES_PER_SOURCE: u32 = 10;

@@ -15,8 +15,8 @@ use rustls::pki_types::CertificateDer;
 use tokio::net::TcpStream;
 
 use super::settings::PageSettings;
-use crate::authorization::peer::UnauthenticatedClient;
-use crate::tls_listener::listener::{Admission, AdmittedClient, EnrolmentAdmission, Refusal};
+use crate::access::permission::peer::UnauthenticatedClient;
+use crate::listen::listener::{Admission, AdmittedClient, EnrolmentAdmission, Refusal};
 
 const MAX_HEAD_BYTES: usize = 16 << 10;
 

@@ -24,9 +24,9 @@ use super::server::WebServer;
 use super::target::Target;
 use super::validator::etag;
 use super::visitor::Visitor;
-use crate::authorization::peer::Peer;
-use crate::authorization::quota::QuotaPermit;
-use crate::authorization::refusal::RefusalReason;
+use crate::access::permission::peer::Peer;
+use crate::access::permission::quota::QuotaPermit;
+use crate::access::permission::refusal::RefusalReason;
 
 /// The user name for shared renderings, in the log and in the services' quotas.
 const SHARED: &str = "page";

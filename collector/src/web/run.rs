@@ -19,9 +19,9 @@ use super::routes::routes;
 use super::server::WebServer;
 use super::services::LocalServices;
 use super::settings::PageSettings;
-use crate::grpc::gate::GateService;
+use crate::api::gate::GateService;
+use crate::api::serve::Collector;
 use crate::notify::Transport;
-use crate::serve::Collector;
 
 /// A web server that has bound its port but does not serve requests yet.
 pub(crate) struct Web {

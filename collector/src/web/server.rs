@@ -15,11 +15,11 @@ use super::password::PasswordLimits;
 use super::services::LocalServices;
 use super::settings::PageSettings;
 use super::shared::SharedValues;
-use crate::authorization::quota::{Limits, Quota};
-use crate::authorization::rate_limit::RateLimit;
-use crate::authorization::refusal::Refusals;
-use crate::identity::Identities;
-use crate::serve::Collector;
+use crate::access::identity::Identities;
+use crate::access::permission::quota::{Limits, Quota};
+use crate::access::permission::rate_limit::RateLimit;
+use crate::access::permission::refusal::Refusals;
+use crate::api::serve::Collector;
 
 /// The most failed logins per address and minute.
 const MAX_FAILED_LOGINS: u32 = 20;

@@ -15,8 +15,8 @@ use tonic::service::Routes;
 use tower::util::BoxCloneSyncService;
 use tower::{Layer as _, ServiceExt as _};
 
-use crate::authorization::auth_layer::AuthLayer;
-use crate::authorization::peer::Peer;
+use crate::access::permission::auth_layer::AuthLayer;
+use crate::access::permission::peer::Peer;
 
 /// The response size limit. The status of 2,000 nodes is about 1 MiB.
 const MAX_ANSWER_BYTES: usize = 64 << 20;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::certificate::{CertificateFiles, PageCertificateError};
 use super::oidc::OidcSettings;
-use crate::addresses::HostAddress;
+use crate::access::addresses::HostAddress;
 use crate::notify::SecretText;
 
 /// The configuration of the page.

@@ -18,7 +18,7 @@ use super::pages::to_rendered_page;
 use super::password::{PasswordError, PasswordForm};
 use super::server::WebServer;
 use super::visitor::{Origin, Visitor};
-use crate::identity::access_token::SESSION_LIFETIME;
+use crate::access::identity::access_token::SESSION_LIFETIME;
 
 const OTHER_LOGIN: &str = "This form belonged to another login. Try again.";
 

@@ -12,8 +12,8 @@ use views::trends::{TrendRange, narrow_to_incident};
 use super::live::RenderedPage;
 use super::maker::PageMaker;
 use super::target::{PagePlace, Target};
-use crate::grpc::query::run_blocking;
-use crate::trends::SAMPLE_EVERY;
+use crate::api::query::run_blocking;
+use crate::store::trends::SAMPLE_EVERY;
 
 /// How much is shown before and after an incident, at least.
 const AROUND_INCIDENT_MS: i64 = 3_600_000;

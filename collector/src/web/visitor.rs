@@ -19,9 +19,9 @@ use proto::token::fingerprint;
 
 use super::reader::LOCAL_ADDRESS;
 use super::server::WebServer;
-use crate::authorization::peer::{Peer, UnauthenticatedClient};
-use crate::identity::access_token::AccessTokenKind;
-use crate::identity::certificate::StoredCertificate;
+use crate::access::identity::access_token::AccessTokenKind;
+use crate::access::identity::certificate::StoredCertificate;
+use crate::access::permission::peer::{Peer, UnauthenticatedClient};
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use facts::identity::Role;
 use jiff::Timestamp;
-use quorate_collector::identity::audit::AuditActor;
+use quorate_collector::access::identity::audit::AuditActor;
 
 use crate::alerts::{alerts, mute, open_incident};
 use crate::fixture::{Fixture, VERSION};

@@ -8,9 +8,9 @@ use facts::name::NodeName;
 use jiff::Timestamp;
 use proto::token::JoinToken;
 use proto::v1;
-use quorate_collector::authorization::refusal::RefusalReason;
-use quorate_collector::identity::enrolment::NotEnrolled;
-use quorate_collector::serve::ENROLMENT_CLOSED;
+use quorate_collector::access::identity::enrolment::NotEnrolled;
+use quorate_collector::access::permission::refusal::RefusalReason;
+use quorate_collector::api::serve::ENROLMENT_CLOSED;
 use tonic::Code;
 
 use crate::fixture::{Fixture, OTHER, cluster, request};
@@ -318,7 +318,7 @@ async fn a_cluster_has_512_nodes_at_most() {
         let key = rcgen::KeyPair::generate().unwrap();
         let mut request = request(&token, &format!("node-{number}"), &key);
         request.nodelist.clear();
-        let applicant = quorate_collector::grpc::enrol::applicant(request).unwrap();
+        let applicant = quorate_collector::api::enrol::applicant(request).unwrap();
         fixture
             .identities
             .enrol(&applicant, fixture.enrolment, Timestamp::now())

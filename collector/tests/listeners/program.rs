@@ -7,8 +7,8 @@ use std::process::{Child, Command, Output, Stdio};
 
 use expect_test::expect;
 use quorate_collector::CONNECTION_CLOSED;
-use quorate_collector::authorization::refusal::RefusalReason;
-use quorate_collector::serve::{ENROLMENT_CLOSED, ENROLMENT_OPEN_ON, LISTENING_ON};
+use quorate_collector::access::permission::refusal::RefusalReason;
+use quorate_collector::api::serve::{ENROLMENT_CLOSED, ENROLMENT_OPEN_ON, LISTENING_ON};
 use serde_json::Value;
 
 use crate::fixture::{CLUSTER, Fixture, OTHER};

@@ -1,6 +1,6 @@
 //! Tests of what a restore brings back, and what it loses.
 
-use quorate_collector::recording::RECORDINGS;
+use quorate_collector::store::recording::RECORDINGS;
 use serde_json::Value;
 
 use crate::fixture::Fixture;

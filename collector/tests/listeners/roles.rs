@@ -5,8 +5,8 @@ use facts::identity::Role;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
 use proto::v1::query_client::QueryClient;
-use quorate_collector::authorization::refusal::RefusalReason;
-use quorate_collector::authorization::role::{Caller, MATRIX};
+use quorate_collector::access::permission::refusal::RefusalReason;
+use quorate_collector::access::permission::role::{Caller, MATRIX};
 use tonic::{Code, Request};
 
 use crate::fixture::Fixture;

@@ -3,5 +3,5 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    quorate_collector::send_sample::main()
+    quorate_collector::command::send_sample::main()
 }

@@ -18,11 +18,11 @@ use health::trend::{DAY, Minutes, Trends, minutes, step_start, unix_ms};
 use jiff::Timestamp;
 use judge::gate::Action;
 use judge::lease::{Grant, LeaseStep, LeaseTransition, PLANNED_S};
-use quorate_collector::ledger::decision::{Decision, DecisionId, Revision};
-use quorate_collector::ledger::store::LedgerStore;
-use quorate_collector::ledger::trends::TrendRow;
-use quorate_collector::ledger::{AppendOutcome, Ledger as _};
-use quorate_collector::sql_backend::DATABASE;
+use quorate_collector::store::ledger::decision::{Decision, DecisionId, Revision};
+use quorate_collector::store::ledger::store::LedgerStore;
+use quorate_collector::store::ledger::trends::TrendRow;
+use quorate_collector::store::ledger::{AppendOutcome, Ledger as _};
+use quorate_collector::store::sql::DATABASE;
 use site::{Node, Site};
 
 use crate::fault::Fault;

@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use quorate_collector::sql_backend::DATABASE;
+use quorate_collector::store::sql::DATABASE;
 use quorate_tests::{
     Agent, CLUSTER_ID, Collector, Hook, Rack, Reply, TIMEOUT, give_cluster_id, wait_until,
 };

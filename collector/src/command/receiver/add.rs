@@ -9,13 +9,13 @@ use facts::text::escape_unprintable;
 
 use super::prompt::{self, Round};
 use super::{ConfigArg, reload_collector, single_thread_runtime, switch_to_state_dir_owner};
+use crate::cluster::wall_clock;
+use crate::command::exit::{note, print};
 use crate::config::Config;
 use crate::config::edit::ConfigText;
-use crate::exit::{note, print};
 use crate::notify::delivery_record::DeliveryRecord;
-use crate::notify::draft::Draft;
+use crate::notify::setup::draft::Draft;
 use crate::notify::{Transport, test_message};
-use crate::wall_clock;
 
 /// Asks what a receiver needs, tests it, and adds it to the configuration
 #[derive(Debug, clap::Args)]

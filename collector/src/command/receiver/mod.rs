@@ -10,10 +10,10 @@ use nix::sys::signal::{Signal, kill};
 use tokio::runtime::{Builder, Runtime};
 
 use super::{ConfigArg, switch_to_state_dir_owner};
+use crate::access::identity::Identities;
+use crate::command::exit::{note, print};
 use crate::config::Config;
 use crate::config::edit::ConfigText;
-use crate::exit::{note, print};
-use crate::identity::Identities;
 use crate::process::running;
 
 #[derive(Debug, clap::Subcommand)]

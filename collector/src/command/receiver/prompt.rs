@@ -4,10 +4,10 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::{Context as _, bail, ensure};
 
-use crate::exit::note;
-use crate::notify::draft::Draft;
+use crate::command::exit::note;
 use crate::notify::drafts;
-use crate::notify::questions::{Key, Question, ValueKind};
+use crate::notify::setup::draft::Draft;
+use crate::notify::setup::questions::{Key, Question, ValueKind};
 
 const KINDS_PER_LINE: usize = 8;
 

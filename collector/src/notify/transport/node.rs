@@ -11,10 +11,10 @@ use proto::v1::{EtcPve, Notify, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::clusters::keepers::Keepers;
-use crate::keeper::handle::Keeper;
-use crate::keeper::state::QuestionError;
-use crate::notify::proxmox::{DELIVERED, FAILED, UNWANTED};
+use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::keeper::state::QuestionError;
+use crate::cluster::registry::keepers::Keepers;
+use crate::notify::service::proxmox::{DELIVERED, FAILED, UNWANTED};
 use crate::notify::{ChatAnswer, NodeCall};
 
 /// The most nodes whose health is checked for one attempt.
@@ -195,9 +195,9 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::grpc::node_questions::tests::agent;
-    use crate::keeper::tests::actor::keeper;
-    use crate::ledger::testing::Memory;
+    use crate::api::node_questions::tests::agent;
+    use crate::cluster::keeper::tests::actor::keeper;
+    use crate::store::ledger::testing::Memory;
 
     fn json(text: &str) -> Option<Answer> {
         Some(Answer::Json(text.to_owned()))

@@ -7,10 +7,10 @@ use alerts::incident::Number;
 use tokio::time::sleep;
 
 use super::*;
-use crate::keeper::CollectorRole;
-use crate::ledger::decision::{Decision, DecisionId, Revision};
-use crate::ledger::testing::Memory;
+use crate::cluster::keeper::CollectorRole;
 use crate::notify::{Chat, HttpRequest, ProgramCall, sample};
+use crate::store::ledger::decision::{Decision, DecisionId, Revision};
+use crate::store::ledger::testing::Memory;
 
 const RECEIVER: &str = "ops";
 const DEADLINE: Duration = Duration::from_secs(15);

@@ -12,8 +12,8 @@ use judge::rule::RuleId;
 use judge::rule::faults::BOND_DEGRADED as RULE;
 use site::{Node, Simulator};
 
-use crate::keeper::URGENT_RULE_INTERVAL_MS;
-use crate::keeper::view::ClusterView;
+use crate::cluster::keeper::URGENT_RULE_INTERVAL_MS;
+use crate::cluster::keeper::view::ClusterView;
 use crate::simulation::START_UNIX_MS;
 use crate::simulation::collector::node_name;
 

@@ -8,8 +8,8 @@ use health::element::Element;
 use judge::gate::{Action, Request};
 use judge::lease::{LeaseState, Leases, PLANNED_S};
 
-use crate::keeper::fresh_answers::FreshAnswers;
-use crate::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
+use crate::cluster::keeper::fresh_answers::FreshAnswers;
+use crate::cluster::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
 
 #[derive(Default)]
 pub(super) struct Asking {

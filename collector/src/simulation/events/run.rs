@@ -16,12 +16,12 @@ use site::{Node, Site};
 
 use super::history::{BONDS, Cables, History, open_bonds};
 use super::leases::Asking;
-use crate::keeper::state::LeaseAnswer;
-use crate::keeper::view::ClusterView;
-use crate::ledger::{EventsWanted, MAX_EVENTS_READ};
+use crate::cluster::keeper::state::LeaseAnswer;
+use crate::cluster::keeper::view::ClusterView;
 use crate::simulation::Simulation;
 use crate::simulation::collector::{cluster_id, node_name};
 use crate::simulation::faults::{Faults, StoreFault};
+use crate::store::ledger::{EventsWanted, MAX_EVENTS_READ};
 
 /// The sources whose readings are random.
 const UNRELIABLE: [Family; 4] = [Family::Lldp, Family::Members, Family::Power, Family::Bonds];

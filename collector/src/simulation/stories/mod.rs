@@ -26,8 +26,8 @@ use self::transcript::Transcript;
 use super::collector::node_name;
 use super::faults::Faults;
 use super::{Simulation, corosync_conf};
-use crate::keeper::fresh_answers::FreshAnswers;
-use crate::keeper::state::{BeginLease, LeaseRequest};
+use crate::cluster::keeper::fresh_answers::FreshAnswers;
+use crate::cluster::keeper::state::{BeginLease, LeaseRequest};
 
 /// The site of a story that extends no other.
 const USUAL_SITE: &str = "extends = 'simulated/mlag-pair'\n";
@@ -189,7 +189,7 @@ impl Story {
             keeper.refresh().await;
             (keeper.view(), keeper.now())
         });
-        for incident in crate::grpc::incidents::incidents(&view, true, now) {
+        for incident in crate::api::incidents::incidents(&view, true, now) {
             self.transcript.write_incident(&incident);
         }
     }

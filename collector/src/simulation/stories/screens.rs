@@ -16,7 +16,7 @@ use views::links::Links;
 use views::summary::Summary;
 use views::{PageContext, Symbol, assets};
 
-use crate::grpc::query::cluster_status;
+use crate::api::query::cluster_status;
 use crate::simulation::collector::Collector;
 
 /// The data of the first screen at one moment.

@@ -12,9 +12,9 @@ use proto::v1;
 use serde_json::Value;
 use views::convert::HasText as _;
 
-use crate::ledger::decision::Decision;
 use crate::simulation::START_UNIX_MS;
 use crate::simulation::store::{Log, Observation};
+use crate::store::ledger::decision::Decision;
 
 const INDENT: &str = "\n          ";
 

@@ -10,11 +10,11 @@ use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;
 
-use crate::authorization::peer::Peer;
-use crate::authorization::refusal::RefusalReason;
-use crate::identity::IdentityError;
-use crate::identity::audit::AuditActor;
-use crate::identity::login_binding::{BindingError, ProviderUser};
+use crate::access::identity::IdentityError;
+use crate::access::identity::audit::AuditActor;
+use crate::access::identity::login_binding::{BindingError, ProviderUser};
+use crate::access::permission::peer::Peer;
+use crate::access::permission::refusal::RefusalReason;
 use crate::web::login::login_error_page;
 use crate::web::server::WebServer;
 

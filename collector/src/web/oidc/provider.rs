@@ -14,7 +14,7 @@ use tokio::sync::Mutex;
 
 use super::OidcSettings;
 use super::id_token::{ExpectedToken, IdTokenError, ProviderKeys, verify};
-use crate::identity::login_binding::ProviderUser;
+use crate::access::identity::login_binding::ProviderUser;
 use crate::notify::{ChatRequest, HttpRequest, Transport};
 
 /// How long the OpenID provider's metadata is cached. Its endpoints rarely change.

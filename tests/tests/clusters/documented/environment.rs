@@ -10,7 +10,7 @@ use std::process::Output;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use nix::sys::signal::Signal;
-use quorate_collector::serve::{ENROLMENT_OPEN_ON, LISTENING_ON};
+use quorate_collector::api::serve::{ENROLMENT_OPEN_ON, LISTENING_ON};
 use quorate_tests::documents::Documented;
 use quorate_tests::{
     CLUSTER_ID, Plan, Program, Rack, TIMEOUT, agent_binary, collector_binary, declaration,

@@ -8,7 +8,7 @@ mod environment;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use quorate_collector::ledger::LedgerError;
+use quorate_collector::store::ledger::LedgerError;
 use quorate_tests::documents::{Documented, commands};
 
 use environment::{Environment, LEDGER};

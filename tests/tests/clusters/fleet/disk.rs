@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use nix::sys::signal::Signal;
-use quorate_collector::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
-use quorate_collector::ledger::LedgerError;
+use quorate_collector::cluster::keeper::{LEDGER_FAILS, LEDGER_IS_BACK};
+use quorate_collector::store::ledger::LedgerError;
 use quorate_tests::{Program, TIMEOUT, wait_until};
 
 use super::harness::{FleetHarness, Spool, Stored, acknowledged, is};

@@ -9,8 +9,8 @@ mod site;
 
 use std::time::{Duration, Instant};
 
-use quorate_collector::authorization::refusal::RefusalReason;
-use quorate_collector::identity::CACHE;
+use quorate_collector::access::identity::CACHE;
+use quorate_collector::access::permission::refusal::RefusalReason;
 use quorate_tests::TIMEOUT;
 
 use super::text;

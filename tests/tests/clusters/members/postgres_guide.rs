@@ -70,7 +70,7 @@ pub(super) fn check(site: &mut MemberSite) {
 #[test]
 fn test_databases_are_created_with_the_documented_commands() {
     let guide = include_str!("../../../../docs/reference/collector.md");
-    let script = include_str!("../../../../collector/src/sql_backend/testing.sh");
+    let script = include_str!("../../../../collector/src/store/sql/testing.sh");
     let lines = guide.lines();
     let commands = Vec::from_iter(lines.filter_map(|it| it.strip_prefix("runuser -u postgres --")));
     assert_eq!(commands.len(), 2);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use quorate_collector::sql_backend::testing::PostgresTrio;
+use quorate_collector::store::sql::testing::PostgresTrio;
 use quorate_tests::{
     CLUSTER_ID, Collector, Delivery, Hook, Plan, Program, RELAXED_THRESHOLDS, Rack, Reply, TIMEOUT,
     TestCluster, declaration, wait_until,

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use expect_test::expect;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use quorate_collector::serve::LISTENING_ON;
+use quorate_collector::api::serve::LISTENING_ON;
 use quorate_tests::{TIMEOUT, agent_binary, collector_binary, is_agent_ready};
 
 /// The watchdog timeout, as in `WatchdogSec=3`. A ping is due every second.

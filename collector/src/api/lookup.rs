@@ -1,0 +1,152 @@
+//! Finds things by name, and refuses requests that name a part which the cluster does not have.
+
+use alerts::incident::Incident;
+use health::element::Element;
+use judge::lookup;
+use judge::rollout::RolloutChange;
+use judge::thing::{Kind, NameIndex, NamedItem};
+use proto::v1;
+use tonic::Status;
+use views::convert::FromModel as _;
+
+use crate::cluster::declarations::Declarations;
+use crate::cluster::keeper::Now;
+use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::keeper::state::LeaseRequest;
+use crate::cluster::keeper::view::ClusterView;
+
+const MAX_NAMES: usize = 256;
+const MAX_NAME_BYTES: usize = 512;
+const MAX_MATCHES: usize = 200;
+
+/// Checks that the cluster has these nodes, switches or links. Fails with `NOT_FOUND` and a
+/// suggestion for the first that it lacks.
+pub(crate) async fn check_elements_exist(
+    keeper: &Keeper,
+    declared: &Declarations,
+    parts: Vec<Element>,
+) -> Result<(), Status> {
+    let (view, now, declared) = (keeper.view(), keeper.now(), declared.clone());
+
+    // Finding a switch needs the whole topology, so this runs on a blocking thread.
+    let task = tokio::task::spawn_blocking(move || {
+        let scene = declared
+            .scene(&view.seen, now)
+            .with_leases(view.leases.as_deref());
+        parts
+            .iter()
+            .try_for_each(|part| lookup::check_part(&scene, part))
+    });
+    let found = task
+        .await
+        .map_err(|_| Status::internal("cannot look up the names"))?;
+    found.map_err(|unknown| Status::not_found(unknown.to_string()))
+}
+
+/// Checks that the nodes or the switch named in a lease request exist.
+pub(crate) async fn check_lease_request(
+    keeper: &Keeper,
+    declared: &Declarations,
+    request: &LeaseRequest,
+) -> Result<(), Status> {
+    let parts = match request {
+        LeaseRequest::Begin(begin) => begin.request.parts().collect(),
+        LeaseRequest::End { of, .. } | LeaseRequest::Break { of, .. } => vec![of.clone()],
+        LeaseRequest::AddNote { node, .. } => vec![Element::Node(node.clone())],
+        // A node that has left the cluster can still be skipped.
+        LeaseRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
+        LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Element::Node).collect(),
+    };
+    check_elements_exist(keeper, declared, parts).await
+}
+
+/// Resolves names to nodes, switches, guests, incidents and so on, or searches for a partial name.
+pub(crate) fn find_things(
+    view: &ClusterView,
+    declared: &Declarations,
+    request: &v1::FindThingsRequest,
+    now: Now,
+) -> Result<v1::FindThingsResponse, Status> {
+    let names = &request.names;
+    if names.len() > MAX_NAMES || names.iter().any(|name| name.len() > MAX_NAME_BYTES) {
+        return Err(Status::invalid_argument(format!(
+            "names: the limit is {MAX_NAMES} names of {MAX_NAME_BYTES} bytes"
+        )));
+    }
+
+    let scene = declared
+        .scene(&view.seen, now)
+        .with_leases(view.leases.as_deref());
+    let mut index = NameIndex::of(&scene);
+    let incidents = view.incidents.all();
+    for incident in &incidents {
+        let mut former = incident.former_numbers();
+        former.retain(|number| incidents.iter().all(|other| other.number != *number));
+        let state = if incident.is_open() { "" } else { "over: " };
+        let headline = &incident.lead.text(&view.found).headline;
+        index.add_incident(incident.number, &former, &format!("{state}{headline}"));
+    }
+
+    let is_wanted =
+        |kind| request.kinds.is_empty() || request.kinds.contains(&wire_kind(kind).into());
+    let mut response = v1::FindThingsResponse::default();
+    if request.is_search {
+        let mut found = index.search(names.first().map_or("", String::as_str));
+        found.retain(|item| is_wanted(item.kind));
+        response.things = found.iter().take(MAX_MATCHES).map(thing_message).collect();
+        response.omitted =
+            u32::try_from(found.len().saturating_sub(MAX_MATCHES)).unwrap_or(u32::MAX);
+        return Ok(response);
+    }
+
+    for name in names {
+        let item = index
+            .find(name, &is_wanted)
+            .map_err(|error| Status::not_found(error.to_string()))?;
+        let own = incidents
+            .iter()
+            .filter(|incident| is_incident_about(incident, &item));
+        response.things.push(v1::Thing {
+            incidents: own.map(|incident| incident.number).collect(),
+            ..thing_message(&item)
+        });
+    }
+    Ok(response)
+}
+
+fn is_incident_about(incident: &Incident<'_>, item: &NamedItem) -> bool {
+    if item.kind == Kind::Incident {
+        return item.id == incident.number.to_string();
+    }
+    incident
+        .touched()
+        .iter()
+        .any(|element| item.includes(element))
+}
+
+fn thing_message(item: &NamedItem) -> v1::Thing {
+    v1::Thing {
+        kind: wire_kind(item.kind).into(),
+        id: item.id.clone(),
+        name: item.name.clone(),
+        label: item.label.clone(),
+        spelling: item.spelling(),
+        subject: item.elements.first().map(v1::Subject::from_model),
+        incidents: Vec::new(),
+    }
+}
+
+fn wire_kind(kind: Kind) -> v1::ThingKind {
+    match kind {
+        Kind::Node => v1::ThingKind::Node,
+        Kind::Switch => v1::ThingKind::Switch,
+        Kind::Guest => v1::ThingKind::Guest,
+        Kind::Storage => v1::ThingKind::Storage,
+        Kind::Vlan => v1::ThingKind::Vlan,
+        Kind::Link => v1::ThingKind::Link,
+        Kind::Qdevice => v1::ThingKind::Qdevice,
+        Kind::Incident => v1::ThingKind::Incident,
+        Kind::Port => v1::ThingKind::Port,
+        Kind::SwitchLink => v1::ThingKind::SwitchLink,
+    }
+}

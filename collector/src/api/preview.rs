@@ -1,0 +1,96 @@
+//! Verdicts for display, on all nodes and switches at once.
+//!
+//! They come from the same functions as those of `Gate.Check` for watching clients: none is stored,
+//! no login is tried, and Ceph's answers are those of [`super::ceph::shown`].
+
+use facts::name::NodeName;
+use health::element::Element;
+use judge::gate::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
+use proto::v1;
+use views::convert::IntoMessage as _;
+use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+
+use crate::api::judged_verdict::basis;
+use crate::cluster::declarations::Declarations;
+use crate::cluster::keeper::Now;
+use crate::cluster::keeper::fresh_answers::FreshAnswers;
+use crate::cluster::keeper::view::ClusterView;
+
+/// The empty user name in which the checks are made. All readers share the result, so a reader's
+/// own maintenance blocks a reboot like anyone else's.
+const NOBODY: &str = "";
+
+pub(crate) struct Preview<'a> {
+    pub(crate) view: &'a ClusterView,
+    pub(crate) declared: &'a Declarations,
+    pub(crate) now: Now,
+    pub(crate) fresh_answers: FreshAnswers,
+    /// Why this collector cannot decide. If it is set, every verdict is UNKNOWN.
+    pub(crate) why_not: Option<Unavailable>,
+}
+
+impl Preview<'_> {
+    pub(crate) fn reboot_previews(&self) -> v1::PreviewResponse {
+        let mut nodes = Vec::new();
+        for node in self.view.nodes.keys() {
+            nodes.push(v1::RebootPreview {
+                node: node.to_string(),
+                answer: self.judge_reboot(node).preview().map(i32::from),
+            });
+        }
+        v1::PreviewResponse { nodes }
+    }
+
+    /// Returns for each node, and then each switch, whether it is safe to take down now.
+    pub(crate) fn take_downs(&self) -> Vec<TakeDown> {
+        let mut take_downs = Vec::new();
+        for node in self.view.nodes.keys() {
+            take_downs.push(TakeDown {
+                target: TakeDownTarget::Node(node.to_string()),
+                answer: self.judge_reboot(node),
+            });
+        }
+
+        let scene = self.declared.scene(&self.view.seen, self.now);
+        for (id, switch) in scene.world().topology().switches.clone() {
+            take_downs.push(TakeDown {
+                answer: self.judge(Request {
+                    elements: [Element::Switch(id.0.clone())].into(),
+                    ..Request::of_nodes([], Action::Reboot)
+                }),
+                target: TakeDownTarget::Switch {
+                    id: id.0,
+                    name: switch.label,
+                },
+            });
+        }
+        take_downs
+    }
+
+    fn judge_reboot(&self, node: &NodeName) -> TakeDownAnswer {
+        self.judge(Request::of_nodes([node.clone()], Action::Reboot))
+    }
+
+    /// Judges a request. Returns `Ask` if only Ceph's answer is missing.
+    fn judge(&self, request: Request) -> TakeDownAnswer {
+        let answers = self.fresh_answers.clone();
+        let verdict = match &self.why_not {
+            Some(why) => Verdict::unknown(&request, why.clone()),
+            None => basis(self.view, self.declared, request, NOBODY, self.now, answers).judge(),
+        };
+
+        if lacks_only_ceph(&verdict) {
+            return TakeDownAnswer::Ask;
+        }
+        TakeDownAnswer::Verdict(verdict.into_message())
+    }
+}
+
+/// Whether the verdict is UNKNOWN only because Ceph was not asked.
+fn lacks_only_ceph(verdict: &Verdict) -> bool {
+    let mut unknowns = verdict.reasons_for(Answer::Unknown).peekable();
+
+    verdict.answer == Answer::Unknown
+        && unknowns.peek().is_some()
+        && unknowns.all(|reason| reason.kind == ReasonKind::CephNotAsked)
+}

@@ -1,0 +1,286 @@
+//! Builds the plan and the progress of a rollout, and parses the requests that change one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use facts::name::NodeName;
+use judge::gate::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
+use judge::lease::rollout::Decision;
+use judge::lease::{Leases, clock};
+use judge::placement::{Fate, Transfer};
+use judge::rollout::{self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest};
+use proto::v1;
+use tokio::time::{Instant, timeout_at};
+use tonic::Status;
+use views::convert::IntoMessage;
+
+use crate::api::ceph::{self, Reuse};
+use crate::api::enrol::parse_node_name;
+use crate::api::judged_verdict::basis;
+use crate::api::lease::{LeaseView, parse_required_reason};
+use crate::api::node_questions;
+use crate::cluster::declarations::Declarations;
+use crate::cluster::keeper::fresh_answers::{FreshAnswers, Hang};
+use crate::cluster::keeper::handle::Keeper;
+use crate::cluster::keeper::state::LeaseRequest;
+
+/// The time for asking Ceph about all nodes. The CLI waits 10 s.
+const CEPH_WITHIN: Duration = Duration::from_secs(7);
+
+pub(crate) fn parse_change_request(
+    request: &v1::ChangeRolloutRequest,
+    by: String,
+) -> Result<LeaseRequest, Status> {
+    let change = match request.change() {
+        v1::RolloutChange::Start => RolloutChange::Start,
+        v1::RolloutChange::Skip => RolloutChange::Skip,
+        v1::RolloutChange::Cancel => RolloutChange::Cancel,
+        v1::RolloutChange::Unspecified => {
+            return Err(Status::invalid_argument("change: it is missing or unknown"));
+        }
+    };
+    let reason = parse_required_reason(&request.reason)?;
+    let mut nodes = Vec::new();
+    for name in &request.nodes {
+        nodes.push(parse_node_name("nodes", name.clone())?);
+    }
+
+    Ok(LeaseRequest::Rollout(RolloutRequest {
+        change,
+        nodes,
+        must_reboot: request.must_reboot,
+        decision: Decision { by, reason },
+    }))
+}
+
+/// The answers that the nodes gave for the verdicts of one plan.
+#[derive(Debug, Default)]
+pub(crate) struct PlanAnswers {
+    hanging: BTreeMap<NodeName, Hang>,
+    /// Ceph's answers about each node. It has no entry for the nodes that there was no time for.
+    ceph: BTreeMap<NodeName, Vec<CephAnswer>>,
+}
+
+fn upgrade_request(node: &NodeName) -> Request {
+    Request::of_nodes([node.clone()], Action::Upgrade)
+}
+
+/// Returns the nodes that still need their update, in order. The list is empty during a
+/// maintenance, because no other node can go down then.
+pub(crate) fn waiting_nodes(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
+    let leases = known.known_leases()?;
+    if leases.current().is_some() {
+        return Ok(Vec::new());
+    }
+
+    let nodes = Progress::new(&known.scene(), &known.view.found, leases).nodes;
+    Ok(nodes
+        .into_iter()
+        .filter(|node| node.status == rollout::Status::Waiting)
+        .map(|node| node.name)
+        .collect())
+}
+
+/// Runs the live checks for a rollout plan: `/etc/pve`, ssh logins, and Ceph's `ok-to-stop`
+/// for as many of `nodes` as time allows.
+pub(crate) async fn collect_plan_answers(
+    keeper: &Keeper,
+    declared: &Declarations,
+    nodes: Vec<NodeName>,
+) -> PlanAnswers {
+    let until = Instant::now() + CEPH_WITHIN;
+    let of_ceph = async {
+        let mut all = BTreeMap::new();
+        for node in &nodes {
+            let request = upgrade_request(node);
+            let asked = ceph::ask_ok_to_stop(keeper, declared, &request, Reuse::Recent);
+            let Ok(answers) = timeout_at(until, asked).await else {
+                break;
+            };
+            all.insert(node.clone(), answers);
+        }
+        all
+    };
+    // A node that is late here is asked again when its maintenance begins.
+    let guests = node_questions::check_guests(keeper, Reuse::Recent, |node| nodes.contains(node));
+    let (ceph, (etc_pve, _)) = tokio::join!(of_ceph, guests);
+    PlanAnswers {
+        hanging: etc_pve.hanging,
+        ceph,
+    }
+}
+
+/// Builds the rollout's plan and progress, with a verdict for each node that waits for its update.
+pub(crate) fn rollout_message(
+    known: &LeaseView<'_>,
+    answers: &PlanAnswers,
+) -> Result<v1::Rollout, Status> {
+    let (leases, scene) = (known.known_leases()?, known.scene());
+    let progress = Progress::new(&scene, &known.view.found, leases);
+
+    let mut verdicts = BTreeMap::new();
+    for node in &progress.nodes {
+        if node.status == rollout::Status::Waiting {
+            verdicts.insert(&node.name, judge_upgrade(known, answers, &node.name));
+        }
+    }
+
+    let mut nodes = Vec::new();
+    for node in &progress.nodes {
+        nodes.push(node_message(
+            known,
+            &progress,
+            leases,
+            node,
+            verdicts.get(&node.name),
+        ));
+    }
+
+    let mut commands = Vec::new();
+    for step in rollout::commands(&scene, &known.view.found, &progress) {
+        commands.push(v1::RolloutCommand {
+            purpose: step.purpose,
+            node: step.node.map(|node| node.to_string()),
+            command: step.command.to_string(),
+            undo: step.undo.to_string(),
+        });
+    }
+
+    let next = progress.next();
+    let verdict = next.and_then(|node| verdicts.get(&node.name));
+    let mut message = v1::Rollout {
+        state: v1::RolloutState::Planned.into(),
+        summary: progress.summary(verdict),
+        nodes,
+        next: next.map(|node| node.name.to_string()),
+        verdict: verdict.cloned().map(IntoMessage::into_message),
+        commands,
+        ..v1::Rollout::default()
+    };
+
+    match leases.rollout() {
+        Some(open) if open.is_open() => {
+            message.state = v1::RolloutState::Open.into();
+            message.number = open.number;
+            message.began_unix_ms = open.began_unix_ms;
+            message.owner = open.owner.clone();
+            message.reason = open.reason.clone();
+        }
+        Some(past) => {
+            let (began, ending) = (clock(past.began_unix_ms), rollout::ending(past));
+            message.previous = format!("the rollout of {began} is {ending}");
+        }
+        None => {}
+    }
+    Ok(message)
+}
+
+fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) -> Verdict {
+    let fresh = FreshAnswers {
+        ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
+        hanging: answers.hanging.clone(),
+    };
+    basis(
+        known.view,
+        known.declared,
+        upgrade_request(node),
+        "",
+        known.now,
+        fresh,
+    )
+    .judge()
+}
+
+/// Returns the reasons that keep a node from going down.
+fn obstacles(verdict: &Verdict, leases: &Leases) -> Vec<v1::Reason> {
+    let mut obstacles = Vec::new();
+    for reason in &verdict.reasons {
+        // While a node is in maintenance, its absence would be listed for all others.
+        let is_listed = leases.current().is_none() || reason.kind == ReasonKind::CanaryFailed;
+        if reason.answer > Answer::Go && is_listed {
+            obstacles.push(reason.clone().into_message());
+        }
+    }
+    obstacles
+}
+
+/// Describes one node's progress in the rollout. `verdict` is set only while the node waits for its
+/// update.
+fn node_message(
+    known: &LeaseView<'_>,
+    progress: &Progress<'_>,
+    leases: &Leases,
+    node: &NodeProgress,
+    verdict: Option<&Verdict>,
+) -> v1::RolloutNode {
+    use v1::RolloutNodeState as State;
+    let state = match node.status {
+        rollout::Status::UpToDate => State::UpToDate,
+        rollout::Status::Waiting => State::Waiting,
+        rollout::Status::InMaintenance => State::InMaintenance,
+        rollout::Status::Recovering => State::Recovering,
+        rollout::Status::Done => State::Done,
+        rollout::Status::Skipped => State::Skipped,
+    };
+    let guests = match state {
+        State::Waiting | State::InMaintenance => {
+            rollout::guests(&known.scene(), progress, &node.name)
+        }
+        _ => Vec::new(),
+    };
+
+    let mut differences = Vec::new();
+    if progress.rollout.is_some()
+        && let Some(lease) = leases.in_rollout(&node.name).next()
+    {
+        differences = known.differences(lease);
+        differences.retain(|difference| difference.node == node.name.as_str());
+    }
+
+    let updates = node.work.updates;
+    let scene = known.scene();
+    let has_osds = scene
+        .node(&node.name)
+        .is_some_and(|node| rollout::has_osds(&node));
+
+    v1::RolloutNode {
+        name: node.name.to_string(),
+        state: state.into(),
+        detail: node.detail.clone(),
+        updates: updates.map(|count| u32::try_from(count).unwrap_or(u32::MAX)),
+        needs_reboot: node.work.needs_reboot,
+        hosts_collector: node.hosts_collector,
+        obstacles: verdict
+            .map(|verdict| obstacles(verdict, leases))
+            .unwrap_or_default(),
+        guests: guests.iter().map(guest_message).collect(),
+        differences,
+        has_osds,
+    }
+}
+
+fn guest_message(guest: &PlannedGuest) -> v1::RolloutGuest {
+    let fate = match (&guest.outcome.fate, &guest.outcome.obstacle) {
+        (Fate::Moves(Transfer::Live), _) => v1::GuestFate::Migrates,
+        (Fate::Moves(_) | Fate::Frozen | Fate::StartsAtBoot, None) => v1::GuestFate::Restarts,
+        (Fate::StaysOff | Fate::Fails(_), _) => v1::GuestFate::StaysOff,
+        (Fate::Stuck, _) => v1::GuestFate::Stuck,
+        (Fate::Moves(_) | Fate::Frozen | Fate::StartsAtBoot | Fate::Unknown, _) => {
+            v1::GuestFate::Unknown
+        }
+    };
+    let nodes = guest.destinations.nodes.iter();
+    v1::RolloutGuest {
+        id: guest.outcome.id.clone(),
+        label: guest.outcome.guest.to_string(),
+        fate: fate.into(),
+        fits_on: nodes.map(ToString::to_string).collect(),
+        sentence: guest.sentence(),
+        has_ha: guest.outcome.has_ha,
+        can_move: guest.can_move(),
+        move_obstacle: guest
+            .move_obstacle()
+            .map(|obstacle| obstacle.to_string())
+            .unwrap_or_default(),
+    }
+}

@@ -1,0 +1,134 @@
+//! Access to incidents, leases and alerts, with or without the changes ("steps") that are not on
+//! disk yet.
+
+use std::sync::Arc;
+
+use alerts::alert::{self, Alerts};
+use alerts::incident::late::{self, LateLine};
+use alerts::incident::{IncidentTransition, Incidents};
+use judge::lease::{self, Leases};
+
+use super::Events;
+use crate::cluster::keeper::Now;
+
+/// Whether a requested change to a lease or an alert was persisted.
+#[derive(Debug, Clone, PartialEq)]
+pub(in crate::cluster::keeper) enum StepOutcome<S> {
+    /// The change is on disk.
+    Kept(S),
+    /// The change was not written and never will be.
+    Lost(S),
+}
+
+impl Events {
+    /// Records a past event, unless an incident has it already.
+    pub(in crate::cluster::keeper) fn record_once(&mut self, line: LateLine, now: Now) {
+        if !late::is_recorded(self.steps.ahead(), &line) {
+            self.steps.add_late_lines(&[line], now);
+        }
+    }
+
+    /// Returns the incidents including pending steps, or `None` if another member decides.
+    pub(in crate::cluster::keeper) fn incidents(&self) -> Option<&Incidents> {
+        self.superseded.is_none().then(|| &**self.steps.ahead())
+    }
+
+    /// Returns the persisted incidents. While the ledger is unwritable, includes pending steps.
+    pub(in crate::cluster::keeper) fn incidents_for_view(&self, now: Now) -> Arc<Incidents> {
+        let is_ahead = self.superseded.is_none() && self.write_error(now).is_some();
+        Arc::clone(if is_ahead {
+            self.steps.ahead()
+        } else {
+            &self.kept.incidents
+        })
+    }
+
+    /// Whether no read of the ledger has succeeded since the start.
+    pub(in crate::cluster::keeper) fn is_unread(&self) -> bool {
+        self.is_unread
+    }
+
+    pub(in crate::cluster::keeper) fn unsaved_incident_step_count(&self) -> usize {
+        let in_flight = self.decision_in_flight();
+        self.steps.queued_incident_count()
+            + in_flight.map_or(0, |decision| decision.transitions.len())
+    }
+
+    pub(in crate::cluster::keeper) fn queue_incident_steps(
+        &mut self,
+        steps: Vec<IncidentTransition>,
+    ) {
+        self.steps.decide(steps);
+    }
+
+    /// Returns the leases including unwritten changes, or `None` if no more changes can be made
+    /// now.
+    pub(in crate::cluster::keeper) fn leases(&self) -> Option<&Leases> {
+        self.is_read_and_not_superseded()
+            .then(|| self.steps.leases_ahead())
+    }
+
+    /// Returns the persisted leases, or `None` if they are unknown.
+    pub(in crate::cluster::keeper) fn persisted_leases(&self) -> Option<Arc<Leases>> {
+        self.is_read_and_not_superseded()
+            .then(|| Arc::clone(&self.kept.leases))
+    }
+
+    /// Returns the alerts including pending steps, or `None` if another member decides.
+    pub(in crate::cluster::keeper) fn alerts(&self) -> Option<&Arc<Alerts>> {
+        self.superseded.is_none().then(|| self.steps.alerts_ahead())
+    }
+
+    /// Returns the persisted alerts.
+    pub(in crate::cluster::keeper) fn persisted_alerts(&self) -> Arc<Alerts> {
+        Arc::clone(&self.kept.alerts)
+    }
+
+    /// Applies alert changes in memory, and queues them for the ledger.
+    pub(in crate::cluster::keeper) fn decide_alerts(&mut self, steps: Vec<alert::AlertTransition>) {
+        self.steps.decide_alerts(steps);
+    }
+
+    /// Records and returns whether the ledger is unwritable. Once a slow ledger is recorded as
+    /// unwritable, no timer is needed to detect that.
+    pub(in crate::cluster::keeper) fn record_error(&mut self, now: Now) -> bool {
+        self.write_error = self.write_error(now);
+        self.write_error.is_some()
+    }
+
+    /// Returns whether the ledger has been read and no writer with a higher epoch has taken over.
+    fn is_read_and_not_superseded(&self) -> bool {
+        !self.is_unread && self.superseded.is_none()
+    }
+
+    /// Records that these lease and alert changes will never be written.
+    pub(super) fn record_lost_steps(
+        &mut self,
+        leases: impl IntoIterator<Item = lease::LeaseTransition>,
+        alerts: impl IntoIterator<Item = alert::AlertTransition>,
+    ) {
+        self.lease_news
+            .extend(leases.into_iter().map(StepOutcome::Lost));
+        self.alert_news
+            .extend(alerts.into_iter().map(StepOutcome::Lost));
+    }
+
+    /// Applies lease changes in memory, and queues them for the ledger.
+    pub(in crate::cluster::keeper) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
+        self.steps.decide_leases(steps);
+    }
+
+    /// Takes the lease changes that were persisted or lost since the last call.
+    pub(in crate::cluster::keeper) fn take_lease_outcomes(
+        &mut self,
+    ) -> Vec<StepOutcome<lease::LeaseTransition>> {
+        std::mem::take(&mut self.lease_news)
+    }
+
+    /// Takes the alert changes that were persisted or lost since the last call.
+    pub(in crate::cluster::keeper) fn take_alert_outcomes(
+        &mut self,
+    ) -> Vec<StepOutcome<alert::AlertTransition>> {
+        std::mem::take(&mut self.alert_news)
+    }
+}

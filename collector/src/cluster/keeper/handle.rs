@@ -1,0 +1,374 @@
+//! The handle to the task that owns a cluster's state (the keeper). The logic is in `state.rs`.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use alerts::alert::{AlertStep, MuteRequest, Policy};
+use facts::identity::ClusterId;
+use facts::name::NodeName;
+use health::cluster::IdentityRecords;
+use jiff::Timestamp;
+use proto::v1;
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
+use tokio::time::{Instant, timeout};
+use tonic::Status;
+
+use super::actor;
+use super::fresh_answers::AnswerCache;
+use super::hello::Greeting;
+use super::last_heard::LastHeardFiles;
+use super::mailbox::MailboxSender;
+use super::state::{AlertAnswer, Input, KeeperState, LeaseAnswer, LeaseRequest, QuestionError};
+use super::view::ClusterView;
+use super::{CollectorRole, Now};
+use crate::cluster::declarations::Declarations;
+use crate::cluster::wall_clock;
+use crate::store::ledger::{Ledger, Snapshot};
+use crate::store::recording::Recordings;
+
+/// The limit of unsent messages per agent. Exceeding it ends the stream.
+const MAX_UNSENT: usize = 64;
+/// The capacity of the actor's command queue.
+const MAX_COMMANDS: usize = 256;
+/// The timeout for a lease or alert request. After it, the outcome is unknown.
+const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A message to an agent, or the status that ends its stream.
+pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
+
+/// The collector's monotonic and wall clocks. All copies show the same time.
+#[derive(Debug, Clone, Copy)]
+pub struct CollectorClock {
+    pub(super) start: Instant,
+}
+
+impl CollectorClock {
+    pub fn start() -> Self {
+        Self {
+            start: Instant::now(),
+        }
+    }
+
+    pub fn now(&self) -> Now {
+        Now {
+            mono_ms: u64::try_from(self.start.elapsed().as_millis()).unwrap_or(u64::MAX),
+            unix_ms: wall_clock::unix_ms(),
+        }
+    }
+
+    pub(super) fn instant_at(&self, mono_ms: u64) -> Instant {
+        self.start + Duration::from_millis(mono_ms)
+    }
+}
+
+pub(super) enum KeeperCommand {
+    Open {
+        greeting: Box<Greeting>,
+        to_agent: mpsc::Sender<ToAgent>,
+        opened: oneshot::Sender<MailboxSender>,
+    },
+    Ask {
+        node: NodeName,
+        question: v1::probe::Question,
+        answer: oneshot::Sender<Result<String, QuestionError>>,
+    },
+    Lease {
+        ask: Box<LeaseRequest>,
+        answer: oneshot::Sender<LeaseAnswer>,
+    },
+    Alerts {
+        ask: Box<MuteRequest>,
+        answer: oneshot::Sender<AlertAnswer>,
+    },
+    /// Reports that an alert was delivered or given up.
+    Settled(Box<AlertStep>),
+    SetPolicy(Arc<Policy>),
+    Apply(Input),
+    /// Hands the latest inputs to the store of recordings.
+    SaveRecording(oneshot::Sender<()>),
+    /// A liveness check.
+    Ping(oneshot::Sender<()>),
+    /// A liveness check that first runs the rules if their findings are outdated.
+    Refresh(oneshot::Sender<()>),
+    Stop,
+}
+
+/// Creates the channel to an agent, for [`Keeper::open`].
+pub fn agent_channel() -> (mpsc::Sender<ToAgent>, mpsc::Receiver<ToAgent>) {
+    mpsc::channel(MAX_UNSENT + 1)
+}
+
+/// The clusters with pending alerts. Delivery workers scan only these, not thousands of quiet ones.
+#[derive(Debug, Default)]
+pub struct ClustersWithPendingAlerts(pub(crate) std::collections::BTreeSet<ClusterId>);
+
+impl ClustersWithPendingAlerts {
+    pub(crate) fn update(&mut self, view: &ClusterView) {
+        if view.alerts.pending().next().is_some() {
+            self.0.insert(view.cluster.clone());
+        } else {
+            self.0.remove(&view.cluster);
+        }
+    }
+}
+
+/// The parameters for starting an actor.
+pub struct ActorOptions {
+    pub cluster: ClusterId,
+    /// The cluster's name, or empty if it follows with [`Keeper::set_name`].
+    pub name: String,
+    pub own: CollectorRole,
+    /// The collector's version.
+    pub version: &'static str,
+    pub ledger: Arc<dyn Ledger>,
+    pub last_heard: Option<LastHeardFiles>,
+    pub recordings: Option<Recordings>,
+    pub clock: CollectorClock,
+    /// The random id of this run of the collector.
+    pub writer: u64,
+    pub declared: Declarations,
+    /// Notifies the delivery workers whenever this cluster's alerts change.
+    pub alert_news: watch::Sender<ClustersWithPendingAlerts>,
+    /// Limits how many of the clusters run their rules in one round of the scheduler.
+    pub tick_permits: Arc<Semaphore>,
+    /// The alert routing policy.
+    pub policy: Arc<Policy>,
+    /// The ledger's current state, or the read error. After an error, the actor retries the read.
+    pub snapshot: Result<Snapshot, String>,
+}
+
+impl std::fmt::Debug for ActorOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Beginning")
+            .field("cluster", &self.cluster)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A handle to the task that owns one cluster's state. The task stops when the last clone is
+/// dropped.
+#[derive(Debug, Clone)]
+pub struct Keeper {
+    commands: mpsc::Sender<KeeperCommand>,
+    view: watch::Receiver<Arc<ClusterView>>,
+    clock: CollectorClock,
+    answer_cache: Arc<AnswerCache>,
+    is_stopped: Arc<AtomicBool>,
+}
+
+impl std::fmt::Debug for KeeperCommand {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Command")
+    }
+}
+
+impl Keeper {
+    /// Starts the actor. `remembered` says when each node last reported before this start.
+    pub fn start(options: ActorOptions, remembered: &[(NodeName, Timestamp)]) -> Option<Self> {
+        let clock = options.clock;
+        let mut state = KeeperState::new(
+            options.cluster.clone(),
+            options.own.clone(),
+            options.version,
+            options.writer,
+            options.snapshot.clone().unwrap_or_default(),
+        );
+        state.set_name(&options.name);
+        state.declare(options.declared.clone());
+        state.set_policy(Arc::clone(&options.policy));
+
+        if let Err(why) = &options.snapshot {
+            state.ledger_is_unread(why, clock.now());
+        }
+        for (node, before) in remembered {
+            state.remembered(node, *before);
+        }
+
+        // The `?` never returns early: the first call of `view` on a new state always yields a
+        // view.
+        let (publish, view) = watch::channel(Arc::new(state.view(clock.now())?));
+        let (commands, command_receiver) = mpsc::channel(MAX_COMMANDS);
+        actor::begin(state, options, publish, command_receiver);
+        Some(Self {
+            commands,
+            view,
+            clock,
+            answer_cache: Arc::default(),
+            is_stopped: Arc::default(),
+        })
+    }
+
+    pub fn view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.view.borrow())
+    }
+
+    /// Returns a receiver that gets each newly published view of the cluster.
+    pub fn views(&self) -> watch::Receiver<Arc<ClusterView>> {
+        self.view.clone()
+    }
+
+    pub fn now(&self) -> Now {
+        self.clock.now()
+    }
+
+    /// Returns the cache of nodes' answers, which all clones share.
+    pub(crate) fn answer_cache(&self) -> &AnswerCache {
+        &self.answer_cache
+    }
+
+    /// Registers an agent's stream whose `Hello` message was validated. Returns `None` during
+    /// shutdown.
+    pub async fn open(
+        &self,
+        greeting: Greeting,
+        to_agent: mpsc::Sender<ToAgent>,
+    ) -> Option<MailboxSender> {
+        let (opened, wait) = oneshot::channel();
+        let command = KeeperCommand::Open {
+            greeting: Box::new(greeting),
+            to_agent,
+            opened,
+        };
+        self.commands.send(command).await.ok()?;
+        wait.await.ok()
+    }
+
+    /// Asks a node, and waits for its answer.
+    pub async fn ask(
+        &self,
+        node: &NodeName,
+        question: v1::probe::Question,
+    ) -> Result<String, QuestionError> {
+        let (answer, wait) = oneshot::channel();
+        let node = node.clone();
+        let command = KeeperCommand::Ask {
+            node,
+            question,
+            answer,
+        };
+        self.commands
+            .send(command)
+            .await
+            .map_err(|_| QuestionError::Ends)?;
+        wait.await.map_err(|_| QuestionError::Ends)?
+    }
+
+    /// Sends a lease request and waits until the result is on disk. `None` means the outcome is
+    /// unknown.
+    pub async fn lease(&self, ask: LeaseRequest) -> Option<LeaseAnswer> {
+        let (answer, wait) = oneshot::channel();
+        let ask = Box::new(ask);
+        self.commands
+            .send(KeeperCommand::Lease { ask, answer })
+            .await
+            .ok()?;
+        timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
+    }
+
+    /// Requests a mute or its end, and waits until it is on disk. `None` means the
+    /// outcome is unknown.
+    pub async fn change_mute(&self, ask: MuteRequest) -> Option<AlertAnswer> {
+        let (answer, wait) = oneshot::channel();
+        let ask = Box::new(ask);
+        self.commands
+            .send(KeeperCommand::Alerts { ask, answer })
+            .await
+            .ok()?;
+        timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
+    }
+
+    /// Reports that an alert was delivered, or never will be.
+    pub async fn settled(&self, step: AlertStep) {
+        self.send(KeeperCommand::Settled(Box::new(step))).await;
+    }
+
+    /// Sets the alert routing policy.
+    pub async fn set_policy(&self, policy: Arc<Policy>) {
+        self.send(KeeperCommand::SetPolicy(policy)).await;
+    }
+
+    /// Sets the cluster's name.
+    pub async fn set_name(&self, name: String) {
+        self.apply(Input::Named(name)).await;
+    }
+
+    /// Reports that a node got a certificate, or had one when the collector started.
+    pub async fn enrolled(&self, node: NodeName) {
+        self.apply(Input::Enrolled(node)).await;
+    }
+
+    /// Reports that a node has left the nodelist, although its certificate is still valid.
+    pub async fn left(&self, node: NodeName) {
+        self.apply(Input::Left(node)).await;
+    }
+
+    /// Reports that a node was revoked, which ends its stream.
+    pub async fn revoked(&self, node: NodeName) {
+        self.apply(Input::Revoked(node)).await;
+    }
+
+    /// Removes a node from the cluster.
+    pub async fn forgotten(&self, node: NodeName) {
+        self.apply(Input::Forgotten(node)).await;
+    }
+
+    /// Sets the revocations.
+    pub async fn set_identity_records(&self, records: IdentityRecords) {
+        self.apply(Input::Identities(records)).await;
+    }
+
+    /// Sets the warnings about items, such as certificates, that expire within a month and do not
+    /// renew automatically.
+    pub async fn set_expiry_reminders(&self, sentences: Vec<String>) {
+        self.apply(Input::Reminders(sentences)).await;
+    }
+
+    /// Passes on an input that needs no answer. A request that the caller answers itself is only
+    /// recorded.
+    pub(crate) async fn apply(&self, input: Input) {
+        self.send(KeeperCommand::Apply(input)).await;
+    }
+
+    /// Waits until the store of recordings has been given the latest inputs.
+    pub(crate) async fn save_recording(&self) {
+        let (done, wait) = oneshot::channel();
+        self.send(KeeperCommand::SaveRecording(done)).await;
+        // If the actor has stopped, there is nothing more to save.
+        let _ = wait.await;
+    }
+
+    /// Waits until the actor responds. Returns `false` if it has stopped.
+    pub async fn is_responsive(&self) -> bool {
+        let (taken, wait) = oneshot::channel();
+        self.send(KeeperCommand::Ping(taken)).await;
+        wait.await.is_ok()
+    }
+
+    /// Waits until the published view of the cluster is recent enough to base a verdict on.
+    pub async fn refresh(&self) {
+        let (done, wait) = oneshot::channel();
+        self.send(KeeperCommand::Refresh(done)).await;
+        // Ignore the error: if the actor has stopped, the caller gets its last view.
+        let _ = wait.await;
+    }
+
+    /// Stops the actor and ends its streams.
+    pub async fn stop(self) {
+        self.is_stopped.store(true, Ordering::Release);
+        self.send(KeeperCommand::Stop).await;
+    }
+
+    /// Whether both handles belong to the same actor.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.commands.same_channel(&other.commands)
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::Acquire)
+    }
+
+    async fn send(&self, command: KeeperCommand) {
+        // Sending fails only if the actor has stopped, and then the command no longer matters.
+        let _ = self.commands.send(command).await;
+    }
+}

@@ -1,0 +1,103 @@
+//! Which collector of a group (a member) is in charge of which cluster, as last read from the
+//! database.
+
+use std::collections::BTreeMap;
+
+use facts::identity::ClusterId;
+use proto::v1;
+use tokio::time::Instant;
+
+use crate::access::identity::member::CollectorMember;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ClusterPlacement {
+    /// This member's name.
+    pub(crate) own: String,
+    pub(crate) members: BTreeMap<String, MemberState>,
+    pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
+    /// The error, if the store is unavailable. The other fields then date from before the error.
+    pub(crate) store_error: Option<String>,
+    /// The locks and the identities were read after this instant.
+    pub(crate) read_at: Option<Instant>,
+    /// PostgreSQL's `synchronous_standby_names`.
+    pub(crate) standbys: String,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct MemberState {
+    pub(crate) member: CollectorMember,
+    /// Whether it holds its own lock.
+    pub(crate) is_alive: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct PlacedCluster {
+    pub(crate) name: String,
+    /// The name of the member that holds the cluster's lock; empty while it is free.
+    pub(crate) decider: String,
+    pub(crate) epoch: u64,
+    /// Whether this process took the cluster at this epoch.
+    pub(crate) is_own: bool,
+}
+
+impl ClusterPlacement {
+    /// Returns the epoch at which this member took over the cluster, or `None` if it is not in
+    /// charge.
+    pub(crate) fn own_epoch(&self, cluster: &ClusterId) -> Option<u64> {
+        let placed = self.clusters.get(cluster)?;
+        placed.is_own.then_some(placed.epoch)
+    }
+
+    /// Returns the collector in charge of the cluster, unless it is this one.
+    pub(crate) fn decider(&self, cluster: &ClusterId) -> Option<&MemberState> {
+        let name = &self.clusters.get(cluster)?.decider;
+        self.members.get(name).filter(|_| *name != self.own)
+    }
+
+    /// Whether this member owns the cluster, or another one held its lock after `since`.
+    pub(super) fn has_live_decider(&self, cluster: &ClusterId, since: Instant) -> bool {
+        self.own_epoch(cluster).is_some()
+            || (self.read_at >= Some(since) && self.decider(cluster).is_some())
+    }
+
+    /// Returns the addresses of the other member that owns the cluster.
+    pub(crate) fn addresses_for(&self, cluster: &ClusterId) -> Vec<String> {
+        let decider = self.decider(cluster);
+        decider.map_or_else(Vec::new, |state| state.member.addresses.clone())
+    }
+
+    /// Builds the data for `quorate status`. `is_wanted` filters clusters by id and name.
+    pub(crate) fn status(&self, is_wanted: impl Fn(&ClusterId, &str) -> bool) -> v1::StoreStatus {
+        let mut wanted = Vec::from_iter(&self.clusters);
+        wanted.retain(|(id, placed)| is_wanted(id, &placed.name));
+
+        let mut members = Vec::new();
+        for (name, state) in &self.members {
+            let own = wanted.iter().filter(|(_, placed)| placed.decider == *name);
+            members.push(v1::StoreMember {
+                name: name.clone(),
+                addresses: state.member.addresses.clone(),
+                is_alive: state.is_alive,
+                clusters: own.count() as u64,
+            });
+        }
+
+        let mut remote_clusters = Vec::new();
+        for (id, placed) in wanted {
+            if !placed.is_own {
+                remote_clusters.push(v1::RemoteCluster {
+                    id: id.to_string(),
+                    name: placed.name.clone(),
+                    member: Some(placed.decider.clone()).filter(|name| !name.is_empty()),
+                });
+            }
+        }
+
+        v1::StoreStatus {
+            members,
+            error: self.store_error.clone(),
+            synchronous_standbys: Some(self.standbys.clone()).filter(|names| !names.is_empty()),
+            remote_clusters,
+        }
+    }
+}

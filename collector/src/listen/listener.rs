@@ -1,0 +1,518 @@
+//! A TLS listener: accepts connections, performs their handshakes and admits permitted clients.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use facts::text::error_chain;
+use jiff::Timestamp;
+use nix::libc::EAFNOSUPPORT;
+use rustls::pki_types::CertificateDer;
+use rustls::{CertificateError, ServerConfig};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::{AbortHandle, JoinHandle};
+use tokio::time::{sleep, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use tonic::codegen::tokio_stream::Stream;
+use tonic::transport::server::Connected;
+
+use super::accept::next_connection;
+use super::connections::{ConnectionEntry, Connections};
+use super::handshakes::{Handshakes, MAX_HANDSHAKES, MAX_PER_ADDRESS, source};
+use crate::access::identity::Identities;
+use crate::access::permission::peer::{Peer, UnauthenticatedClient};
+use crate::access::permission::rate_limit::RateLimit;
+use crate::access::permission::refusal::{RefusalReason, Refusals};
+
+/// The timeout for a handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+/// The maximum number of handshakes started before yielding to other tasks. Thousands at once would
+/// all time out, and would starve the connected agents.
+const HANDSHAKES_PER_ROUND: usize = 8;
+/// The most connections that can wait for their handshake to start.
+const MAX_WAITING: usize = 16_384;
+/// How long a connection can wait for its handshake to start before it is dropped.
+const MAX_WAIT: Duration = Duration::from_secs(5);
+/// The length of the kernel's accept queue.
+const BACKLOG: u32 = 4_096;
+/// The most established connections that can wait for the server.
+const MAX_ESTABLISHED: usize = 256;
+/// The maximum number of handshakes per address and minute. One agent that is refused retries ten
+/// times per minute.
+const MAX_PER_MINUTE: u32 = 12_000;
+
+/// A connection that waits for its handshake, with its arrival time.
+type WaitingClient = (TcpStream, SocketAddr, Instant);
+
+/// A client that is allowed to connect.
+#[derive(Debug)]
+pub struct AdmittedClient<G> {
+    pub client: G,
+    /// The key of the connection in the connection table.
+    pub owner: String,
+    /// The time at which the connection must end.
+    pub not_after: Option<Timestamp>,
+}
+
+/// The rejection of a client.
+#[derive(Debug)]
+pub struct Refusal {
+    pub reason: RefusalReason,
+    /// Details for the log. Can be empty.
+    pub detail: String,
+}
+
+/// Decides which clients can connect, and for how long.
+pub trait Admission: Send + Sync + 'static {
+    type Client: Clone + Send + Sync + 'static;
+
+    /// Identifies the client, or refuses it.
+    fn admit(
+        &self,
+        certificates: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<Self::Client>, Refusal>;
+
+    /// The maximum lifetime of any connection.
+    fn max_lifetime(&self) -> Option<Duration>;
+
+    /// Sees a connection before its handshake, and within the handshake's limits. Returns `None`
+    /// if it has answered the client itself.
+    fn intercept(&self, tcp: TcpStream) -> impl Future<Output = Option<TcpStream>> + Send {
+        std::future::ready(Some(tcp))
+    }
+}
+
+/// Admits agents and people by their certificates.
+#[derive(Debug)]
+pub struct PeerAdmission {
+    pub identities: Arc<Identities>,
+}
+
+impl Admission for PeerAdmission {
+    type Client = Peer;
+
+    fn admit(
+        &self,
+        certificates: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<Peer>, Refusal> {
+        let refused = |reason, detail| Refusal { reason, detail };
+        let Some(shown) = certificates.and_then(<[_]>::first) else {
+            return Err(refused(RefusalReason::NoCertificate, String::new()));
+        };
+        let known = match self.identities.certificate(shown) {
+            Ok(Some(known)) => known,
+            Ok(None) => return Err(refused(RefusalReason::NotGivenOut, String::new())),
+            Err(error) => return Err(refused(RefusalReason::NotGivenOut, error_chain(&error))),
+        };
+        if known.revoked.is_some() {
+            return Err(refused(RefusalReason::Revoked, known.identity.to_string()));
+        }
+
+        let peer = Peer {
+            identity: known.identity,
+            serial: known.serial.clone(),
+            address,
+        };
+        Ok(AdmittedClient {
+            client: peer,
+            owner: known.serial,
+            not_after: Some(known.not_after),
+        })
+    }
+
+    fn max_lifetime(&self) -> Option<Duration> {
+        None
+    }
+}
+
+/// Admits unauthenticated clients, for enrolment.
+#[derive(Debug)]
+pub struct EnrolmentAdmission {
+    pub longest: Option<Duration>,
+}
+
+impl Admission for EnrolmentAdmission {
+    type Client = UnauthenticatedClient;
+
+    fn admit(
+        &self,
+        _: Option<&[CertificateDer<'_>]>,
+        address: SocketAddr,
+    ) -> Result<AdmittedClient<UnauthenticatedClient>, Refusal> {
+        Ok(AdmittedClient {
+            client: UnauthenticatedClient { address },
+            owner: source(address).to_string(),
+            not_after: None,
+        })
+    }
+
+    fn max_lifetime(&self) -> Option<Duration> {
+        self.longest
+    }
+}
+
+/// Binds with `SO_REUSEADDR`, so that leftover connections of a previous collector do not block the
+/// port.
+pub fn bind(address: SocketAddr) -> io::Result<TcpListener> {
+    bind_with_send_buffer(address, None)
+}
+
+/// Like [`bind`], but sets the send buffer size that accepted connections inherit. `None` keeps the
+/// kernel's default.
+pub(crate) fn bind_with_send_buffer(
+    address: SocketAddr,
+    bytes: Option<u32>,
+) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv6() {
+        match TcpSocket::new_v6() {
+            // The kernel was started with `ipv6.disable=1`.
+            Err(error)
+                if address.ip().is_unspecified() && error.raw_os_error() == Some(EAFNOSUPPORT) =>
+            {
+                let any = SocketAddr::from((Ipv4Addr::UNSPECIFIED, address.port()));
+                return bind_with_send_buffer(any, bytes);
+            }
+            socket => socket?,
+        }
+    } else {
+        TcpSocket::new_v4()?
+    };
+
+    socket.set_reuseaddr(true)?;
+    if let Some(bytes) = bytes {
+        socket.set_send_buffer_size(bytes)?;
+    }
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
+}
+
+/// The stream of established connections, for `serve_with_incoming`. Dropping it closes the
+/// listener.
+#[derive(Debug)]
+pub struct Incoming<G> {
+    established: mpsc::Receiver<Connection<G>>,
+    accepting: JoinHandle<()>,
+}
+
+impl<G> Drop for Incoming<G> {
+    fn drop(&mut self) {
+        self.accepting.abort();
+    }
+}
+
+impl<G> Stream for Incoming<G> {
+    type Item = io::Result<Connection<G>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.established.poll_recv(cx).map(|next| next.map(Ok))
+    }
+}
+
+/// The state that all handshakes of a listener share.
+struct TlsListener<H: Admission> {
+    admission: H,
+    tls: TlsAcceptor,
+    connections: Arc<Connections>,
+    refusals: Arc<Refusals>,
+    handshakes: Mutex<Handshakes<(AbortHandle, SocketAddr)>>,
+    recent: Mutex<RateLimit>,
+    established: mpsc::Sender<Connection<H::Client>>,
+}
+
+/// Starts accepting connections on `listener`.
+pub fn open<H: Admission>(
+    listener: TcpListener,
+    tls: Arc<ServerConfig>,
+    admission: H,
+    connections: Arc<Connections>,
+    refusals: Arc<Refusals>,
+) -> Incoming<H::Client> {
+    let (sender, established) = mpsc::channel(MAX_ESTABLISHED);
+    let this = Arc::new(TlsListener {
+        admission,
+        tls: TlsAcceptor::from(tls),
+        connections,
+        refusals,
+        handshakes: Mutex::new(Handshakes::new(MAX_HANDSHAKES, MAX_PER_ADDRESS)),
+        recent: Mutex::new(RateLimit::new(MAX_PER_MINUTE)),
+        established: sender,
+    });
+    Incoming {
+        established,
+        accepting: tokio::spawn(async move {
+            let (queue, waiting) = mpsc::channel(MAX_WAITING);
+            tokio::join!(this.accept(listener, queue), this.start_handshakes(waiting));
+        }),
+    }
+}
+
+impl<H: Admission> TlsListener<H> {
+    /// Accepts TCP connections forever, and queues them for their handshakes.
+    async fn accept(&self, listener: TcpListener, queue: mpsc::Sender<WaitingClient>) {
+        let drop_oldest_handshake = || {
+            let oldest = self.handshakes().drop_oldest();
+            self.evict(oldest);
+        };
+        loop {
+            let (tcp, address) = next_connection(&listener, drop_oldest_handshake).await;
+            if queue.try_send((tcp, address, Instant::now())).is_err() {
+                self.refusals.refuse(RefusalReason::GaveWay, address, "");
+            }
+        }
+    }
+
+    /// Starts the queued handshakes, yielding to other tasks after each small batch. Connections
+    /// that are dropped first count neither towards the batch nor towards their address's rate
+    /// limit.
+    async fn start_handshakes(self: &Arc<Self>, mut waiting: mpsc::Receiver<WaitingClient>) {
+        let mut started = 0;
+        // Bypass tokio's cooperative budget, which a connection flood uses up in `accept`.
+        while let Some((tcp, address, arrived)) = tokio::task::unconstrained(waiting.recv()).await {
+            if arrived.elapsed() > MAX_WAIT {
+                self.refusals.refuse(RefusalReason::GaveWay, address, "");
+            } else if self.is_over_rate_limit(address) {
+                self.refusals
+                    .refuse(RefusalReason::TooManyHandshakes, address, "");
+            } else {
+                self.spawn_handshake(tcp, address);
+                started = (started + 1) % HANDSHAKES_PER_ROUND;
+                if started == 0 {
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+    }
+
+    /// Whether the address is over its rate limit. If not, counts this handshake.
+    fn is_over_rate_limit(&self, address: SocketAddr) -> bool {
+        let (from, now) = (source(address), Instant::now());
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_too_many = recent.is_too_many(from, now);
+        if !is_too_many {
+            recent.add(from, now);
+        }
+        is_too_many
+    }
+
+    fn spawn_handshake(self: &Arc<Self>, tcp: TcpStream, address: SocketAddr) {
+        let evicted = {
+            let mut handshakes = self.handshakes();
+            let number = handshakes.next_number();
+            let this = Arc::clone(self);
+            let task = tokio::spawn(async move {
+                this.handshake(tcp, address).await;
+                this.handshakes().remove(number);
+            });
+            handshakes.register(source(address), (task.abort_handle(), address))
+        };
+        self.evict(evicted);
+    }
+
+    /// Aborts a handshake that had to make room for a newer one, and logs the refusal.
+    fn evict(&self, evicted: Option<(AbortHandle, SocketAddr)>) {
+        if let Some((task, address)) = evicted {
+            task.abort();
+            self.refusals.refuse(RefusalReason::GaveWay, address, "");
+        }
+    }
+
+    /// Performs one TLS handshake, admits the client, and passes the connection to the server.
+    async fn handshake(&self, tcp: TcpStream, address: SocketAddr) {
+        // If this fails, the connection only has more latency.
+        let _ = tcp.set_nodelay(true);
+        let handshake = Box::pin(async {
+            let tcp = self.admission.intercept(tcp).await?;
+            Some(self.tls.accept(tcp).await)
+        });
+        let tls = match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+            Ok(None) => return,
+            Ok(Some(Ok(tls))) => tls,
+            Ok(Some(Err(error))) => {
+                let (reason, detail) = refusal_for(&error);
+                return self.refusals.refuse(reason, address, detail);
+            }
+            Err(_) => return self.refusals.refuse(RefusalReason::TooSlow, address, ""),
+        };
+
+        let Some(admitted) = self.admit(&tls, address) else {
+            return;
+        };
+        let (entry, closed, evicted) =
+            self.connections
+                .enter(admitted.owner, address, admitted.not_after);
+        if let Some(evicted) = evicted {
+            self.refusals
+                .refuse(RefusalReason::TooManyConnections, evicted, "");
+        }
+        if let Some(longest) = self.admission.max_lifetime() {
+            self.close_after(longest, entry.number());
+        }
+
+        let connection = Connection {
+            tls,
+            client: admitted.client,
+            closed,
+            is_closed: false,
+            _entry: entry,
+        };
+        // Check the certificate again: if it was revoked before this connection was registered,
+        // nothing else would close the connection.
+        if self.admit(&connection.tls, address).is_none() {
+            return;
+        }
+
+        // An error means that the listener was closed meanwhile.
+        let _ = self.established.send(connection).await;
+    }
+
+    /// Checks the client's certificate. Logs the refusal and returns `None` if it is not admitted.
+    fn admit(
+        &self,
+        tls: &TlsStream<TcpStream>,
+        address: SocketAddr,
+    ) -> Option<AdmittedClient<H::Client>> {
+        let certificates = tls.get_ref().1.peer_certificates();
+        match self.admission.admit(certificates, address) {
+            Ok(admitted) => Some(admitted),
+            Err(Refusal { reason, detail }) => {
+                self.refusals.refuse(reason, address, detail);
+                None
+            }
+        }
+    }
+
+    /// Closes the connection with this number once `longest` has passed.
+    fn close_after(&self, longest: Duration, number: u64) {
+        let connections = Arc::clone(&self.connections);
+        let refusals = Arc::clone(&self.refusals);
+        tokio::spawn(async move {
+            sleep(longest).await;
+            for address in connections.close_one(number) {
+                refusals.refuse(RefusalReason::TooLong, address, "");
+            }
+        });
+    }
+
+    fn handshakes(&self) -> MutexGuard<'_, Handshakes<(AbortHandle, SocketAddr)>> {
+        self.handshakes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Maps a handshake error to a refusal reason and details for the log.
+fn refusal_for(error: &io::Error) -> (RefusalReason, String) {
+    let inner = error.get_ref().and_then(|inner| inner.downcast_ref());
+    let Some(tls) = inner else {
+        return (RefusalReason::HungUp, String::new());
+    };
+
+    let reason = match tls {
+        rustls::Error::NoCertificatesPresented => RefusalReason::NoCertificate,
+        rustls::Error::InvalidCertificate(bad) => match bad {
+            CertificateError::Expired | CertificateError::ExpiredContext { .. } => {
+                RefusalReason::Expired
+            }
+            CertificateError::Revoked => RefusalReason::Revoked,
+            CertificateError::ApplicationVerificationFailure => RefusalReason::NotGivenOut,
+            _ => RefusalReason::OtherCa,
+        },
+        rustls::Error::PeerIncompatible(_) => RefusalReason::TlsVersion,
+        rustls::Error::AlertReceived(_) => RefusalReason::NotTrusted,
+        _ => RefusalReason::NotTls,
+    };
+
+    let detail = match reason {
+        RefusalReason::OtherCa
+        | RefusalReason::TlsVersion
+        | RefusalReason::NotTrusted
+        | RefusalReason::NotTls => tls.to_string(),
+        _ => String::new(),
+    };
+    (reason, detail)
+}
+
+/// An established TLS connection. Its reads and writes fail once the collector closes it, for
+/// example after a revocation.
+#[derive(Debug)]
+pub struct Connection<G> {
+    tls: TlsStream<TcpStream>,
+    client: G,
+    closed: oneshot::Receiver<()>,
+    is_closed: bool,
+    _entry: ConnectionEntry,
+}
+
+impl<G> Connection<G> {
+    pub(super) fn with_client<H>(self, client: H) -> Connection<H> {
+        Connection {
+            tls: self.tls,
+            client,
+            closed: self.closed,
+            is_closed: self.is_closed,
+            _entry: self._entry,
+        }
+    }
+
+    /// Fails if the collector has closed this connection. Otherwise arranges a wake-up for when it
+    /// does.
+    fn check_open(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        if !self.is_closed {
+            self.is_closed = Pin::new(&mut self.closed).poll(cx).is_ready();
+        }
+        if self.is_closed {
+            return Err(io::Error::new(
+                io::ErrorKind::ConnectionAborted,
+                "the collector ended this connection",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl<G: Unpin> AsyncRead for Connection<G> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_read(cx, buffer)
+    }
+}
+
+impl<G: Unpin> AsyncWrite for Connection<G> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_write(cx, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_open(cx)?;
+        Pin::new(&mut self.tls).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.tls).poll_shutdown(cx)
+    }
+}
+
+impl<G: Clone + Send + Sync + 'static> Connected for Connection<G> {
+    type ConnectInfo = G;
+
+    fn connect_info(&self) -> G {
+        self.client.clone()
+    }
+}

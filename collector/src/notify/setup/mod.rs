@@ -1,0 +1,4 @@
+//! Describing a new receiver, for `quorate alerts add`.
+
+pub(crate) mod draft;
+pub(crate) mod questions;

@@ -1,0 +1,6 @@
+//! Everything that the collector keeps on disk, except for the identities.
+
+pub mod ledger;
+pub mod recording;
+pub mod sql;
+pub(crate) mod trends;

@@ -1,0 +1,13 @@
+//! SQLite and PostgreSQL behind one small interface, so that each statement is written once.
+
+pub mod postgres;
+mod postgres_tls;
+pub mod testing;
+
+pub(crate) mod engine;
+pub(crate) mod schema;
+pub(crate) mod sqlite;
+pub mod transaction;
+
+/// The SQLite file in the state directory that holds the identities and all ledgers.
+pub const DATABASE: &str = "collector.db";
