@@ -15,7 +15,7 @@ use facts::text::{Unreadable, error_chain, escape_unprintable};
 use health::cluster::{Cluster, NodeFacts, Now};
 use health::topology::Site;
 use jiff::Timestamp;
-use judge::diagnosis::{Background, Diagnosis, Restart, UnreadNode};
+use judge::report::doctor::{Background, Diagnosis, Restart, UnreadNode};
 use judge::scene::{Scene, Thresholds};
 use proto::v1;
 

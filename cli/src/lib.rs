@@ -1,15 +1,13 @@
 //! The `quorate` command line: shows problems, simulates failures and checks actions.
 
-mod answer;
 mod client;
 mod command;
 mod direct;
 mod exit;
 mod outcome;
+mod render;
 mod setup;
 mod ssh;
-mod terminal;
-mod verdict_output;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::ExitCode;
@@ -29,7 +27,7 @@ fn new_runtime() -> std::io::Result<tokio::runtime::Runtime> {
 /// Runs the program.
 pub fn main() -> ExitCode {
     exit::install_panic_hook();
-    judge::text::set_time_zone(jiff::tz::TimeZone::system());
+    judge::finding::text::set_time_zone(jiff::tz::TimeZone::system());
     let args: Vec<std::ffi::OsString> = std::env::args_os().collect();
     let run = || match command::parse(&args) {
         Ok(cli) => cli.run(),

@@ -7,8 +7,9 @@ use serde::Serialize;
 use views::convert::HasText;
 
 use crate::client::ClientError;
-use crate::terminal::{BAD, GOOD};
-use crate::{answer, exit, terminal};
+use crate::exit;
+use crate::render::terminal::{BAD, GOOD};
+use crate::render::{answer, terminal};
 
 const REFUSED: u8 = 2;
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use super::own_node::is_root;
 use super::{ClientError, OperatorsFile, SOCKET};
-use crate::terminal;
+use crate::render::terminal;
 
 /// The file in which an agent records whom it reports to.
 pub(crate) const ENROLMENT: &str = "/var/lib/quorate/agent/enrolment/current/collector.json";

@@ -9,7 +9,7 @@ use proto::v1;
 use tonic::{Status, Streaming};
 
 use super::{AddressError, Client, ClientError, DEADLINE, is_transport_error, query_client};
-use crate::terminal;
+use crate::render::terminal;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const MAX_PAUSE: Duration = Duration::from_secs(10);

@@ -13,7 +13,7 @@ pub(crate) enum ActionArg {
     Network,
 }
 
-impl From<ActionArg> for judge::gate::Action {
+impl From<ActionArg> for judge::check::Action {
     fn from(action: ActionArg) -> Self {
         match action {
             ActionArg::Reboot => Self::Reboot,
@@ -26,6 +26,6 @@ impl From<ActionArg> for judge::gate::Action {
 
 impl ActionArg {
     pub(crate) fn to_proto(self) -> i32 {
-        v1::Action::from_model(judge::gate::Action::from(self)).into()
+        v1::Action::from_model(judge::check::Action::from(self)).into()
     }
 }

@@ -7,12 +7,12 @@ use std::process::{Command, ExitCode};
 use facts::shell;
 use facts::text::error_chain;
 use proto::v1;
-use views::alerting;
+use views::layout::alerting;
 
-use super::grid::{self, Cell, GridColumn};
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError};
-use crate::{answer, terminal};
+use crate::render::answer::OutputArgs;
+use crate::render::grid::{self, Cell, GridColumn};
+use crate::render::{answer, terminal};
 
 const NOT_DELIVERED: u8 = 1;
 

@@ -2,17 +2,18 @@
 
 use std::process::ExitCode;
 
-use judge::gate;
+use judge::check;
 use judge::rule;
 use proto::v1::{self, ThingKind};
 use views::convert::IntoMessage;
 
 use super::action::ActionArg;
 use super::targets;
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
 use crate::direct::{DirectError, Survey};
-use crate::{answer, exit, terminal, verdict_output};
+use crate::exit;
+use crate::render::answer::OutputArgs;
+use crate::render::{answer, terminal, verdict};
 
 const NOT_CHECKED: &str = "  Nothing was checked, so do not reboot yet. If you cannot wait, run `quorate check --local` on the node that you want to reboot.";
 
@@ -94,12 +95,12 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 fn exit_code_and_output(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
     let text = args.output.format(verdict, || {
         if args.verbose {
-            verdict_output::render_verbose(verdict, terminal::width())
+            verdict::render_verbose(verdict, terminal::width())
         } else {
-            verdict_output::render(verdict, terminal::width())
+            verdict::render(verdict, terminal::width())
         }
     });
-    (verdict_output::exit_code(verdict), text)
+    (verdict::exit_code(verdict), text)
 }
 
 fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
@@ -108,7 +109,7 @@ fn check_own_node(action: ActionArg) -> Result<v1::Verdict, DirectError> {
 
     let scene = survey.scene();
     let findings = rule::findings(&scene);
-    Ok(gate::check_local(&scene, &findings, &name, action.into()).into_message())
+    Ok(check::check_local(&scene, &findings, &name, action.into()).into_message())
 }
 
 fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {

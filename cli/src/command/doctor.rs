@@ -8,14 +8,15 @@ use anstyle::Style;
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
 use views::convert::DiagnosisExt;
 use views::convert::HasText;
-use views::network_layout::{self, Table};
-use views::node_table::NodeTable;
+use views::layout::network::{self, Table};
+use views::layout::node_table::NodeTable;
 
-use crate::answer::OutputArgs;
-use crate::command::{network_table, node_table, severity};
 use crate::direct::{DirectError, Survey};
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
-use crate::{answer, exit};
+use crate::exit;
+use crate::render::answer;
+use crate::render::answer::OutputArgs;
+use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
+use crate::render::{network_table, node_table, severity};
 
 /// The most effects, and the most lines of evidence, printed for one entry.
 const MAX_LINES: usize = 3;
@@ -92,7 +93,7 @@ fn diagnose(args: &Args) -> Result<Diagnosis, DoctorError> {
 
     let diagnosis = survey?.diagnose();
     if let Some(path) = args.html.clone() {
-        std::fs::write(&path, views::diagnosis::render(&diagnosis))
+        std::fs::write(&path, views::page::doctor::render(&diagnosis))
             .map_err(|source| DoctorError::Write { path, source })?;
     }
     Ok(diagnosis)
@@ -168,7 +169,7 @@ fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize
         text += &render_entries(entries, width);
     }
 
-    let tables = diagnosis.network.iter().flat_map(network_layout::networks);
+    let tables = diagnosis.network.iter().flat_map(network::networks);
     let differing = Vec::from_iter(tables.filter(Table::has_differences));
     if !differing.is_empty() {
         text += &render_heading(

@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use health::unknown_name::UnknownName;
+use health::world::unknown_name::UnknownName;
 use judge::rule::{self, HelpPage};
 
-use crate::terminal::HEAD;
-use crate::{answer, terminal};
+use crate::render::terminal::HEAD;
+use crate::render::{answer, terminal};
 
 /// Explain a problem: what it means, and what to do
 ///

@@ -10,8 +10,8 @@ use facts::shell;
 use proto::v1::{self, export_request::Around};
 
 use super::maintenance::parse_duration_s;
-use crate::answer;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
+use crate::render::answer;
 
 /// Save a problem or a verdict as one file, for a bug report
 ///

@@ -10,13 +10,14 @@ use facts::text::error_chain;
 use proto::v1;
 use serde::Deserialize;
 
-use super::{incidents, login};
+use super::login;
+use super::why::problems;
 use crate::client::Client;
+use crate::render::terminal;
 use crate::setup::{
     CollectorSettings, CollectorTarget, Executor, Machine, Plan, RunArgs, SetupError, Site, Source,
     print_line, read_file, report_result,
 };
-use crate::terminal;
 
 /// The exit code if Quorate runs, but its alerts reach nobody.
 const NO_ALERT: u8 = 1;
@@ -113,7 +114,7 @@ fn install(args: &Args) -> Result<ExitCode, SetupError> {
         "installed"
     };
     print_line(&format!("\nQuorate is {done}. It sees this:\n"));
-    print_ignoring_errors(&incidents::render(&status));
+    print_ignoring_errors(&problems::render(&status));
     if plan.is_upgrade() {
         return Ok(ExitCode::SUCCESS);
     }

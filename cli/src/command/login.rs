@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use proto::v1;
 use serde::Serialize;
 
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs};
-use crate::{answer, terminal};
+use crate::render::answer::OutputArgs;
+use crate::render::{answer, terminal};
 
 /// Print a one-time login link for the web page
 #[derive(Debug, clap::Args)]

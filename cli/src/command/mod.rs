@@ -4,23 +4,14 @@ mod action;
 mod alerts;
 mod check;
 mod doctor;
-mod events;
 mod explain;
 mod export;
-mod grid;
-mod guard;
-mod incidents;
 mod install;
 mod login;
 mod maintenance;
 mod mute;
 mod network;
-mod network_table;
-mod node_table;
-mod rank;
-mod risks;
 mod rollout;
-mod severity;
 mod status;
 mod targets;
 mod uninstall;
@@ -34,7 +25,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use facts::shell;
 
-use crate::terminal::{self, HEAD};
+use crate::render::terminal::{self, HEAD};
 
 /// What is wrong in a Proxmox VE cluster, and is it safe to reboot?
 #[derive(Debug, Parser)]
@@ -175,7 +166,7 @@ mod tests {
         ] {
             let matches = clap_definition().get_matches_from(line.split(' '));
             let (_, run) = matches.subcommand().unwrap().1.subcommand().unwrap();
-            let run = guard::Args::from_arg_matches(run).unwrap();
+            let run = maintenance::run::Args::from_arg_matches(run).unwrap();
             assert_eq!((run.output.json, run.cluster.name.as_str()), (true, "b"));
         }
     }

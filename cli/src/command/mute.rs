@@ -4,12 +4,13 @@ use std::process::ExitCode;
 
 use facts::identity::short_name;
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use judge::thing::Kind;
+use judge::scene::thing::Kind;
 use proto::v1::{self};
 
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
-use crate::{answer, exit, outcome, terminal};
+use crate::render::answer::OutputArgs;
+use crate::render::{answer, terminal};
+use crate::{exit, outcome};
 
 /// Stop the alerts of a known problem for a while
 ///

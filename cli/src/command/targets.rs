@@ -1,6 +1,6 @@
 //! Turns the names on the command line into the targets of a check or a simulation.
 
-use judge::thing::Kind;
+use judge::scene::thing::Kind;
 use proto::v1::failure::Part;
 use proto::v1::{self, ThingKind};
 

@@ -17,7 +17,8 @@ use super::plan::{Action, CollectorSettings, NameState, Plan};
 use super::site::{SHARED_DIR, Site};
 use super::source::{SOURCES, read_file};
 use crate::client::Client;
-use crate::{exit, terminal};
+use crate::exit;
+use crate::render::terminal;
 
 const APT: &str = include_str!("apt.sh");
 /// Each join gets a token of its own. That of `init` would keep the port for joining open for a day.

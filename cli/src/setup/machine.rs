@@ -8,8 +8,8 @@ use std::time::Duration;
 use facts::shell;
 use serde::de::DeserializeOwned;
 
+use crate::render::terminal;
 use crate::ssh::{Shell, SshError};
-use crate::terminal;
 
 /// The time limit for everything but apt.
 const TIMEOUT: Duration = Duration::from_secs(120);

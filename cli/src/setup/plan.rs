@@ -9,7 +9,7 @@ use facts::shell;
 use super::machine::SetupError;
 use super::site::{CollectorPlace, Host, SHARED_DIR, Site};
 use super::source::Source;
-use crate::terminal;
+use crate::render::terminal;
 
 const CLI: &str = "quorate";
 const AGENT: &str = "quorate-agent";

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use alerts::alert::{Mute, MuteRequest, NewMute};
-use judge::gate::RequestOutcome;
+use judge::check::RequestOutcome;
 use proto::v1;
 use proto::v1::alerts_server::{Alerts, AlertsServer};
 use tonic::{Request, Response, Status};

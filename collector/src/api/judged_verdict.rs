@@ -5,7 +5,7 @@ use std::sync::Arc;
 use facts::name::NodeName;
 use health::cluster::Cluster;
 use health::element::Element;
-use judge::gate::{Action, Basis, Request};
+use judge::check::{Action, Basis, Request};
 use proto::v1;
 use tonic::Status;
 

@@ -2,9 +2,9 @@
 
 use alerts::incident::Incident;
 use health::element::Element;
-use judge::lookup;
-use judge::rollout::RolloutChange;
-use judge::thing::{Kind, NameIndex, NamedItem};
+use judge::scene::lookup;
+use judge::scene::thing::{Kind, NameIndex, NamedItem};
+use judge::work::rollout::RolloutChange;
 use proto::v1;
 use tonic::Status;
 use views::convert::FromModel as _;

@@ -1,6 +1,6 @@
 //! Answers the `network` and `path` queries from the current view of a cluster.
 
-use judge::network::{Overview, Trace};
+use judge::report::network::{Overview, Trace};
 use proto::v1;
 use tonic::Status;
 use views::convert::{IntoMessage, add_missed_frames};

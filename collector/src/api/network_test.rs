@@ -1,8 +1,8 @@
 //! Builds the answer to `quorate network test`.
 
 use judge::finding::Finding;
-use judge::network::MeasuredNetwork;
-use judge::network_test::{self, PlannedPort, PortState};
+use judge::report::network::MeasuredNetwork;
+use judge::report::network_test::{self, PlannedPort, PortState};
 use proto::v1;
 use tonic::Status;
 use views::convert::IntoMessage;

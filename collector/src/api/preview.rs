@@ -5,10 +5,10 @@
 
 use facts::name::NodeName;
 use health::element::Element;
-use judge::gate::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
+use judge::check::{Action, Answer, ReasonKind, Request, Unavailable, Verdict};
 use proto::v1;
 use views::convert::IntoMessage as _;
-use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::api::judged_verdict::basis;
 use crate::cluster::declarations::Declarations;

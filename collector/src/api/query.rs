@@ -8,8 +8,8 @@ use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::state::Health;
-use health::unknown_name::UnknownName;
 use health::world::knet;
+use health::world::unknown_name::UnknownName;
 use jiff::Timestamp;
 use prost::Message as _;
 use proto::fact::ReadFact;
@@ -429,7 +429,8 @@ pub(crate) fn cluster_status(
         incidents: incidents(view, request.with_closed_incidents, now),
         overview: request.with_overview.then(|| overview(&scene)),
 
-        newer_version: judge::version::NewerVersion::find(&scene).map(|newer| newer.notice()),
+        newer_version: judge::check::version::NewerVersion::find(&scene)
+            .map(|newer| newer.notice()),
         pending_reset: pending_reset(view),
         unsaved_incident_updates: match ledger_error {
             Some(_) => 0,

@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use judge::gate::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
+use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
+use judge::forecast::placement::{Fate, Transfer};
 use judge::lease::rollout::Decision;
 use judge::lease::{Leases, clock};
-use judge::placement::{Fate, Transfer};
-use judge::rollout::{self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest};
+use judge::work::rollout::{
+    self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest,
+};
 use proto::v1;
 use tokio::time::{Instant, timeout_at};
 use tonic::Status;

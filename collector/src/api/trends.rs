@@ -257,7 +257,10 @@ mod tests {
             let opened = IncidentStep::Opened {
                 rule: judge::rule::faults::PORT_DOWN,
                 subject: Element::Guest(day),
-                said: IncidentDetails::new(Severity::Warning, judge::text::Text::new("down", "")),
+                said: IncidentDetails::new(
+                    Severity::Warning,
+                    judge::finding::text::Text::new("down", ""),
+                ),
             };
             let closed = IncidentStep::Closed {
                 why: CloseReason::NotFoundAnyMore,

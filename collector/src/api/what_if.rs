@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use health::element::Element;
-use health::risks::{self, Depth};
+use health::whatif::risks::{self, Depth};
 use health::whatif::{Failure, Hypothesis, WhatIf};
 use judge::forecast::Forecaster;
 use judge::scene::Scene;

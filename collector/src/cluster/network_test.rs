@@ -12,7 +12,7 @@ use facts::network_tests::{Flow, Step, StepAnswer};
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::topology::PortId;
-use judge::network_test::{self, PlannedPort, PortState};
+use judge::report::network_test::{self, PlannedPort, PortState};
 use proto::v1::{NetworkTestStep, probe::Question};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;

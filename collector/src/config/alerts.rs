@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use alerts::alert::{Grouping, Policy, Route, Times};
-use health::pattern::Pattern;
+use health::element::pattern::Pattern;
 use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
 use judge::finding::Severity;

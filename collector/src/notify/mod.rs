@@ -1,6 +1,6 @@
 //! Delivers the ledger's pending alerts to the configured receivers.
 //!
-//! Each service ("chat") has one file with its configuration and message format. These files do no
+//! Each service ("chat") has one file in [`service`], with its configuration and message format. These files do no
 //! network I/O; only [`transport`] does.
 
 mod backoff;
@@ -50,12 +50,12 @@ macro_rules! chats {
         #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
         #[serde(default)]
         pub(crate) struct ReceiverTables {
-            $(pub(crate) $file: Vec<$file::$row>,)+
+            $(pub(crate) $file: Vec<service::$file::$row>,)+
         }
 
         /// Returns an empty receiver of each kind.
         pub(crate) fn drafts() -> Vec<setup::draft::Draft> {
-            vec![$(setup::draft::Draft::new::<$file::$row>(stringify!($file))),+]
+            vec![$(setup::draft::Draft::new::<service::$file::$row>(stringify!($file))),+]
         }
 
         impl ReceiverTables {

@@ -2,8 +2,8 @@
 
 use alerts::alert::{Message, MessageKind};
 use judge::finding::Severity;
+use judge::finding::text::Text;
 use judge::rule::{self, RuleId};
-use judge::text::Text;
 
 /// The start time of every sample incident: 2026-11-22 14:03:22 UTC.
 #[cfg(test)]

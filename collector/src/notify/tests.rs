@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use alerts::alert::{Message, MessageKind};
 use expect_test::{expect, expect_file};
 use judge::finding::Severity;
-use judge::text::{Attribution, PersonAction, Text};
+use judge::finding::text::{Attribution, PersonAction, Text};
 use serde_json::Value as Json;
 
 use super::sample::{BEGAN_UNIX_MS, SAMPLES};

@@ -111,7 +111,7 @@ async fn render_json(
         }
         "risks" => json::to_line(maker.risks()?),
         "what-if" => {
-            let failures = views::failure::from_words(&query_values(query, "down"));
+            let failures = views::html::failure::from_words(&query_values(query, "down"));
             let request = v1::WhatIfRequest { cluster, failures };
             json::to_line(maker.services.query().what_if(request).await?.get_ref())
         }

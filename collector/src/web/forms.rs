@@ -10,9 +10,9 @@ use jiff::{SignedDuration, Timestamp};
 use proto::v1;
 use serde::Deserialize;
 use tonic::Status;
-use views::form_target::FormTarget;
-use views::maintenance::BeginForm;
-use views::take_down::TakeDownTarget;
+use views::html::form_target::FormTarget;
+use views::layout::take_down::TakeDownTarget;
+use views::page::maintenance::BeginForm;
 
 use super::maker::PageMaker;
 use super::server::WebServer;

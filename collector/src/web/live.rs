@@ -1,7 +1,7 @@
 //! Live updates of open pages.
 //!
 //! A page is rendered once for all readers with the same rights, and its changes are sent as
-//! server-sent events ([`views::live`]). The keep-alive event also comes from the rendering, so it
+//! server-sent events ([`views::html::live`]). The keep-alive event also comes from the rendering, so it
 //! stops if rendering stalls.
 
 use std::convert::Infallible;
@@ -21,9 +21,9 @@ use serde::Deserialize;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use views::links::Links;
-use views::live::{ALIVE, ALIVE_EVERY_MS, REGION};
-use views::region::Layout;
+use views::html::links::Links;
+use views::html::live::{ALIVE, ALIVE_EVERY_MS, REGION};
+use views::html::region::Layout;
 use views::{Page, Region};
 
 use super::pages::PageCache;

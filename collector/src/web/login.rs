@@ -18,10 +18,10 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::task::block_in_place;
-use views::frame::Frame;
-use views::links::Links;
-use views::notice::LoginPage;
-use views::region::PageContext;
+use views::html::frame::Frame;
+use views::html::links::Links;
+use views::html::region::PageContext;
+use views::page::notice::LoginPage;
 
 use super::oidc::Provider;
 use super::password::PasswordForm;

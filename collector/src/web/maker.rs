@@ -6,7 +6,7 @@ use std::time::Duration;
 use facts::identity::Role;
 use proto::v1;
 use tonic::Status;
-use views::links::Links;
+use views::html::links::Links;
 
 use super::clusters;
 use super::outlook::VerdictOutlook;

@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::identity::ClusterId;
-use judge::gate::{Unavailable, VALID_MS};
+use judge::check::{Unavailable, VALID_MS};
 use proto::v1;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
-use views::take_down::{TakeDown, TakeDownAnswer};
+use views::layout::take_down::{TakeDown, TakeDownAnswer};
 
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};

@@ -15,7 +15,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use tokio::sync::Semaphore;
 use tokio::task::{block_in_place, spawn_blocking};
-use views::settings::MIN_PASSWORD_CHARS;
+use views::page::settings::MIN_PASSWORD_CHARS;
 
 use super::server::WebServer;
 use super::visitor::Origin;

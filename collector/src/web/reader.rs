@@ -14,9 +14,9 @@ use facts::identity::Identity;
 use facts::name::NodeName;
 use jiff::Timestamp;
 use tokio::time::timeout;
-use views::frame::Frame;
-use views::live::SILENT_MS;
-use views::region::PageContext;
+use views::html::frame::Frame;
+use views::html::live::SILENT_MS;
+use views::html::region::PageContext;
 
 use super::clusters::redirect_to_first_cluster;
 use super::live::{PageKey, RenderedPage};

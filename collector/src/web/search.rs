@@ -7,7 +7,7 @@ use axum::http::Uri;
 use axum::response::{IntoResponse as _, Redirect, Response};
 use proto::v1;
 use tonic::Status;
-use views::search::{SearchPage, address};
+use views::page::search::{SearchPage, address};
 
 use super::maker::PageMaker;
 use super::pages::to_rendered_page;

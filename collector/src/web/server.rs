@@ -65,7 +65,7 @@ impl WebServer {
         services: LocalServices,
         outlooks: Outlooks,
     ) -> Self {
-        let assets = views::assets::all().map(|asset| {
+        let assets = views::html::assets::all().map(|asset| {
             let body = Precompressed::new(asset.content_type, asset.bytes);
             (asset.name.as_str(), body)
         });

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse as _, Response};
 use proto::v1;
 use serde::Deserialize;
 use tonic::Code;
-use views::alerting::test_sentence;
-use views::settings::SettingsPage;
+use views::layout::alerting::test_sentence;
+use views::page::settings::SettingsPage;
 
 use super::forms::ClusterQuery;
 use super::pages::to_rendered_page;

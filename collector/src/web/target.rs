@@ -2,8 +2,8 @@
 //! its updates.
 
 use percent_encoding::percent_decode_str;
-use views::form_target::FormTarget;
-use views::trends::TrendRange;
+use views::html::form_target::FormTarget;
+use views::page::trends::TrendRange;
 
 /// The page and cluster that a URL refers to.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use proto::v1;
 use tonic::Status;
 use views::Region;
-use views::trends::{TrendRange, narrow_to_incident};
+use views::page::trends::{TrendRange, narrow_to_incident};
 
 use super::live::RenderedPage;
 use super::maker::PageMaker;
@@ -72,7 +72,11 @@ impl PageMaker {
 
         if !matches!(target.place, PagePlace::History(_)) {
             let choice = address.as_deref().map(|address| (address, range));
-            cache.plots = Some(views::trends::region(self.context(), &cache.answer, choice));
+            cache.plots = Some(views::page::trends::region(
+                self.context(),
+                &cache.answer,
+                choice,
+            ));
         }
     }
 

@@ -116,7 +116,7 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
     next_event(&mut live).await;
 
     let at_rest = peak_mib(&page).await;
-    let asset = format!("/assets/{}", views::assets::STYLE.name);
+    let asset = format!("/assets/{}", views::html::assets::STYLE.name);
     let mut attackers = Vec::new();
     for (path, encoding, window) in [
         (asset.as_str(), "gzip", 0),
@@ -132,7 +132,7 @@ async fn unread_responses_do_not_fill_the_memory_or_lock_out_visitors() {
         assert!(growth < MAX_GROWTH_MIB, "{path}: {growth} MiB more");
 
         let style = page.get(&asset, HeaderMap::new()).await.bytes().await;
-        assert_eq!(style.unwrap(), views::assets::STYLE.bytes);
+        assert_eq!(style.unwrap(), views::html::assets::STYLE.bytes);
         let shown = rendered(&page, &session).await;
         let (status, text) = (shown.status(), shown.text().await.unwrap());
         assert!(text.contains("</html>"), "{path}: {status}: {text}");

@@ -21,12 +21,12 @@ use facts::name::NodeName;
 use facts::report::NodeReport;
 use health::cluster::{Cache, NodeFacts};
 use health::element::Element;
-use health::risks::{self, Depth};
 use health::state::Health;
 use health::topology::Site;
 use health::whatif::WhatIf;
+use health::whatif::risks::{self, Depth};
+use judge::check::{self, Action, Request};
 use judge::forecast::Forecaster;
-use judge::gate::{self, Action, Request};
 use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
 
@@ -175,7 +175,7 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
 
 fn check(fixture: &ClusterFixture, request: &Request) {
     let scene = fixture.scene();
-    drop(gate::check(&scene, &rule::findings(&scene), request));
+    drop(check::check(&scene, &rule::findings(&scene), request));
 }
 
 /// Measures a check as the collector answers it: from the diagnosis that it already has.
@@ -186,7 +186,7 @@ fn verdict_alone(limit: Duration) -> Figure {
 
     let took = median(15, |_| {
         let begun = Instant::now();
-        drop(gate::check(&fixture.scene(), &found, &request));
+        drop(check::check(&fixture.scene(), &found, &request));
         begun.elapsed()
     });
     Figure {

@@ -10,7 +10,7 @@ use serde_json::Value;
 use facts::name::{NodeName, is_guest_interface};
 use facts::name_list::listed;
 use facts::report::Family;
-use judge::text::format_duration;
+use judge::finding::text::format_duration;
 
 /// A change that is stored this long after it happened was not seen live.
 const LATE_MS: i64 = 10_000;

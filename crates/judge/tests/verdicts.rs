@@ -16,7 +16,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use facts::report::Family;
-use judge::gate::Basis;
+use judge::check::Basis;
 
 #[test]
 fn real_clusters_are_judged_as_expected() {
@@ -52,7 +52,7 @@ fn healthy_cluster_has_every_fact() {
 
 fn load(state: &Path) -> Basis {
     let text = fs::read_to_string(state).unwrap();
-    judge::recorded::basis(&text).unwrap()
+    judge::testing::recorded::basis(&text).unwrap()
 }
 
 /// Loads a saved cluster state, and returns the findings and the verdict of the current code as

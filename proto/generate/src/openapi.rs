@@ -33,7 +33,7 @@ const fn endpoint(
 
 const NODE: &str = "^[A-Za-z0-9._-]{1,63}$";
 const SWITCH: &str = "^[ -~]{1,64}$";
-/// The regular expression for a failure to simulate, such as `link:0`. See `views::failure`.
+/// The regular expression for a failure to simulate, such as `link:0`. See `views::html::failure`.
 const FAILURE: &str = "^([A-Za-z0-9._-]{1,63}|(mute:)?(switch|lacp):[ -~]{1,64}|(mute:)?port:[A-Za-z0-9._-]{1,63}/[A-Za-z0-9._-]{1,15}|link:[0-7]|\
                        vlan:[1-9][0-9]{0,2}|device:qdevice|(mute:)?switches:unknown)$";
 

@@ -16,7 +16,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::trend::{DAY, Minutes, Trends, minutes, step_start, unix_ms};
 use jiff::Timestamp;
-use judge::gate::Action;
+use judge::check::Action;
 use judge::lease::{Grant, LeaseStep, LeaseTransition, PLANNED_S};
 use quorate_collector::store::ledger::decision::{Decision, DecisionId, Revision};
 use quorate_collector::store::ledger::store::LedgerStore;

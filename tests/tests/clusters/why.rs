@@ -11,7 +11,7 @@ use serde_json::Value;
 use super::doctor::{quorate, shell, start_sshd};
 use super::{ask, json, text, wanted};
 
-/// Real journals of Proxmox VE 9. The tests of `judge::why` describe the format and the events.
+/// Real journals of Proxmox VE 9. The tests of `judge::report::why` describe the format and the events.
 const REAL: &str = include_str!("../../../crates/judge/testdata/why/four-events.txt");
 const HOSTILE: &str =
     "\x1b[2J<script> payroll-db on nas.example.org, 2001:db8::7 failed: https://ntfy/topic";

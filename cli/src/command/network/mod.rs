@@ -9,12 +9,12 @@ mod tests;
 use std::process::ExitCode;
 
 use proto::v1::{self, ThingKind};
-use views::network_layout::{self, Line, Tone};
+use views::layout::network::{self, Line, Tone};
 
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
-use crate::command::network_table::{render_line, render_table};
-use crate::{answer, terminal};
+use crate::render::answer::OutputArgs;
+use crate::render::network_table::{render_line, render_table};
+use crate::render::{answer, terminal};
 
 /// Show ports, bonds, MTUs and VLANs, or trace a path
 ///
@@ -123,7 +123,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
 }
 
 fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> String {
-    let mut text = render_line(&network_layout::summary(network), "", width);
+    let mut text = render_line(&network::summary(network), "", width);
     for node in network.nodes.iter().filter(|node| !node.is_current) {
         let shown = node.last_read_unix_ms.map_or_else(String::new, |at| {
             format!("; its rows are from {}", terminal::exact_time(at))
@@ -132,21 +132,21 @@ fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> St
         text += &render_line(&Line::new(words, Tone::Unknown), "", width);
     }
 
-    let tables = network_layout::networks(network);
-    for shown in tables.iter().chain(&network_layout::guest_vlans(network)) {
+    let tables = network::networks(network);
+    for shown in tables.iter().chain(&network::guest_vlans(network)) {
         text += &render_table(shown, width);
     }
     if let [node] = network.nodes.as_slice()
-        && let Some(unused) = network_layout::unused_ports(node)
+        && let Some(unused) = network::unused_ports(node)
     {
         text += &render_table(&unused, width);
     }
-    if tables.iter().any(network_layout::Table::has_differences) {
+    if tables.iter().any(network::Table::has_differences) {
         text += "\n* differs from the other nodes\n";
     }
 
-    let mut figures = network_layout::echo_test_tables(&network.measured, network.nodes.len() == 1);
-    figures.extend(network_layout::error_counters(network));
+    let mut figures = network::echo_test_tables(&network.measured, network.nodes.len() == 1);
+    figures.extend(network::error_counters(network));
     for shown in &figures {
         text += &render_table(shown, width);
     }

@@ -1,12 +1,12 @@
 //! The hops between two nodes, from a node or a guest to its storage, and into a guest's networks.
 
 use proto::v1::{self, ThingKind};
-use views::network_layout::{self, Line, Tone};
+use views::layout::network::{self, Line, Tone};
 
 use super::Args;
 use crate::client::{Client, ClientError};
-use crate::command::network_table::{render_line, render_table};
-use crate::terminal;
+use crate::render::network_table::{render_line, render_table};
+use crate::render::terminal;
 
 /// Asks the collector for the paths that start at `from`, and formats their hops.
 pub(super) fn fetch_and_render(
@@ -43,7 +43,7 @@ fn render_paths(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
         return render_line(&Line::new(words, Tone::Unknown), "", width);
     }
     let mut text = render_line(&Line::plain(&traced.title), "", width);
-    for path in network_layout::path_tables(&traced.paths) {
+    for path in network::path_tables(&traced.paths) {
         text += &render_table(&path, width);
     }
     let limits =

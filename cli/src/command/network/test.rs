@@ -6,12 +6,13 @@ use anstyle::Style;
 use facts::name_list::listed;
 use facts::text::counted;
 use proto::v1::{self, FrameTestState};
-use views::network_layout;
+use views::layout::network;
 
 use crate::client::{Client, ClientArgs, ClientError};
-use crate::command::network_table::render_table;
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, escape, wrap};
-use crate::{answer, exit};
+use crate::exit;
+use crate::render::answer;
+use crate::render::network_table::render_table;
+use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, escape, wrap};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const FAILED: u8 = 2;
@@ -118,7 +119,7 @@ fn render_results(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u
         text += &render_section("Not proven", results.unproven.iter().cloned(), width);
     }
 
-    for matrix in network_layout::echo_test_tables(&results.measured, false) {
+    for matrix in network::echo_test_tables(&results.measured, false) {
         text += &render_table(&matrix, Some(terminal::table_width()));
     }
 

@@ -10,9 +10,10 @@ use std::process::ExitCode;
 use clap::Subcommand;
 use proto::v1;
 
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClusterArg};
-use crate::{answer, outcome, terminal};
+use crate::outcome;
+use crate::render::answer::OutputArgs;
+use crate::render::{answer, terminal};
 
 /// Update all nodes, one at a time: the plan, the progress and the next step
 #[derive(Debug, clap::Args)]

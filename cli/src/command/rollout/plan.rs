@@ -6,8 +6,8 @@ use views::convert::HasText;
 use views::convert::RolloutExt;
 use views::convert::RolloutNodeExt;
 
-use crate::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN, styled};
-use crate::verdict_output;
+use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN, styled};
+use crate::render::verdict;
 
 pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
     let mut text = styled(HEAD, &rollout.summary, 2, width);
@@ -33,7 +33,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
             ..verdict.clone()
         };
         text += "\n";
-        text += &verdict_output::render(&verdict, width);
+        text += &verdict::render(&verdict, width);
     }
 
     if let Some(next) = rollout.next_node()
@@ -109,7 +109,7 @@ fn render_commands(rollout: &v1::Rollout) -> String {
     let is_held_back = rollout
         .verdict
         .as_ref()
-        .is_some_and(|verdict| !verdict_output::allows_action(verdict));
+        .is_some_and(|verdict| !verdict::allows_action(verdict));
     let when = if is_held_back {
         ", once the verdict allows it"
     } else {

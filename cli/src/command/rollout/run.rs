@@ -24,12 +24,13 @@ use super::evacuation::Evacuation;
 use super::{Args, own_host, plan};
 use crate::client::{Client, ClientError};
 use crate::command::action::ActionArg;
-use crate::command::guard::{
+use crate::command::maintenance::parse_duration_s;
+use crate::command::maintenance::run::{
     self, GuardOutcome, HELD, NOT_BACK, NOT_KNOWN, POLL_INTERVAL, Session, print_status,
     print_to_stderr,
 };
-use crate::command::maintenance::parse_duration_s;
-use crate::{exit, outcome, terminal};
+use crate::render::terminal;
+use crate::{exit, outcome};
 use patience::Patience;
 
 const PLACEHOLDER: &str = "{node}";
@@ -133,7 +134,7 @@ pub(super) fn run(args: &Args, options: &RunArgs) -> ExitCode {
             *outcome
         }
     };
-    guard::print_outcome(args.output.json, &outcome)
+    run::print_outcome(args.output.json, &outcome)
 }
 
 struct Runner<'a> {
@@ -453,7 +454,7 @@ impl<'a> Runner<'a> {
         &self,
         number: u64,
         node: &NodeName,
-        step: &guard::Args,
+        step: &run::Args,
         begin: impl Fn() -> Result<T, Stop>,
     ) -> Result<T, Stop> {
         let obstacle = || {
@@ -526,7 +527,7 @@ impl<'a> Runner<'a> {
 
     /// Builds the `maintenance run` arguments for the upgrade or the reboot of `node` in the
     /// rollout `number`.
-    fn guard_args(&self, number: u64, node: &NodeName, action: ActionArg) -> guard::Args {
+    fn guard_args(&self, number: u64, node: &NodeName, action: ActionArg) -> run::Args {
         let options = self.options;
         let fill = |command: &str| command.replace(PLACEHOLDER, node.as_str());
         let (command, verify) = match action {
@@ -534,7 +535,7 @@ impl<'a> Runner<'a> {
             _ => (options.reboot.as_str(), options.verify.as_deref()),
         };
 
-        guard::Args {
+        run::Args {
             node: node.to_string(),
             reason: lease_reason(number),
             planned_s: options.planned_s,

@@ -11,10 +11,11 @@ use std::time::Duration;
 use jiff::Timestamp;
 use proto::{json, v1};
 
-use crate::answer::OutputArgs;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::command::doctor;
-use crate::{answer, direct, exit, terminal};
+use crate::render::answer::OutputArgs;
+use crate::render::{answer, terminal};
+use crate::{direct, exit};
 
 /// Show the cluster or one thing; `quorate` alone does the same
 ///

@@ -8,7 +8,8 @@ use std::time::Duration;
 use proto::v1::ThingKind;
 
 use crate::client::{Client, ClientArgs};
-use crate::{answer, exit};
+use crate::exit;
+use crate::render::answer;
 
 /// The longest time that a press of Tab waits, whatever hangs.
 const TIMEOUT: Duration = Duration::from_secs(1);

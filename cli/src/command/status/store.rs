@@ -3,7 +3,7 @@
 
 use proto::v1;
 
-use crate::terminal;
+use crate::render::terminal;
 
 /// Formats the collector's members, and the state of their PostgreSQL database.
 pub(super) fn render(store: &v1::StoreStatus, width: usize) -> String {

@@ -5,15 +5,15 @@ use jiff::Timestamp;
 use proto::v1;
 use views::Symbol;
 use views::convert::HasText;
-use views::item::Item;
-use views::matrix;
-use views::node_table::NodeTable;
-use views::summary::Summary;
+use views::layout::item::Item;
+use views::layout::matrix;
+use views::layout::node_table::NodeTable;
+use views::layout::summary::Summary;
 
 use super::store;
-use crate::command::grid::INDENT;
-use crate::command::{node_table, severity};
-use crate::terminal::{self, BAD, DOUBTFUL, HEAD, PLAIN};
+use crate::render::grid::INDENT;
+use crate::render::terminal::{self, BAD, DOUBTFUL, HEAD, PLAIN};
+use crate::render::{node_table, severity};
 
 /// The number of characters of a cluster's id that are shown next to its name.
 const ID_CHARS: usize = 8;

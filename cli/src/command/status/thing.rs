@@ -2,14 +2,15 @@
 
 use proto::v1::{self, ThingKind};
 use serde::Serialize;
-use views::causes::is_weak_point;
-use views::details::Details;
+use views::layout::causes::is_weak_point;
+use views::layout::details::Details;
 
 use super::{Args, table};
 use crate::client::{Client, ClientError};
-use crate::command::{incidents, node_table, severity};
-use crate::terminal::HEAD;
-use crate::{answer, terminal};
+use crate::command::why::problems;
+use crate::render::terminal::HEAD;
+use crate::render::{answer, terminal};
+use crate::render::{node_table, severity};
 
 #[derive(Serialize)]
 struct TargetStatus {
@@ -28,7 +29,7 @@ pub(super) fn fetch_and_render(
     let client = Client::new(&args.client_args)?;
     let target = client.resolve(cluster, name, &[])?;
     let with_closed = target.kind() == ThingKind::Incident;
-    let status = incidents::fetch_status_for(&client, cluster, Some(&target), with_closed)?;
+    let status = problems::fetch_status_for(&client, cluster, Some(&target), with_closed)?;
 
     if args.output.json {
         return Ok(answer::to_line(&TargetStatus { target, status }));
@@ -80,7 +81,7 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
             let line = format!("#{} advice: {}", incident.number, incident.headline);
             advice += &terminal::styled(terminal::PLAIN, &line, 4, width);
         } else {
-            paragraphs.push(incidents::render_incident(cluster, incident, width));
+            paragraphs.push(problems::render_incident(cluster, incident, width));
         }
     }
 

@@ -11,11 +11,11 @@ use facts::past::Past;
 use facts::report::Fact;
 use facts::shell;
 use jiff::Timestamp;
-use judge::why::{Line, Question};
+use judge::report::why::{Line, Question};
 use proto::fact::ReadFact;
 use proto::v1;
-use views::causes::is_weak_point;
 use views::convert::HasText;
+use views::layout::causes::is_weak_point;
 
 use super::Args;
 use crate::client::{Client, ClientError, HistoryUpdate};

@@ -1,7 +1,9 @@
 //! `quorate why`: a post-mortem from the nodes' journals and a collector's records.
 
 mod collector;
+pub(crate) mod events;
 mod journals;
+pub(crate) mod problems;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,18 +16,18 @@ use facts::past::Past;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use judge::thing::Kind;
-use judge::why::{Analysis, Line, PostMortem, Question, Section};
+use judge::report::why::{Analysis, Line, PostMortem, Question, Section};
+use judge::scene::thing::Kind;
 use proto::v1;
 
 use self::collector::Records;
-use super::events::{self, LineLimit, since};
-use super::incidents;
-use crate::answer::OutputArgs;
+use self::events::{LineLimit, since};
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg, own_node};
+use crate::direct;
+use crate::render::answer;
+use crate::render::answer::OutputArgs;
+use crate::render::terminal::{self, BAD, HEAD, PLAIN};
 use crate::ssh::{self, Node, Shell, SshError};
-use crate::terminal::{self, BAD, HEAD, PLAIN};
-use crate::{answer, direct};
 
 /// A report is meant to be pasted into a mail or a forum.
 const MAX_WIDTH: usize = 80;
@@ -156,7 +158,7 @@ fn list_incidents(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = resolve_target(&client, args)?;
     let mut status =
-        incidents::fetch_status_for(&client, &args.cluster.name, target.as_ref(), true)?;
+        problems::fetch_status_for(&client, &args.cluster.name, target.as_ref(), true)?;
 
     let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
     for cluster in &mut status.clusters {
@@ -164,7 +166,7 @@ fn list_incidents(args: &Args) -> Result<String, ClientError> {
             .incidents
             .retain(|incident| was_open_since(incident, since_ms));
     }
-    Ok(args.output.format(&status, || incidents::render(&status)))
+    Ok(args.output.format(&status, || problems::render(&status)))
 }
 
 fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
@@ -190,10 +192,10 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
 
     let mut report = Analysis::new(&question, records.past, &records.lines).report(records.notes);
     if args.anonymize {
-        views::why::anonymize(&mut report, &nodes, &records.names);
+        views::page::why::anonymize(&mut report, &nodes, &records.names);
     }
     if let Some(path) = args.html.clone() {
-        std::fs::write(&path, views::why::render(&report))
+        std::fs::write(&path, views::page::why::render(&report))
             .map_err(|source| WhyError::Write { path, source })?;
     }
     Ok(report)

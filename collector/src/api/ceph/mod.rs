@@ -15,7 +15,7 @@ use facts::ceph::OkToStop;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::witness::NEEDED;
-use judge::gate::{
+use judge::check::{
     Action, CephAnswer, CephDaemons, CephQuestion, CephQuestions, OLDEST_ANSWER_MS, Request,
     ceph_questions,
 };

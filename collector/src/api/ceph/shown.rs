@@ -8,7 +8,7 @@ use std::time::Duration;
 use facts::ceph::Ceph;
 use facts::report::Facts as _;
 use health::cluster::witness;
-use judge::gate::{Action, CephAnswer, Request};
+use judge::check::{Action, CephAnswer, Request};
 use tokio::time::timeout;
 
 use super::{Reuse, ask_ok_to_stop};

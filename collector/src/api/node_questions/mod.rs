@@ -9,7 +9,7 @@ use facts::logins::Login;
 use facts::name::NodeName;
 use facts::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
-use judge::gate::Request;
+use judge::check::Request;
 use proto::v1::{CheckGuests, EtcPve, Rehearse, TestLogins, probe::Question};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use facts::read_error::ReadError;
 use facts::report::Family::Members;
-use judge::gate::ReasonKind;
+use judge::check::ReasonKind;
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::collector_message::Message;
 use proto::v1::{self, probe_answer::Answer};

@@ -12,9 +12,9 @@ use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms
 use health::world::votes;
 use judge::finding::Finding;
 use judge::lease::{self, Leases};
-use judge::maintenance;
 use judge::rule;
 use judge::scene::Scene;
+use judge::work::watch;
 
 use crate::cluster::declarations::Declarations;
 
@@ -37,7 +37,7 @@ pub(super) struct RuleEngine {
     pub(super) cluster: Cluster,
     declared: Declarations,
     watch: IncidentWatch,
-    lease_watch: maintenance::LeaseWatch,
+    lease_watch: watch::LeaseWatch,
     found: Arc<Vec<Finding>>,
     votes: Arc<[votes::PartitionVotes]>,
     seen: Arc<Cluster>,
@@ -54,7 +54,7 @@ impl RuleEngine {
             cluster: Cluster::default(),
             watch: IncidentWatch::waiting(declared.window_ms),
             declared,
-            lease_watch: maintenance::LeaseWatch::default(),
+            lease_watch: watch::LeaseWatch::default(),
             found: Arc::default(),
             votes: Arc::default(),
             seen: Arc::default(),

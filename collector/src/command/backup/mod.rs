@@ -11,8 +11,8 @@ use jiff::Timestamp;
 
 use super::ConfigArg;
 use crate::access::identity::Identities;
-use crate::command::backup::archive::{self, restore};
 use crate::command::exit::{note, print};
+use archive::restore;
 
 /// The interval between progress reports.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);

@@ -120,7 +120,7 @@ mod tests {
 
     use alerts::alert::Policy;
     use facts::identity::ClusterId;
-    use health::pattern::Pattern;
+    use health::element::pattern::Pattern;
     use tokio::sync::watch;
 
     use super::*;

@@ -6,8 +6,8 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use facts::report::{Facts as _, Family, NodeReport};
 use health::element::Element;
+use health::element::purpose::Purpose;
 use health::fault::{Kind, PresenceFault, Stall};
-use health::purpose::Purpose;
 use health::state::State;
 use judge::finding::Finding;
 use judge::rule::{self, Urgency};
@@ -15,7 +15,7 @@ use judge::scene::Scene;
 use judge::testing::{ClusterFixture, START_UNIX_MS};
 use site::{Simulator, Site};
 use views::convert::{cluster_health, node_health, overview};
-use views::summary::Summary;
+use views::layout::summary::Summary;
 
 use super::*;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 use health::element::Element;
-use judge::gate::{Action, Request};
+use judge::check::{Action, Request};
 use judge::lease::{LeaseState, Leases, PLANNED_S};
 
 use crate::cluster::keeper::fresh_answers::FreshAnswers;

@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, bail, ensure};
 use health::element::Element;
 use health::whatif::{Failure, Hypothesis};
+use judge::check::{Action, Request};
 use judge::forecast::Forecaster;
-use judge::gate::{Action, Request};
 use quorate_tests::Browser;
 use site::{Node, Site, parse_duration};
 
@@ -271,7 +271,7 @@ impl Story {
             .with_leases(view.leases.as_deref());
 
         let request = Request::of_nodes([facts::name::NodeName::new(node)?], Action::Reboot);
-        let verdict = judge::gate::check(&scene, &judge::rule::findings(&scene), &request);
+        let verdict = judge::check::check(&scene, &judge::rule::findings(&scene), &request);
         let now_ms = self.simulation.now_ms();
         self.transcript.write_at(now_ms, &verdict.sentence());
         Ok(())

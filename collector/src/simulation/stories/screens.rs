@@ -10,11 +10,12 @@ use jiff::Timestamp;
 use proto::v1;
 use quorate_tests::Browser;
 use serde_json::json;
-use views::cluster::{ClusterPage, Mode};
-use views::frame::Frame;
-use views::links::Links;
-use views::summary::Summary;
-use views::{PageContext, Symbol, assets};
+use views::html::assets;
+use views::html::frame::Frame;
+use views::html::links::Links;
+use views::layout::summary::Summary;
+use views::page::cluster::{ClusterPage, Mode};
+use views::{PageContext, Symbol};
 
 use crate::api::query::cluster_status;
 use crate::simulation::collector::Collector;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use facts::name::NodeName;
-use judge::gate::Action;
+use judge::check::Action;
 use judge::lease::{Grant, Lease, LeaseTransition, LeasedSwitch, Leases, MAX_OVER};
 use rusqlite::params;
 use serde::de::DeserializeOwned;

@@ -11,8 +11,8 @@ use super::message::{
 use super::planner::AlertInput;
 use crate::incident::{CloseReason, Fault};
 use health::element::Element;
+use judge::finding::text::Text;
 use judge::finding::{Finding, Severity};
-use judge::text::Text;
 
 pub(super) struct Composer<'a> {
     pub(super) input: &'a AlertInput<'a>,

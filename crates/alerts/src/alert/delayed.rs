@@ -4,7 +4,7 @@ use super::message::{
     Message, MessageKind, evidence_lines, quorum_line, sanitize_line, sanitize_text,
 };
 use super::planner::AlertInput;
-use judge::text::format_duration;
+use judge::finding::text::format_duration;
 
 /// A younger message is sent as it was decided.
 const DELAYED_MS: i64 = 5_000;

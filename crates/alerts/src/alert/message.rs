@@ -9,9 +9,9 @@ use facts::name_list::{group_by_words, listed};
 use facts::text::is_unprintable;
 use health::words::exact_time;
 use health::world::votes::PartitionVotes;
+use judge::finding::text::{Text, numbered};
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
-use judge::text::{Text, numbered};
 
 /// The maximum number of evidence lines in one message.
 pub const MAX_EVIDENCE: usize = 3;

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use crate::incident::Fault;
 use facts::name::NodeName;
-use health::pattern::Pattern;
+use health::element::pattern::Pattern;
 use judge::finding::Severity;
 
 /// All routes and all receivers of a collector.

@@ -51,10 +51,10 @@ fn route(to: &[&str]) -> Route {
     }
 }
 
-fn patterns(texts: &[&str]) -> Vec<health::pattern::Pattern> {
+fn patterns(texts: &[&str]) -> Vec<health::element::pattern::Pattern> {
     let patterns = texts
         .iter()
-        .map(|text| health::pattern::Pattern::new(text).unwrap());
+        .map(|text| health::element::pattern::Pattern::new(text).unwrap());
     patterns.collect()
 }
 
@@ -571,7 +571,8 @@ fn delayed_message_drops_an_old_countdown() {
     let rule = "corosync-quorum-lost";
     harness.opens(1, rule, Element::Cluster, Severity::Critical);
     let mut findings = harness.findings();
-    findings[0].text = judge::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
+    findings[0].text =
+        judge::finding::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
     harness.decide_with(&findings);
     let decided = &harness.alerts.pending().next().unwrap().message;
     findings[0].text.clauses = vec!["1 vote, 2 needed".to_owned()];

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::incident::{FaultId, Incident};
-use judge::text::Text;
+use judge::finding::text::Text;
 
 /// The hour on Monday at which the message is sent, in the collector's local time.
 const HOUR: i8 = 8;

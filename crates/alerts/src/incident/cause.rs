@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use super::past::FindingPast;
 use super::{Fault, FaultId, Incidents};
-use judge::cause::Causes;
 use judge::finding::Finding;
+use judge::finding::cause::Causes;
 
 /// The causes among the findings of one evaluation.
 pub(super) struct CauseFinder<'a> {

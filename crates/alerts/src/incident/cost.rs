@@ -17,9 +17,9 @@ use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
 use health::world::membership::{agreed_membership, id_of};
 use health::world::watchdog;
-use judge::prediction::Prediction;
+use judge::finding::prediction::Prediction;
+use judge::finding::text::format_duration;
 use judge::scene::Scene;
-use judge::text::format_duration;
 
 /// A node with an armed watchdog that goes silent this long after a loss was reset by it.
 const RESET_AFTER_MS: std::ops::Range<u64> = 40_000..90_000;

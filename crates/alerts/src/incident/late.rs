@@ -13,8 +13,8 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::words::exact_time;
 use judge::finding::Severity;
+use judge::finding::text::Text;
 use judge::rule::faults::LATE_HISTORY as RULE;
-use judge::text::Text;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;

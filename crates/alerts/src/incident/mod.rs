@@ -27,11 +27,11 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::element::Element;
+use judge::finding::prediction::Prediction;
+use judge::finding::text::{Text, format_duration};
 use judge::finding::{Finding, Severity};
-use judge::prediction::Prediction;
 use judge::rule::faults::LATE_HISTORY;
 use judge::rule::{InMaintenance, RuleId, Urgency};
-use judge::text::{Text, format_duration};
 
 pub use cost::{Cost, Downtime, NodeRestart};
 pub use group::FaultGroup;

@@ -12,7 +12,7 @@ use super::wait::has_outlasted_delay;
 use super::{Fault, FaultId, Incidents, RETURN_MS};
 use health::cluster::Now;
 use health::element::Element;
-use judge::cause::Causes;
+use judge::finding::cause::Causes;
 use judge::finding::{Finding, Severity};
 use judge::rule::RuleId;
 

@@ -9,10 +9,10 @@ use facts::name::NodeName;
 use health::cluster::settings::{SettingChange, can_be_cause};
 use health::element::Element;
 use health::state::HurtGuest;
+use judge::finding::merge::OtherNodes;
+use judge::finding::text::Text;
 use judge::finding::{Finding, Severity};
-use judge::merge::OtherNodes;
 use judge::rule::{InMaintenance, Urgency};
-use judge::text::Text;
 
 const MAX_CHANGES: usize = 3;
 

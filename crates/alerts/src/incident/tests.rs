@@ -5,10 +5,10 @@ use facts::read_error::ReadError;
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing;
-use judge::ceph_testing;
 use judge::finding::Finding;
-use judge::network_testing::set_inactive;
 use judge::rule;
+use judge::testing::ceph;
+use judge::testing::network::set_inactive;
 use judge::testing::{ClusterFixture, finding_of, iface, known, name, value};
 
 /// A test cluster together with the incidents that its findings produce.
@@ -562,7 +562,7 @@ fn finding_that_keeps_returning_opens_an_incident() {
     let found = Vec::from_iter(
         found
             .into_iter()
-            .map(|finding| finding.delay(health::delay::Delay::SPREAD)),
+            .map(|finding| finding.delay(health::world::delay::Delay::SPREAD)),
     );
     let flap = |watched: &mut Watched, times, absent_s| {
         for _ in 0..times {
@@ -657,9 +657,9 @@ fn ha_ceph_and_storage_faults_stay_open_until_somebody_can_tell() {
         }
         watched.open()
     };
-    let mut fixture = ceph_testing::with_ceph(false);
+    let mut fixture = ceph::with_ceph(false);
     ha_testing::with_ha(&mut fixture);
-    ceph_testing::stop(&mut fixture, &[], &[4]);
+    ceph::stop(&mut fixture, &[], &[4]);
     set_inactive(&mut fixture, "pve-01", "nas");
     fixture.edit_all(|_, report| {
         let manager = value(&mut report.ha).manager.as_mut().unwrap();

@@ -57,7 +57,7 @@ impl Touched {
 
 #[cfg(test)]
 mod tests {
-    use health::purpose::Purpose;
+    use health::element::purpose::Purpose;
     use health::state::State;
     use judge::finding::Severity;
     use judge::testing::name;

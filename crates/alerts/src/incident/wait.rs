@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Fault, Incidents, is_recent};
-use health::delay::Delay;
 use health::element::Element;
 use health::state::Harm;
-use judge::cause::Causes;
+use health::world::delay::Delay;
+use judge::finding::cause::Causes;
 use judge::finding::{Evidence, Finding, Severity};
 use judge::rule::{RuleId, Urgency};
 use judge::scene::Scene;

@@ -15,13 +15,13 @@ use super::{
     Incidents, Place, RETURN_MS, is_cluster_wide, is_recent,
 };
 use facts::name::NodeName;
-use health::delay::Delay;
-use health::panic_guard::PanicGuard;
-use judge::cause::Causes;
+use health::fault::panic_guard::PanicGuard;
+use health::world::delay::Delay;
+use judge::finding::cause::Causes;
+use judge::finding::text::Text;
 use judge::finding::{Finding, Severity};
 use judge::rule;
 use judge::scene::Scene;
-use judge::text::Text;
 
 /// The time for which a finding must be absent before its fault closes.
 const MIN_ABSENCE_MS: u64 = 30_000;

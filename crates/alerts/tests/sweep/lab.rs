@@ -14,11 +14,11 @@ use facts::measure::{SendDelay, send_delay};
 use facts::report::{Fact, Family};
 use health::cluster::{Cluster, ConnectionState, HeldFact, NodeFacts, Now};
 use health::element::Element;
-use health::thresholds::Thresholds;
 use health::topology;
+use health::world::thresholds::Thresholds;
 use health::world::votes;
+use judge::check::{self, CephAnswer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::gate::{self, CephAnswer, Request, Verdict};
 use judge::lease::Leases;
 use judge::scene::Scene;
 use judge::testing::{START_UNIX_MS, name};
@@ -229,7 +229,7 @@ impl Lab {
         let scene = scene.with_leases(Some(&leases));
 
         let mut answers = Vec::new();
-        let asked = gate::ceph_questions(&scene, request);
+        let asked = check::ceph_questions(&scene, request);
         for question in asked.iter().flat_map(|asked| &asked.questions) {
             let yes = OkToStop {
                 what: question.what.kind(),
@@ -249,7 +249,7 @@ impl Lab {
         let mut findings = self.watch.clone().findings(&self.incidents, &scene);
         self.alerts
             .annotate(&mut findings, &self.incidents, now.unix_ms);
-        gate::check(&scene.with_ceph_answers(&answers), &findings, request)
+        check::check(&scene.with_ceph_answers(&answers), &findings, request)
     }
 
     fn evaluate(&mut self) {

@@ -19,7 +19,7 @@ use std::thread;
 
 use alerts::alert::MessageKind;
 use health::element::Element;
-use judge::gate::{Action, Answer, Promise, Request};
+use judge::check::{Action, Answer, Promise, Request};
 use judge::testing::{iface, name};
 use site::{Defect, Node, Part, Port, Site};
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use health::element::Element;
-use judge::gate::{Action, Answer, Promise, ReasonKind, Request, Verdict};
+use judge::check::{Action, Answer, Promise, ReasonKind, Request, Verdict};
 use judge::testing::name;
 use site::{Node, Simulator};
 

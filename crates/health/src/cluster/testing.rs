@@ -21,8 +21,8 @@ use jiff::Timestamp;
 
 use super::{Cluster, HeldFact, NodeFacts, Now};
 use crate::cluster::ConnectionState;
-use crate::thresholds::Thresholds;
 use crate::topology::{DeclaredSwitch, PortPattern, Site};
+use crate::world::thresholds::Thresholds;
 use facts::cmap::CmapValue;
 use facts::corosync::Corosync;
 use facts::corosync::Qdevice;

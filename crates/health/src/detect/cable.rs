@@ -10,10 +10,10 @@ use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, RememberedValue};
-use crate::delay::Delay;
 use crate::element::Element;
 use crate::fault::{Fault, Kind, LinkFault, PortOutage};
 use crate::topology::{FarEnd, Graph, GraphNode, PathState, is_between_nodes};
+use crate::world::delay::Delay;
 use crate::world::membership::reforming_ms;
 use crate::world::{Bond, World, linux_bond_of};
 

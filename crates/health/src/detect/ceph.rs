@@ -9,8 +9,8 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::witness;
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{CephFault, Complaint, DownDaemons, Fault, Kind};
-use crate::purpose::Purpose;
 use crate::topology::locate::{Located, Probe};
 use crate::world::World;
 use crate::world::ceph::{self, is_usual, osds_down, waits_for_ceph};

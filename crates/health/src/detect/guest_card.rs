@@ -8,9 +8,9 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::element::Element;
+use crate::element::guest::Guest;
+use crate::element::purpose::Purpose;
 use crate::fault::{CardFault, CardTrouble, Fault, GuestCard, Kind};
-use crate::guest::Guest;
-use crate::purpose::Purpose;
 use crate::topology::{PortId, Stack, network_of};
 use crate::world::World;
 use crate::world::traffic::network_of_port;

@@ -7,10 +7,10 @@ use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode, Node};
-use crate::delay::Delay;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, LacpWait, NetworkFault};
-use crate::purpose::Purpose;
 use crate::world::World;
+use crate::world::delay::Delay;
 use crate::world::knet;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {

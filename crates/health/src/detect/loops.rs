@@ -12,8 +12,8 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode};
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, KnetTrouble, LoopFault, LoopSign, Trouble};
-use crate::purpose::Purpose;
 use crate::topology::{Need, Stack};
 use crate::world::World;
 use crate::world::port;

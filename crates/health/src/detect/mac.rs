@@ -14,8 +14,8 @@ use ipnet::IpNet;
 
 use crate::cluster::Node;
 use crate::element::Element;
+use crate::element::guest::Guest;
 use crate::fault::{Fault, Kind, MacConflict, NetworkFault};
-use crate::guest::Guest;
 use crate::topology::{Stack, network_of};
 use crate::world::World;
 

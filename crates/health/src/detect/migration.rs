@@ -6,8 +6,8 @@ use facts::report::{Facts as _, Family};
 use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS, Tasks};
 
 use crate::cluster::FreshNode;
+use crate::element::guest::Guest;
 use crate::fault::{Fault, HaFault, Kind, MigrationFault};
-use crate::guest::Guest;
 use crate::world::World;
 use crate::world::membership::is_quorate;
 

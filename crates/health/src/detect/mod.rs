@@ -38,7 +38,7 @@ mod vlan;
 mod watchdog;
 
 use crate::fault::Fault;
-use crate::panic_guard::PanicGuard;
+use crate::fault::panic_guard::PanicGuard;
 use crate::world::World;
 
 /// A detector's subject, and its function.

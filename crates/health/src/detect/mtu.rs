@@ -10,8 +10,8 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, InterfaceMtu, Kind, MtuMismatch, NetworkFault, Segment};
-use crate::purpose::Purpose;
 use crate::topology::{DEFAULT_MTU, Need, Path, PathState, Stack, is_uplink};
 use crate::world::World;
 

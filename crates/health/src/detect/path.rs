@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::report::Family;
 
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, LinkFault, PathFault, Trouble};
-use crate::purpose::Purpose;
 use crate::topology::locate::Loss;
 use crate::topology::tested::{End, Scope, ServerFault};
 use crate::topology::{Graph, Need, PortId, Stack};

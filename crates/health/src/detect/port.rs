@@ -12,8 +12,8 @@ use facts::report::{Facts as _, Family};
 use super::cable;
 use crate::cluster::FreshNode;
 use crate::fault::{Errors, Fault, Hang, LinkFault, Rate, Than};
-use crate::thresholds::NodeThresholds;
 use crate::topology::{is_nic, is_port};
+use crate::world::thresholds::NodeThresholds;
 use crate::world::{World, linux_bond_of};
 
 /// The time over which a port's errors are counted.

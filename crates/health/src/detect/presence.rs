@@ -7,8 +7,8 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, Node, RememberedValue, witness};
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Absence, CorosyncState, ExitReason, Fault, Kind, PresenceFault, Shutdown};
-use crate::purpose::Purpose;
 use crate::world::World;
 use crate::world::membership::{
     VoteMargin, agreed_membership, has_corosync_ended, has_member, lacks_corosync, lacks_quorum,

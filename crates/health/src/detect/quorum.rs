@@ -10,11 +10,11 @@ use facts::report::{Facts as _, Family};
 use super::watchdog::may_be_restarting;
 use crate::cluster::witness::has_quorum;
 use crate::cluster::{ConnectionState, FreshNode, witness};
-use crate::delay::Delay;
 use crate::element::Element;
 use crate::fault::{
     COROSYNC_RESTARTS_MS, ExitReason, Fault, Kind, LossExtent, Partition, QuorumFault, QuorumLoss,
 };
+use crate::world::delay::Delay;
 use crate::world::knet::NodePair;
 use crate::world::membership::{
     corosync_failure, has_corosync_ended, is_quorate, lacks_corosync, lacks_quorum, member, names,

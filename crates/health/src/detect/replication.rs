@@ -4,8 +4,8 @@ use facts::report::{Facts as _, Family};
 use facts::storage::ReplicationJob;
 
 use crate::cluster::FreshNode;
+use crate::element::guest::Guest;
 use crate::fault::{Fault, Kind, ReplicationFault};
-use crate::guest::Guest;
 use crate::world::World;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {

@@ -9,8 +9,8 @@ use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, InterfaceKind, Kind, LackedPorts, SettingFault};
-use crate::purpose::Purpose;
 use crate::topology::is_nic;
 use crate::world::contradiction::contradictions;
 use crate::world::{World, configured, uplinks};

@@ -4,10 +4,10 @@ use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
 use facts::tasks::Start;
 
-use crate::autostart::starts_at_boot;
 use crate::cluster::{FreshNode, RememberedValue};
+use crate::element::guest::Guest;
 use crate::fault::{Fault, Kind, StartFault};
-use crate::guest::Guest;
+use crate::topology::autostart::starts_at_boot;
 use crate::world::World;
 
 /// A boot that is still starting guests after this time is stuck, for example in a hook script.

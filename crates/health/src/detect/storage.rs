@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::report::{Facts as _, Family};
 
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, StorageFault, StorageOutage};
-use crate::purpose::Purpose;
 use crate::world::World;
 use crate::world::need::failed_neighbour;
 

@@ -7,11 +7,11 @@ use facts::journal::{Daemon, Meaning};
 use facts::report::Family;
 
 use crate::cluster::FreshNode;
-use crate::delay::Delay;
 use crate::element::Element;
 use crate::fault::{COROSYNC_RESTARTS_MS, ExitReason, Fault, HaFault, Kind, Stall, WatchdogFault};
 use crate::world::World;
 use crate::world::configured;
+use crate::world::delay::Delay;
 use crate::world::ha::is_catching_up;
 use crate::world::ha::witnesses;
 use crate::world::ha::{pmxcfs_failure, pmxcfs_hangs};

@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
-use crate::delay::Delay;
-use crate::guest::Guest;
-use crate::purpose::Purpose;
+use crate::element::guest::Guest;
+use crate::element::purpose::Purpose;
+use crate::world::delay::Delay;
 
 /// Half-installed packages are normal during an upgrade, which can take this long.
 const UPGRADE: Delay = Delay::timer(1_800_000);

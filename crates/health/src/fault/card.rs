@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use facts::guest_ports::{Attachment, GuestPort};
 
-use crate::delay::Delay;
 use crate::element::Element;
-use crate::guest::Guest;
+use crate::element::guest::Guest;
+use crate::world::delay::Delay;
 use crate::world::place::Plug;
 use crate::world::traffic::network_of_port;
 

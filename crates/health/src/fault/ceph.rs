@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 
-use crate::delay::Delay;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::world::ceph::RETURNS_MS;
+use crate::world::delay::Delay;
 
 /// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
 /// a restart is not reported.

@@ -2,8 +2,8 @@
 
 use facts::name::NodeName;
 
-use crate::delay::Delay;
-use crate::guest::Guest;
+use crate::element::guest::Guest;
+use crate::world::delay::Delay;
 
 /// The time that another node gets to become HA master. After a crash of the master, or a power cut
 /// of all nodes, the old lock first has to expire, which takes two minutes.

@@ -4,8 +4,8 @@ use facts::journal::{Certainty, Meaning, RecordEntry, Symptom};
 use facts::name::NodeName;
 
 use crate::cluster::witness::Topic;
-use crate::delay::Delay;
 use crate::world::ceph::RETURNS_MS;
+use crate::world::delay::Delay;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostFault {

@@ -4,8 +4,8 @@ use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
 use crate::cluster::RememberedValue;
-use crate::delay::Delay;
 use crate::element::Element;
+use crate::world::delay::Delay;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkFault {

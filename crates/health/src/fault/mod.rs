@@ -11,6 +11,7 @@ mod host;
 mod link;
 mod network;
 mod own;
+pub mod panic_guard;
 mod path;
 mod presence;
 mod qdevice;
@@ -24,8 +25,8 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 use crate::cluster::RememberedValue;
-use crate::delay::Delay;
 use crate::element::Element;
+use crate::world::delay::Delay;
 
 pub use boot::*;
 pub use card::*;

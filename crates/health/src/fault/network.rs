@@ -8,12 +8,12 @@ use facts::bond::BondMode;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
-use crate::delay::Delay;
 use crate::element::Element;
-use crate::guest::Guest;
-use crate::purpose::Purpose;
+use crate::element::guest::Guest;
+use crate::element::purpose::Purpose;
 use crate::topology::PortId;
 use crate::world::PortSignal;
+use crate::world::delay::Delay;
 
 /// The time in which all agents reach a collector that has just started.
 const CONNECT_MS: u64 = 10_000;

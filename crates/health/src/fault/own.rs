@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::NodeName;
 
 use crate::cluster::{AgentRecord, FailingReceiver};
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 
 /// The time that a member gets for a reboot, before the usual wait of a warning begins.
 const REBOOT_MS: u64 = 60_000;

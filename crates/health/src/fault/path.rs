@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 
 use super::Rate;
-use crate::delay::Delay;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::locate::Figures;
 use crate::topology::tested::Detour;
+use crate::world::delay::Delay;
 use crate::world::knet::NodePair;
 use crate::world::place::{Extent, Place};
 use crate::world::transfer::Transfer;

@@ -7,7 +7,7 @@ use facts::report::Facts as _;
 use jiff::Timestamp;
 
 use crate::cluster::FreshNode;
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 use crate::world::membership::VoteMargin;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QdeviceFault {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use facts::name::NodeName;
 
 use super::ExitReason;
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 use crate::world::place::Place;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::Stop;
 
-use crate::delay::Delay;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::Defect;
 use crate::world::contradiction::Contradiction;
+use crate::world::delay::Delay;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingFault {

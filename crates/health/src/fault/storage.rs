@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::storage::ReplicationJob;
 
-use crate::delay::Delay;
-use crate::guest::Guest;
+use crate::element::guest::Guest;
+use crate::world::delay::Delay;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StorageFault {

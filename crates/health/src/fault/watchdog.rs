@@ -3,7 +3,7 @@
 use facts::read_error::{ReadError, ReadErrorKind};
 
 use super::ExitReason;
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 use crate::world::reset::Reset;
 
 /// A restart or a package upgrade brings corosync back within this time.

@@ -8,8 +8,8 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::guest::{Guest, guest_id};
-use crate::purpose::Purpose;
+use crate::element::guest::{Guest, guest_id};
+use crate::element::purpose::Purpose;
 use crate::topology::Need;
 
 impl Health<'_> {

@@ -6,8 +6,8 @@ use facts::report::Facts as _;
 
 use super::{Guest, Health, State};
 use crate::element::Element;
-use crate::guest::{Harm, HurtGuest};
-use crate::purpose::Purpose;
+use crate::element::guest::{Harm, HurtGuest};
+use crate::element::purpose::Purpose;
 
 impl Health<'_> {
     /// Returns the guests that suffer now from the loss of these elements, the worst first.

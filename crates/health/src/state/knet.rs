@@ -9,7 +9,7 @@ use facts::report::{Facts, Family};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::PathState;
 use crate::world::knet::{configured_links, is_connected, peers};
 use crate::world::membership::{id_of, names};

@@ -35,11 +35,11 @@ use facts::report::{Facts as _, Family};
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::detect;
 use crate::element::Element;
-use crate::thresholds::Thresholds;
 use crate::topology::Site;
 use crate::world::World;
+use crate::world::thresholds::Thresholds;
 
-pub use crate::guest::{Guest, Harm, HurtGuest};
+pub use crate::element::guest::{Guest, Harm, HurtGuest};
 pub use measures::Measures;
 pub use propagate::{Problem, Severity, Stake, Stakes};
 pub use saved::CephCounts;

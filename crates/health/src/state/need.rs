@@ -6,7 +6,7 @@ use facts::report::{Facts as _, Family};
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::locate::Loss;
 use crate::topology::{Basis, Defect, GraphNode, Need, Path, PathState, Stack, guest_need};
 use crate::world::need::failed_neighbour;

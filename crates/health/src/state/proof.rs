@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{Health, State, Status};
 use crate::cluster::FreshNode;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::network_of;
 use crate::topology::{Need, Stack};
 use crate::world::traffic::{carried_at, has_listened_for, network_of_port, remembered};

@@ -5,7 +5,7 @@ use facts::name::NodeName;
 use super::need::lacks_bridge;
 use super::{Health, State, Status};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{Failures, Need, PathState};
 
 impl Health<'_> {

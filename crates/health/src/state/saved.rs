@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{Health, State, need};
 use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{PathState, storages};
 use crate::world::ceph::daemon_element;
 use crate::world::qdevice;

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::graph::{Network, Reporter};
 use super::{Basis, Failover, FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, PortId};
 use super::{Stack, StackPort};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::hardware_address::HardwareAddress;
 use facts::lldp::chassis_on;
 use facts::name::{IfaceName, NodeName};

@@ -11,7 +11,7 @@ use super::{
     Basis, DEFAULT_MTU, Defect, FarEnd, Graph, GraphNode, Need, Path, PathState, PortGrouping,
     Stack,
 };
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
 use facts::network::view::NodeView;
@@ -215,7 +215,10 @@ impl Change {
             }
         }
         for (kind, purposes) in causes {
-            clauses.push(format!("for {}, {kind}", crate::purpose::listed(purposes)));
+            clauses.push(format!(
+                "for {}, {kind}",
+                crate::element::purpose::listed(purposes)
+            ));
         }
         clauses
     }

@@ -8,7 +8,7 @@ use super::{
     Basis, Failover, Graph, GraphNode, Host, Need, Path, PathState, PortGrouping, PortId, Stack,
     StackPort,
 };
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
 /// The elements that fail.

@@ -11,7 +11,7 @@ use super::trace::{Tracer, guest_network, running_guests, storage_users};
 use super::{Need, PathState, Stack, cables};
 use crate::cluster::ConnectionState;
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::boot::Boot;
 use facts::ceph::Ceph;
 use facts::hardware_address::HardwareAddress;

@@ -9,6 +9,7 @@
 //! ([`Site`]), else by LLDP, else by its LACP system. It also knows which switches a [`Server`]
 //! depends on.
 
+pub mod autostart;
 mod cables;
 mod change;
 mod directory;
@@ -16,6 +17,7 @@ mod directory;
 mod endpoint_tests;
 mod evaluate;
 mod graph;
+pub mod ha_rules;
 pub mod locate;
 mod need;
 mod pattern;

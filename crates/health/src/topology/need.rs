@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{Stack, StackPort};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::name::{IfaceName, NodeName};
 use facts::routes::{NeighbourEntry, Routes};
 

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::pattern::{BadPattern, MAX_CHARS, Pattern};
+use crate::element::pattern::{BadPattern, MAX_CHARS, Pattern};
 use facts::name::{IfaceName, NodeName};
 
 /// A pattern that matches ports by node and interface name.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Failures, PathState, Site, Switch, SwitchBasis, SwitchId, SwitchOf, Topology};
 use crate::cluster::{Cluster, PortOutage, ServerReply};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use facts::name::{IfaceName, NodeName};
 
 /// A machine outside the cluster that a path leads to, or through.

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::cluster::testing::{ClusterFixture, iface, name, value};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use expect_test::expect;
 use facts::bond::MiiStatus;
 use facts::link::Link;
@@ -133,7 +133,7 @@ fn declaration_takes_precedence_over_lldp() {
 }
 
 fn contradicted(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
-    let thresholds = crate::thresholds::Thresholds::default();
+    let thresholds = crate::world::thresholds::Thresholds::default();
     let world = crate::world::World::new(&fixture.cluster, fixture.now, &thresholds, site);
     let found = crate::world::contradiction::contradictions(&world).into_iter();
     found.map(|found| found.sentence).collect()

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::failure::FailureMode;
 use super::present::Present;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
 use crate::world::World;
 use facts::name::{NodeName, is_guest_interface};

@@ -9,7 +9,7 @@ use super::failure::FailureMode;
 use super::mask::NodeMask;
 use super::present::MAX_LINKS;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{Effect, Failures, Host, Need, PathState};
 use facts::name::NodeName;
 use facts::report::Facts as _;

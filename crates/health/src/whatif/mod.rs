@@ -19,6 +19,7 @@ mod play;
 mod present;
 mod rank;
 mod reach;
+pub mod risks;
 mod sentence;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -28,11 +29,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::cluster::Node;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::state::Health;
 use crate::topology::{Failures, PathState, ServicePlace, SharedService, Topology};
-use crate::unknown_name::UnknownName;
 use crate::world::service::place;
+use crate::world::unknown_name::UnknownName;
 use facts::name::NodeName;
 
 use crate::element::Element;

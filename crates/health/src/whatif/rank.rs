@@ -3,7 +3,7 @@
 use super::failure::FailureMode;
 use super::{Outcome, Rank, WhatIf};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::ServicePlace;
 
 /// A failure, identified by the index of its part in [`WhatIf::parts`].

@@ -8,7 +8,7 @@ use super::outcome::Outcome;
 use super::play::{PlayResult, RawPartition, UnknownReason};
 use super::{Certainty, LossGroup, WhatIf};
 use crate::element::Element;
-use crate::purpose::{self, Purpose};
+use crate::element::purpose::{self, Purpose};
 use crate::state::Guest;
 use crate::topology::{Need, ServicePlace, SwitchId, SwitchOf};
 use facts::ha::Armed;

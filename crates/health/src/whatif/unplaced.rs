@@ -8,7 +8,7 @@ use std::fmt;
 use super::catalog::ItemId;
 use super::{FailureMode, NeedLoss, WhatIf};
 use crate::element::Element;
-use crate::purpose::{self, Purpose};
+use crate::element::purpose::{self, Purpose};
 use crate::topology::{Need, PathState};
 
 /// The servers in use that might be plugged into a failed switch, and into no other.

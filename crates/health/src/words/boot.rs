@@ -10,9 +10,9 @@ use facts::shell;
 
 use super::Words;
 use crate::element::Element;
+use crate::element::guest::Guest;
+use crate::element::purpose;
 use crate::fault::{Blockage, BootFault, BootProblem, Outlook, StartFault};
-use crate::guest::Guest;
-use crate::purpose;
 
 /// The number of problems that are spelt out.
 const MAX_NAMED: usize = 4;

@@ -11,8 +11,8 @@ use facts::shell;
 use super::Words;
 use super::path::{list_ports, name_plug};
 use crate::element::Element;
+use crate::element::purpose;
 use crate::fault::{CardFault, CardTrouble, GuestCard};
-use crate::purpose;
 use crate::world::traffic::network_of_port;
 
 /// The number of cards in the evidence.

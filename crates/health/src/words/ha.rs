@@ -8,8 +8,8 @@ use facts::shell;
 
 use super::Words;
 use crate::element::Element;
+use crate::element::guest::Guest;
 use crate::fault::{HaFault, MigrationFault, Stuck};
-use crate::guest::Guest;
 
 pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
     match kind {

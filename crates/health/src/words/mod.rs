@@ -24,8 +24,8 @@ use std::collections::BTreeSet;
 
 use facts::name::enumerated;
 
+use crate::element::purpose::{self, Purpose};
 use crate::fault::{ExitReason, Fault, Kind};
-use crate::purpose::{self, Purpose};
 use crate::topology::Need;
 use facts::name::IfaceName;
 use facts::name::NodeName;

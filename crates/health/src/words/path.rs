@@ -8,8 +8,8 @@ use facts::shell;
 
 use super::{VlanSet, Words};
 use crate::element::Element;
+use crate::element::purpose;
 use crate::fault::{LoopFault, LoopSign, PathFault, Trouble};
-use crate::purpose;
 use crate::topology::PortId;
 use crate::topology::tested::Detour;
 use crate::world::place::{Extent, Place, Plug};

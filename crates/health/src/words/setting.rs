@@ -5,8 +5,8 @@ use facts::name_list::listed;
 
 use super::Words;
 use crate::element::Element;
+use crate::element::purpose;
 use crate::fault::{InterfaceKind, LackedPorts, SettingFault};
-use crate::purpose;
 use crate::topology::Defect;
 use crate::world::contradiction::Contradiction;
 

@@ -7,8 +7,8 @@ use facts::shell;
 
 use super::Words;
 use crate::element::Element;
+use crate::element::guest::Guest;
 use crate::fault::{ReplicationFault, StorageFault};
-use crate::guest::Guest;
 
 pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
     let id = match at {

@@ -12,7 +12,7 @@ use super::World;
 use super::ha::pmxcfs_failure;
 use crate::cluster::{FreshNode, witness};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::Need;
 
 /// Health checks that often last for months and cost no redundancy

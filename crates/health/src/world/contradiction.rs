@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Cluster;
 use crate::topology::{self, PortId, Site, SwitchOf, Topology};
-use crate::unknown_name::UnknownName;
 use crate::world::World;
+use crate::world::unknown_name::UnknownName;
 use facts::report::Facts as _;
 
 /// A switch declaration that conflicts with LLDP or with another declaration.

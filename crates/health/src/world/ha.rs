@@ -6,7 +6,7 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, witness};
-use crate::delay::Delay;
+use crate::world::delay::Delay;
 
 /// Returns each quorate node with the HA state that it reports.
 pub fn witnesses<'a>(nodes: &'a [FreshNode<'_>]) -> Vec<(&'a FreshNode<'a>, &'a Ha)> {

@@ -7,7 +7,7 @@ use facts::name::IfaceName;
 use super::World;
 use super::place::Place;
 use crate::cluster::{FreshNode, Node, Now};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{Need, PortId};
 
 pub use facts::network::signal::{Signal, bond_of};

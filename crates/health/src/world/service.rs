@@ -11,7 +11,7 @@ use core::net::IpAddr;
 
 use crate::cluster::FreshNode;
 use crate::cluster::witness::running_conf;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{
     CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, cards, running_guests,
 };

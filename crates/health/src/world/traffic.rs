@@ -8,7 +8,7 @@ use facts::report::Facts as _;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::cluster::FreshNode;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 
 /// Returns what the agent remembers of a port. The port is checked again, because the agent reports
 /// its memory only once a minute, and a snapshot reads it from a file.

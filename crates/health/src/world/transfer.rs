@@ -5,7 +5,7 @@ use facts::report::Facts as _;
 use facts::tasks::{RunningTask, TaskKind};
 
 use super::{World, port};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::PortId;
 use crate::topology::{GraphNode, Need};
 

@@ -7,7 +7,7 @@ use facts::report::Facts as _;
 use super::{World, configured, linux_bond_of};
 use crate::cluster::Node;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::{GraphNode, Need, PathState, PortGrouping};
 
 impl World<'_> {

@@ -12,7 +12,7 @@ use facts::name_list::listed;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::topology::{Failover, GraphNode, Need, SharedService, Stack};
 use health::world::membership::VoteMargin;
 use health::world::{Bond, World};

@@ -3,14 +3,14 @@
 use facts::ha::HaNodeState;
 use facts::report::Facts as _;
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::State;
 use health::whatif::Hypothesis;
 use health::world::ha::majority_view;
 
 use super::checks::{Outcome, Setup};
+use crate::forecast::placement::Cause;
 use crate::forecast::{Effect, Forecaster, GuestForecast, Hindrance, words};
-use crate::placement::Cause;
 use crate::scene::Scene;
 
 /// The simulation costs more than the whole diagnosis, so its result is kept for this long.
@@ -112,9 +112,9 @@ mod tests {
 
     use super::*;
     use crate::advice::table::HA_CANNOT_RECOVER;
-    use crate::gate::tests::guests::{edit_ha, ha_guest, migrating, plain_guest};
-    use crate::network_testing::{set_inactive, stock};
+    use crate::check::tests::guests::{edit_ha, ha_guest, migrating, plain_guest};
     use crate::testing::name;
+    use crate::testing::network::{set_inactive, stock};
 
     const LOCAL: &str = "name: db\nscsi0: lvm:vm-110-disk-0";
 

@@ -11,10 +11,10 @@ use facts::report::Family;
 use health::world::input::Gap;
 use health::world::membership::names;
 
+use crate::finding::rule_spec::RuleId;
+use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
-use crate::rule_spec::RuleId;
 use crate::scene::Scene;
-use crate::text::Text;
 use checks::{Outcome, Setup};
 use health::element::Element;
 use table::{ROWS, Row};

@@ -4,8 +4,8 @@ use facts::report::Family;
 
 use super::checks::{self, Outcome, Setup};
 use super::crashes;
-use crate::help_page::HelpPage;
-use crate::rule_spec::*;
+use crate::finding::help_page::HelpPage;
+use crate::finding::rule_spec::*;
 
 pub(super) struct Row {
     pub(super) rule: RuleId,

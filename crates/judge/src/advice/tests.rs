@@ -8,10 +8,10 @@ use facts::read_error::ReadError;
 use facts::reading::{Problem, Reading};
 
 use super::*;
-use crate::diagnosis::{Background, Diagnosis, Section};
 use crate::finding::Severity;
-use crate::network_testing::{ACTIVE_BACKUP, STOCK, layout, separate, trunk};
-use crate::network_testing::{LACP, alarms, e1000e, hop, set_lookup, stock};
+use crate::report::doctor::{Background, Diagnosis, Section};
+use crate::testing::network::{ACTIVE_BACKUP, STOCK, layout, separate, trunk};
+use crate::testing::network::{LACP, alarms, e1000e, hop, set_lookup, stock};
 use crate::testing::{ClusterFixture, assert_short, name, value};
 use crate::testing::{iface, known};
 use health::topology::{Dependency, ServicePlace, SharedService};

@@ -3,6 +3,7 @@
 //! [`health::whatif`] says which nodes are lost or fenced and which networks break. [`Placement`] says what
 //! HA then does with their guests.
 
+pub mod placement;
 #[cfg(test)]
 pub(crate) mod tests;
 pub(crate) mod words;
@@ -11,14 +12,14 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
+use crate::forecast::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
 use crate::scene::Scene;
 use facts::ha::{Ha, ServiceState};
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::{Guest, Health, State};
 use health::whatif::{Certainty, Outcome, Rank};
 use health::world::ha::{lacks_master, majority_view};

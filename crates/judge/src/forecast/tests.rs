@@ -6,15 +6,15 @@ use facts::parse::storage::parse_replication;
 use facts::read_error::ReadError;
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
-use health::risks::{self, Depth};
 use health::whatif::Hypothesis;
+use health::whatif::risks::{self, Depth};
 use jiff::Timestamp;
 
 use super::*;
-use crate::gate::tests::guests::{
+use crate::check::tests::guests::{
     VM, datacenter, edit_ha, edit_service, ha_guest, migrating, plain_guest, rules,
 };
-use crate::network_testing::stock;
+use crate::testing::network::stock;
 use crate::testing::{ClusterFixture, iface, name, value};
 
 fn forecast(fixture: &ClusterFixture, part: Element) -> Forecast {

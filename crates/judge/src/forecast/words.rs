@@ -3,8 +3,8 @@
 use std::fmt;
 
 use super::{Effect, GuestForecast, Hindrance};
-use crate::merge;
-use crate::text::format_duration;
+use crate::finding::merge;
+use crate::finding::text::format_duration;
 use facts::name::enumerated;
 use health::state::Guest;
 

@@ -9,8 +9,8 @@ use health::cluster::FreshNode;
 use serde::{Deserialize, Serialize};
 
 use super::Number;
+use crate::finding::text::Text;
 use crate::request::Action;
-use crate::text::Text;
 use facts::kernel::Kernels;
 use facts::name::NodeName;
 

@@ -1,7 +1,7 @@
 //! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
 //!
 //! Only a [`LeaseTransition`] changes [`Leases`].
-//! `crate::maintenance` derives transitions from observations, and `crate::gate` judges requests.
+//! `crate::work::watch` derives transitions from observations, and `crate::check` judges requests.
 
 mod before;
 pub mod canary;
@@ -13,9 +13,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::kind::ReasonKind;
+use crate::finding::text::{Attribution, PersonAction, Text};
+use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
-use crate::text::{Attribution, PersonAction, Text};
 use canary::{MAX_REGRESSIONS, Regression};
 use facts::identity::short_name;
 use facts::name::{NodeName, enumerated};
@@ -25,7 +25,7 @@ use facts::shell_command::ShellCommand;
 use health::element::Element;
 use rollout::{Rollout, RolloutStep};
 
-pub use crate::answer::OverriddenVerdict;
+pub use crate::request::answer::OverriddenVerdict;
 pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch};
 pub use health::words::clock;
 

@@ -1,10 +1,10 @@
 //! The stored part of a rollout: its nodes, and which of them are finished. It is saved with the
-//! leases. [`crate::rollout`] derives everything else from the facts.
+//! leases. [`crate::work::rollout`] derives everything else from the facts.
 
 use serde::{Deserialize, Serialize};
 
 use super::Number;
-use crate::text::Text;
+use crate::finding::text::Text;
 use facts::name::NodeName;
 
 /// An update of a cluster, one node at a time.

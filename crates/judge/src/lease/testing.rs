@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, Number};
-use crate::recovery::before;
+use crate::check::recovery::before;
 use crate::request::Action;
 use crate::testing::{ClusterFixture, name};
 
@@ -74,7 +74,7 @@ pub(crate) fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
 
 pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {
     Some(super::OverriddenVerdict {
-        answer: crate::answer::Answer::NoGo,
+        answer: crate::request::answer::Answer::NoGo,
         sentence: sentence.to_owned(),
     })
 }

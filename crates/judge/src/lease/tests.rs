@@ -1,7 +1,7 @@
 use super::testing::granted;
 use super::*;
+use crate::check;
 use crate::finding::Acceptance;
-use crate::gate;
 use crate::testing::{ClusterFixture, name};
 
 /// A marker in every name, reason and note in these tests, to detect where personal data ends up.
@@ -64,8 +64,8 @@ fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
 
     let request = |node| Request::of_nodes([name(node)], Action::Upgrade);
     let mut verdicts = [
-        gate::check(&scene, &accepted, &request("pve-01")),
-        gate::check_as_holder(&scene, &found, &request("pve-02")),
+        check::check(&scene, &accepted, &request("pve-01")),
+        check::check_as_holder(&scene, &found, &request("pve-02")),
     ];
     let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);
     let texts = reasons.map(|reason| &mut reason.text);

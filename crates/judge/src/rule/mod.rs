@@ -11,10 +11,10 @@ use crate::advice;
 use crate::finding::Finding;
 use crate::scene::Scene;
 use health::element::Element;
-use health::panic_guard::PanicGuard;
+use health::fault::panic_guard::PanicGuard;
 
-pub use crate::help_page::HelpPage;
-pub use crate::rule_spec::{InMaintenance, Rule, RuleId, Urgency};
+pub use crate::finding::help_page::HelpPage;
+pub use crate::finding::rule_spec::{InMaintenance, Rule, RuleId, Urgency};
 pub use faults::probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
@@ -123,9 +123,9 @@ mod tests {
     use health::cluster::tested_testing::{bad_port, test_frames};
 
     use super::*;
+    use crate::check::{self, Action, Answer, Request};
     use crate::finding::Severity;
-    use crate::gate::{self, Action, Answer, Request};
-    use crate::network_testing::{ACTIVE_BACKUP, trunk};
+    use crate::testing::network::{ACTIVE_BACKUP, trunk};
 
     #[test]
     fn every_name_leads_to_its_page() {
@@ -171,7 +171,7 @@ mod tests {
         assert!(bug.text.detail().contains("switches"));
 
         let request = Request::of_nodes([crate::testing::name("pve-01")], Action::Reboot);
-        let answer = |found| gate::check(&healthy.scene(), found, &request).answer;
+        let answer = |found| check::check(&healthy.scene(), found, &request).answer;
         assert_eq!(answer(&[]), Answer::Go);
         assert_eq!(answer(std::slice::from_ref(&bug)), Answer::Unknown);
     }

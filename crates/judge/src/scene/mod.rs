@@ -2,6 +2,8 @@
 //! settings.
 
 mod ceph;
+pub mod lookup;
+pub mod thing;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,7 +19,7 @@ use health::whatif::{NotKnown, WhatIf};
 use health::world::World;
 
 pub use ceph::{CephAnswer, CephDaemons, CephQuestion};
-pub use health::thresholds::{NodeThresholds, Override, Thresholds};
+pub use health::world::thresholds::{NodeThresholds, Override, Thresholds};
 
 /// The whole cluster at one moment.
 #[derive(Debug, Clone)]

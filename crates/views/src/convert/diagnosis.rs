@@ -1,9 +1,9 @@
 //! A diagnosis as a message, and the words that terminal and HTML report share.
 
 use super::IntoMessage as _;
-use judge::diagnosis::{Diagnosis, Entry, Section};
+use judge::finding::merge;
 use judge::finding::{Finding, Severity};
-use judge::merge;
+use judge::report::doctor::{Diagnosis, Entry, Section};
 use judge::rule::RuleId;
 use judge::scene::Scene;
 

@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::network_tests::{Delivery, Echo};
 use facts::report::Facts as _;
 use health::element::Element;
-use judge::network::{
+use judge::report::network::{
     Attachment, GuestVlan, MeasuredNetwork, Network, Overview, OverviewNode, Port, Route, Trace,
 };
 use judge::scene::Scene;
@@ -251,7 +251,7 @@ pub(super) fn state_to_proto(state: impl IntoMessage<v1::State>) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use judge::network_testing::{add_traffic, separate};
+    use judge::testing::network::{add_traffic, separate};
 
     use super::*;
 
@@ -265,7 +265,7 @@ mod tests {
         let mut response = v1::GetNetworkResponse::from_model(&Overview::new(&scene));
         add_missed_frames(&mut response, &scene);
 
-        let table = crate::network_layout::error_counters(&response).unwrap();
+        let table = crate::layout::network::error_counters(&response).unwrap();
         let cells = table.rows.iter().flat_map(|row| &row.cells).flatten();
         assert_eq!(table.heads, ["Port", "rx_missed"]);
         assert_eq!(

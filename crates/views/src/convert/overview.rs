@@ -8,14 +8,14 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::{Guest, Harm, Problem, State};
 use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
 use health::world::knet;
-use judge::network::{Port, Survey};
-use judge::prediction::Prediction;
+use judge::finding::prediction::Prediction;
+use judge::report::network::{Port, Survey};
 use judge::scene::Scene;
 use proto::v1;
 

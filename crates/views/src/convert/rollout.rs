@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use super::ReasonExt;
 use facts::name::NodeName;
 use facts::name_list::listed;
-use judge::kind::ReasonKind;
-use judge::merge::{self, OtherNodes};
+use judge::finding::merge::{self, OtherNodes};
+use judge::request::kind::ReasonKind;
 
 use proto::v1::{Reason, Rollout, RolloutNode, RolloutNodeState, subject};
 

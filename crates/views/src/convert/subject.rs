@@ -1,7 +1,7 @@
 //! Elements and purposes as messages.
 
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use proto::v1::subject::Kind;
 use proto::v1::{self, Absent, InterfaceVlan, KnetPath, NodeInterface, Subject};
 

@@ -2,7 +2,7 @@
 
 use facts::guests::GuestKind;
 use health::state::Harm;
-use judge::text::{Attribution, PersonAction, Text};
+use judge::finding::text::{Attribution, PersonAction, Text};
 
 use proto::v1;
 

@@ -2,7 +2,7 @@
 
 use super::IntoMessage as _;
 use health::element::Element;
-use judge::gate::{
+use judge::check::{
     Action, Answer, OutcomeStatus, Promise, PromiseLine, Reason, ReasonEvidence, ReasonKind,
     Request, RequestOutcome, Verdict, Visibility,
 };

@@ -2,7 +2,7 @@
 
 use facts::ha::Armed;
 use facts::name::NodeName;
-use health::risks::FailureMargin;
+use health::whatif::risks::FailureMargin;
 use health::whatif::{
     Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming,
 };

@@ -8,21 +8,21 @@ use facts::read_error::ReadError;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::element::Element;
-use judge::diagnosis::{Background, Diagnosis};
+use judge::check::{self, Action, ReasonKind, Request};
 use judge::finding::Finding;
-use judge::gate::{self, Action, ReasonKind, Request};
-use judge::network::{Overview, Trace};
+use judge::report::doctor::{Background, Diagnosis};
+use judge::report::network::{Overview, Trace};
 use judge::rule::{self, Urgency};
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name};
 use proto::json::word;
 use proto::v1::{self, Answer, subject::Kind};
 use site::{Event, NotSimulated, Simulator, Site};
-use views::cluster::Mode;
 use views::convert::FromModel as _;
 use views::convert::{IntoMessage, ReasonExt, cluster_health, diagnosis, node_health, overview};
-use views::details::Details;
-use views::links::Links;
-use views::thing::ElementPage;
+use views::html::links::Links;
+use views::layout::details::Details;
+use views::page::cluster::Mode;
+use views::page::thing::ElementPage;
 use views::{Page, PageContext};
 
 use crate::{first_screen, sample};
@@ -319,7 +319,7 @@ fn verdict_contradictions(
     shown: &Shown,
 ) -> Vec<String> {
     let request = Request::of_nodes([target.clone()], Action::Reboot);
-    let verdict: v1::Verdict = gate::check(&fixture.scene(), found, &request).into_message();
+    let verdict: v1::Verdict = check::check(&fixture.scene(), found, &request).into_message();
     let mut wrong = Vec::new();
 
     // What the verdict reports as lost is not shown as working.

@@ -5,18 +5,18 @@ use std::path::Path;
 
 use facts::name::NodeName;
 use health::element::Element;
-use health::risks::{self, Depth};
-use health::thresholds::Thresholds;
 use health::whatif::Hypothesis;
+use health::whatif::risks::{self, Depth};
+use health::world::thresholds::Thresholds;
+use judge::check::Basis;
 use judge::finding::{Finding, Severity};
 use judge::forecast::Forecaster;
-use judge::gate::Basis;
 use judge::request::Request;
 use judge::rule;
 use judge::scene::Scene;
 use proto::v1;
 use views::convert::{IntoMessage, cluster_health};
-use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 use crate::sample::{self, Sample};
 
@@ -28,7 +28,7 @@ pub(crate) fn all() -> Vec<Sample> {
 fn captured(state: &'static str) -> Sample {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../judge/testdata/verdicts");
     let text = std::fs::read_to_string(folder.join(format!("{state}.jsonl"))).unwrap();
-    let basis = judge::recorded::basis(&text).unwrap();
+    let basis = judge::testing::recorded::basis(&text).unwrap();
     let (cluster, now) = (&basis.cluster, basis.now);
     let names: Vec<String> = cluster.nodes.keys().map(NodeName::to_string).collect();
     let mut sample = sample::healthy(state, &names);

@@ -6,9 +6,9 @@ use health::element::Element;
 use judge::testing::{ClusterFixture, name};
 use proto::v1;
 use views::convert::IntoMessage as _;
-use views::history::HistoryPage;
-use views::links::Links;
-use views::trends::{TrendRange, narrow_to_incident};
+use views::html::links::Links;
+use views::page::history::HistoryPage;
+use views::page::trends::{TrendRange, narrow_to_incident};
 use views::{Page as _, PageContext};
 
 use crate::trends::day;

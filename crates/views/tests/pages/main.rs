@@ -26,19 +26,20 @@ use flate2::write::GzEncoder;
 use health::element::Element;
 use health::whatif::Failure;
 use proto::v1;
-use views::cluster::{ClusterPage, Mode};
 use views::convert::IntoMessage as _;
-use views::details::Details;
-use views::frame::Frame;
-use views::history::HistoryPage;
-use views::incident::IncidentPage;
-use views::links::Links;
-use views::maintenance::{BeginForm, MaintenancePage};
-use views::notice::{ErrorPage, LoginPage};
-use views::rules::RulesPage;
-use views::take_down::{TakeDown, TakeDownTarget};
-use views::thing::ElementPage;
-use views::{Page, PageContext, assets, failure};
+use views::html::frame::Frame;
+use views::html::links::Links;
+use views::html::{assets, failure};
+use views::layout::details::Details;
+use views::layout::take_down::{TakeDown, TakeDownTarget};
+use views::page::cluster::{ClusterPage, Mode};
+use views::page::explain::RulesPage;
+use views::page::history::HistoryPage;
+use views::page::incident::IncidentPage;
+use views::page::maintenance::{BeginForm, MaintenancePage};
+use views::page::notice::{ErrorPage, LoginPage};
+use views::page::thing::ElementPage;
+use views::{Page, PageContext};
 
 use sample::Sample;
 
@@ -111,7 +112,7 @@ impl Gallery<'_> {
     fn incidents(&mut self) {
         let (context, status) = (self.context, &self.sample.status);
         let trends = &trends::day(2);
-        let range = views::trends::TrendRange::from_word("");
+        let range = views::page::trends::TrendRange::from_word("");
         self.add(
             "/history",
             &HistoryPage {
@@ -218,7 +219,7 @@ impl Gallery<'_> {
             why: "The provider did not log you in.",
         };
         self.add("/login/provider", &login);
-        let settings = views::settings::SettingsPage {
+        let settings = views::page::settings::SettingsPage {
             context,
             receivers: &[proto::v1::Receiver {
                 name: "ops".to_owned(),

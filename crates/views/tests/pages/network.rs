@@ -4,14 +4,14 @@
 use std::fs;
 use std::path::Path;
 
-use judge::network::Overview;
+use judge::report::network::Overview;
 use judge::scene::Scene;
 use proto::v1::{self, State};
 use views::PageContext;
 use views::convert::IntoMessage;
-use views::frame::Frame;
-use views::links::Links;
-use views::network::NetworkPage;
+use views::html::frame::Frame;
+use views::html::links::Links;
+use views::page::network::NetworkPage;
 
 use crate::{checks, sample};
 
@@ -20,7 +20,7 @@ const BASE: &str = "/healthy";
 fn captured() -> v1::GetNetworkResponse {
     let file = "../judge/testdata/verdicts/healthy-without-boot-facts.jsonl";
     let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap();
-    let basis = judge::recorded::basis(&text).unwrap();
+    let basis = judge::testing::recorded::basis(&text).unwrap();
     let scene = Scene::new(&basis.cluster, basis.now, &basis.thresholds, &basis.site);
     (&Overview::new(&scene)).into_message()
 }

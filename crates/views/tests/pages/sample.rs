@@ -2,12 +2,12 @@
 
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::failure::Part;
 use views::convert::IntoMessage as _;
-use views::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 
 pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
 

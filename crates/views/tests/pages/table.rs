@@ -1,15 +1,16 @@
 //! The node table as map and simulator, on simulated sites.
 
 use expect_test::expect;
-use health::risks::{self, Depth};
 use health::whatif::Hypothesis;
+use health::whatif::risks::{self, Depth};
 use judge::forecast::Forecaster;
 use judge::testing::ClusterFixture;
-use views::cluster::Mode;
 use views::convert::{IntoMessage as _, overview};
-use views::links::Links;
-use views::node_table::NodeTable;
-use views::{Page as _, PageContext, failure};
+use views::html::failure;
+use views::html::links::Links;
+use views::layout::node_table::NodeTable;
+use views::page::cluster::Mode;
+use views::{Page as _, PageContext};
 
 use crate::{checks, first_screen, sample};
 

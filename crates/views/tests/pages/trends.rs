@@ -5,10 +5,11 @@ use std::path::Path;
 
 use proto::v1;
 use proto::v1::trend_series::Origin;
-use views::frame::Frame;
-use views::links::Links;
-use views::trends::{TrendRange, region};
-use views::{Layout, Page, PageContext, Region, assets};
+use views::html::assets;
+use views::html::frame::Frame;
+use views::html::links::Links;
+use views::page::trends::{TrendRange, region};
+use views::{Layout, Page, PageContext, Region};
 
 use crate::{checks, sample};
 

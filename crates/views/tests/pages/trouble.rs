@@ -4,8 +4,8 @@ use health::element::Element;
 use proto::v1;
 use proto::v1::failure::Part;
 use views::convert::IntoMessage as _;
-use views::links::Links;
-use views::take_down::TakeDownAnswer;
+use views::html::links::Links;
+use views::layout::take_down::TakeDownAnswer;
 
 use crate::sample::{self, Sample};
 use crate::{checks, pages};

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use facts::name::NodeName;
 use health::cluster::ConnectionState;
 use health::cluster::{self, Cluster, HeldFact, Now};
+use judge::check::{self, Action, Answer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::gate::{self, Action, Answer, Request, Verdict};
 use judge::lease::Leases;
 use judge::rule::{self, Urgency};
 use judge::scene::{Scene, Thresholds};
@@ -68,7 +68,7 @@ fn judge(cluster: &Cluster, node: &str) -> (Vec<Finding>, Verdict) {
     let scene = Scene::new(cluster, now(), &thresholds, &site).with_leases(Some(&leases));
     let found = rule::findings(&scene);
     let request = Request::of_nodes([NodeName::new(node).unwrap()], Action::Reboot);
-    let verdict = gate::check(&scene, &found, &request);
+    let verdict = check::check(&scene, &found, &request);
     (found, verdict)
 }
 

@@ -17,7 +17,7 @@ use facts::name::NodeName;
 use facts::shell;
 use facts::text::error_chain;
 
-use crate::command::guard::{Leftovers, POLL_INTERVAL, print_status};
+use crate::command::maintenance::run::{Leftovers, POLL_INTERVAL, print_status};
 use crate::ssh::SshError;
 use ha_status::HaStatus;
 pub(super) use proxmox::GuestId;

@@ -13,9 +13,10 @@ use super::{
     pending_nodes, print_lines,
 };
 use crate::command::action::ActionArg;
-use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN, print_status};
+use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, print_status};
 use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Step};
-use crate::{ssh, terminal};
+use crate::render::terminal;
+use crate::ssh;
 
 const EVACUATION_FAILED: u8 = 73;
 

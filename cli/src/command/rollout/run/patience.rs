@@ -5,7 +5,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::Stop;
-use crate::command::guard::print_status;
+use crate::command::maintenance::run::print_status;
 
 /// Each verdict makes the nodes ask Ceph and test their logins.
 const ASK_EVERY: Duration = Duration::from_secs(20);
@@ -55,7 +55,7 @@ impl Patience {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::guard::{HELD, NOT_BACK, NOT_KNOWN};
+    use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN};
 
     /// Returns whether the step succeeds, and how often it is begun. Only the first attempt fails.
     fn attempts(wait_s: u32, obstacles: usize, mut failure: Option<Stop>) -> (bool, usize) {

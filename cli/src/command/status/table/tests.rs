@@ -7,7 +7,7 @@ use health::cluster::network_testing::{disconnect, pull};
 use judge::testing::{ClusterFixture, START_UNIX_MS, name};
 use site::Site;
 use views::convert::{cluster_health, node_health, overview};
-use views::details::Details;
+use views::layout::details::Details;
 
 use super::*;
 

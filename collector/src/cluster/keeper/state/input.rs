@@ -12,7 +12,7 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::{Cluster, IdentityRecords};
 use health::whatif::Failure;
-use judge::gate::Request;
+use judge::check::Request;
 use judge::lease::Leases;
 use serde::{Deserialize, Serialize};
 

@@ -9,16 +9,16 @@ use facts::identity::short_name;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 use health::element::Element;
-use judge::gate::{
+use judge::check::recovery::{Reboot, before};
+use judge::check::{
     self, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome, Unavailable,
     Verdict,
 };
 use judge::lease::{
     Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
 };
-use judge::recovery::{Reboot, before};
-use judge::rollout::{self, RolloutRequest};
 use judge::scene::Scene;
+use judge::work::rollout::{self, RolloutRequest};
 use serde::{Deserialize, Serialize};
 
 use super::{KeeperState, Output};
@@ -146,7 +146,7 @@ impl KeeperState {
             let scene = self.rules.scene(&leases, now);
             let scene = scene.with_ceph_answers(&begin.fresh_answers.ceph);
             let found = begin.fresh_answers.add_to_findings(self.rules.findings());
-            let verdict = gate::check_as_holder(&scene, &found, &begin.request);
+            let verdict = check::check_as_holder(&scene, &found, &begin.request);
             return self.answer_retry(question, lease, verdict);
         }
 
@@ -254,16 +254,16 @@ impl KeeperState {
                 };
                 let by = Some(by.clone());
                 let step = leases.of_part(of).map(|_| LeaseStep::Ended { by, words });
-                (gate::end(&scene, leases, of, ending), step)
+                (check::end(&scene, leases, of, ending), step)
             }
             LeaseRequest::Break { of, by, reason } => {
                 let (by, reason) = (by.clone(), reason.clone());
                 let step = leases.of_part(of).map(|_| LeaseStep::Broken { by, reason });
-                (gate::break_lease(&scene, leases, of), step)
+                (check::break_lease(&scene, leases, of), step)
             }
             LeaseRequest::AddNote { node, by, text } => {
                 let step = LeaseStep::NoteAdded { text: text.clone() };
-                (gate::add_note(&scene, leases, node, by), Some(step))
+                (check::add_note(&scene, leases, node, by), Some(step))
             }
             LeaseRequest::Rollout(asked) => {
                 let (outcome, step) =
@@ -288,7 +288,7 @@ impl KeeperState {
         let scene = self.rules.scene(leases, now);
         let scene = &scene.with_ceph_answers(&begin.fresh_answers.ceph);
         let found = begin.fresh_answers.add_to_findings(self.rules.findings());
-        let verdict = gate::check(scene, &found, request);
+        let verdict = check::check(scene, &found, request);
 
         let mut step = None;
         if leases.current().is_none() && (verdict.answer.allows_work() || begin.overrides) {

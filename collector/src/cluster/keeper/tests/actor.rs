@@ -7,7 +7,7 @@ use std::time::Duration;
 use facts::identity::ClusterId;
 use facts::name::NodeName;
 use health::cluster::ConnectionState;
-use judge::gate::{Action, Request};
+use judge::check::{Action, Request};
 use proto::v1;
 use tokio::sync::{Semaphore, mpsc};
 use v1::agent_message::Message as FromAgent;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use alerts::alert::{Grouping, Policy, Route};
+use judge::check::{Answer, ReasonKind};
 use judge::finding::Severity;
-use judge::gate::{Answer, ReasonKind};
 
 use super::*;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;

@@ -2,11 +2,11 @@
 
 use expect_test::expect;
 use health::element::Element;
-use judge::gate::{Action, Answer, OutcomeStatus, ReasonKind, Request};
+use judge::check::recovery::Reboot;
+use judge::check::{Action, Answer, OutcomeStatus, ReasonKind, Request};
 use judge::lease::rollout::Decision as RolloutDecision;
 use judge::lease::{Lease, LeaseState};
-use judge::recovery::Reboot;
-use judge::rollout::{RolloutChange, RolloutRequest};
+use judge::work::rollout::{RolloutChange, RolloutRequest};
 
 use super::*;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;

@@ -14,7 +14,7 @@ use facts::name::IfaceName;
 use facts::report::Facts as _;
 use health::cluster::Node;
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::Health;
 use health::topology::is_port;
 use health::world::Bond;

@@ -1,6 +1,6 @@
 use expect_test::expect;
 use health::cluster::FailingReceiver;
-use health::pattern::Pattern;
+use health::element::pattern::Pattern;
 
 use super::*;
 use crate::notify::testing::policy;

@@ -19,8 +19,8 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::element::Element;
+use judge::check::Action;
 use judge::finding::Severity;
-use judge::gate::Action;
 use judge::lease::{self, Leases};
 use prost::Message as _;
 

@@ -110,7 +110,7 @@ fn expand_port_patterns(entry: &mut Value, nodes: &BTreeSet<String>) {
 fn matching_ports(port: &Value, nodes: &BTreeSet<String>) -> Option<Vec<Value>> {
     let port = port.as_str()?;
     let (pattern, interface) = port.split_at_checked(port.find([':', '/'])?)?;
-    let pattern = health::pattern::Pattern::try_from(pattern.to_owned()).ok()?;
+    let pattern = health::element::pattern::Pattern::try_from(pattern.to_owned()).ok()?;
 
     let matching = nodes.iter().filter(|node| pattern.matches(node));
     let ports = Vec::from_iter(matching.map(|node| format!("{node}{interface}").into()));

@@ -99,7 +99,7 @@ fn urgent_finding_is_sent_under_any_cause() {
                 }
                 match history {
                     1 | 2 => pipeline.mute_all(),
-                    3 => both[0].delay = health::delay::Delay::timer(90_000),
+                    3 => both[0].delay = health::world::delay::Delay::timer(90_000),
                     _ => {}
                 }
                 let sent = pipeline.run(&both, &[0, 3, 2]);

@@ -2,7 +2,7 @@
 
 use facts::guests::GuestKind;
 use health::state::{Guest, Harm, HurtGuest};
-use judge::prediction::Prediction;
+use judge::finding::prediction::Prediction;
 
 use super::*;
 

@@ -7,9 +7,9 @@ use facts::report::Facts as _;
 use facts::shell;
 
 use crate::cluster::FreshNode;
+use crate::element::purpose::Purpose;
 use crate::fault::BootProblem;
 use crate::fault::Outlook::{self, MightFail};
-use crate::purpose::Purpose;
 use crate::topology::{GraphNode, Need};
 use crate::world::configured::is_used_at_boot;
 

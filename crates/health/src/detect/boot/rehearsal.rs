@@ -6,12 +6,12 @@ use facts::guests::Guest as GuestFacts;
 use facts::rehearsal::{BlockedConnection, Service, Tester};
 use facts::report::{Facts as _, Family};
 
-use crate::autostart::starts_by_itself;
 use crate::cluster::FreshNode;
 use crate::element::Element;
+use crate::element::guest::Guest;
+use crate::element::purpose::Purpose;
 use crate::fault::{Blockage, BootFault, BootProblem, Fault, Kind, Outlook};
-use crate::guest::Guest;
-use crate::purpose::Purpose;
+use crate::topology::autostart::starts_by_itself;
 use crate::world::World;
 
 pub(super) fn rejected_configurations(node: &FreshNode<'_>) -> Vec<BootProblem> {

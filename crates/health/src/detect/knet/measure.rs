@@ -8,7 +8,7 @@ use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
 
 use crate::cluster::FreshNode;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::Stack;
 use crate::world::World;
 use crate::world::knet::{self, NodePair};

@@ -11,14 +11,14 @@ use facts::network_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use super::path::faulty_ports;
-use crate::delay::Delay;
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, KnetFault, KnetTrouble, Rate};
-use crate::purpose::Purpose;
 use crate::topology::PortId;
 use crate::topology::locate::{Located, Loss, Probe, Sample, Split, locate};
 use crate::topology::tested::End;
 use crate::world::World;
+use crate::world::delay::Delay;
 use crate::world::knet::{NodePair, configured_links};
 use crate::world::membership::reforming_ms;
 use crate::world::place::{Blame, Extent, Place};

@@ -7,8 +7,8 @@ use facts::report::Facts as _;
 
 use super::Problem;
 use crate::element::Element;
+use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{CardFault, CardTrouble, Kind};
-use crate::guest::{Harm, HurtGuest};
 use crate::state::{Health, State};
 use crate::topology::Need;
 use crate::world::traffic::network_of_port;

@@ -7,7 +7,7 @@ use facts::report::Facts as _;
 
 use crate::cluster::FreshNode;
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::state::Health;
 use crate::topology::{Failures, PathState, is_nic};
 use crate::world::knet::links_across;

@@ -7,8 +7,8 @@ use facts::name::NodeName;
 
 use super::{Problem, Severity};
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
-use crate::purpose::Purpose;
 use crate::state::Health;
 use crate::topology::Need;
 use crate::topology::tested::{End, Scope};

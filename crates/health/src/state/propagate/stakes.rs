@@ -7,8 +7,8 @@ use facts::name::NodeName;
 
 use super::{Problem, Severity};
 use crate::element::Element;
+use crate::element::purpose::Purpose;
 use crate::fault::*;
-use crate::purpose::Purpose;
 use crate::state::{Health, State};
 use crate::topology::{DEFAULT_MTU, Need, PathState};
 

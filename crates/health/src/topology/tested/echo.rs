@@ -8,7 +8,7 @@ use facts::network_tests::{Delivery, Echo};
 
 use super::rounds;
 use super::{Detour, End, Loss, Probe, Scope, ServerFault, Split, Tested, Testers};
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::locate::{self, Figures, Located};
 use crate::topology::{Graph, PathState, Stack, StackPort};
 use facts::network::stack::is_loopback;

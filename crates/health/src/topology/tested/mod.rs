@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::graph::Reporter;
 use super::{Graph, Need, Path, PathState, PortId, Stack};
 use crate::element::Element;
-use crate::purpose::Purpose;
+use crate::element::purpose::Purpose;
 use crate::topology::locate::{self, Figures, Loss, Probe, Sample, Split};
 use echo::Station;
 use facts::name::{IfaceName, NodeName, VlanId};

@@ -8,17 +8,17 @@ use facts::name::NodeName;
 use facts::name_list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::witness;
-use health::delay::Delay;
 use health::element::Element;
 use health::world::ceph::is_usual;
+use health::world::delay::Delay;
 
 use super::{CEPH_WARNING, NO_BACKUP_SEEN, UPDATE_FAILED};
+use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::lease::Leases;
 use crate::request::Action;
 use crate::rule::with_rule_defaults;
 use crate::scene::Scene;
-use crate::text::Text;
 
 /// The age up to which a backup counts as recent. It is long enough for a weekly job.
 pub(crate) const BACKUP_DAYS: i64 = 8;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::names::*;
+use crate::finding::rule_spec::RuleId;
 use crate::finding::{Finding, Severity};
 use crate::lease::{Lease, LeaseState, LeasedSwitch};
 use crate::rule::with_rule_defaults;
-use crate::rule_spec::RuleId;
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
-use health::delay::Delay;
 use health::element::Element;
+use health::world::delay::Delay;
 
 /// How long a lease that was ended by force is reported. The list of leases keeps the record
 /// permanently.

@@ -10,15 +10,15 @@ pub(super) mod probes;
 use std::collections::BTreeMap;
 
 use super::with_rule_defaults;
+use crate::finding::prediction::Prediction;
+use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
-use crate::prediction::Prediction;
 use crate::scene::Scene;
-use crate::text::Text;
 use health::element::Element;
+use health::fault::panic_guard::PanicGuard;
 use health::fault::{
     BootFault, Fault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Trouble,
 };
-use health::panic_guard::PanicGuard;
 use health::state::Problem;
 use health::words;
 use health::world::reset::Reset;

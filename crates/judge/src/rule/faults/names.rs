@@ -1,7 +1,7 @@
 //! The name under which each kind of fault is reported, and how it counts in alerts.
 
-use crate::help_page::HelpPage;
-use crate::rule_spec::*;
+use crate::finding::help_page::HelpPage;
+use crate::finding::rule_spec::*;
 use facts::journal::Certainty;
 use health::element::Element;
 use health::fault::*;

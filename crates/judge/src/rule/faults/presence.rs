@@ -11,9 +11,9 @@ use health::world::ha::majority_view;
 
 use super::NODE_LEFT;
 use crate::finding::Finding;
+use crate::forecast::placement::Cause;
 use crate::forecast::words::clauses;
 use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, Hindrance};
-use crate::placement::Cause;
 use crate::scene::Scene;
 
 /// Returns the headline of an ordinary shutdown that no lease covers. If the leases cannot be read,

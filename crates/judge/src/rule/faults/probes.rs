@@ -9,9 +9,9 @@ use health::state::{Stake, State};
 use health::words;
 
 use super::PMXCFS_SILENT;
+use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::rule::with_rule_defaults;
-use crate::text::Text;
 
 /// Builds the finding for a caller whose probe of pmxcfs just failed. The node may not have
 /// reported the hang yet.

@@ -6,8 +6,8 @@ use facts::ha::ServiceState;
 use health::cluster::ConnectionState;
 use health::state::Harm;
 
-use crate::network_testing::*;
 use crate::rule::findings;
+use crate::testing::network::*;
 use crate::testing::value;
 
 /// Returns each guest that any finding names, with its harm.

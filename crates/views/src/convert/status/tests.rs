@@ -10,7 +10,7 @@ use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::limit_ms;
 use health::cluster::network_testing::{disconnect, open_vswitch, pull};
-use judge::ceph_testing::with_ceph;
+use judge::testing::ceph::with_ceph;
 use judge::testing::{ClusterFixture, name, value};
 
 use super::*;

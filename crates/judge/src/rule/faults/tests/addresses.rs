@@ -3,9 +3,9 @@
 use expect_test::expect;
 use facts::routes::NeighbourEntry;
 
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 use health::state::{Stake, State};
 
 #[test]

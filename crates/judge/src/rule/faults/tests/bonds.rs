@@ -11,11 +11,11 @@ use health::element::Element;
 use health::state::State;
 
 use super::{edited, faults, sentences};
-use crate::network_testing::{LACP, link, open_vswitch, pull, trunk};
 use crate::rule::faults::{BOND_DOWN, BOND_NO_LACP_PARTNER};
 use crate::rule::findings_of;
+use crate::testing::network::{LACP, link, open_vswitch, pull, trunk};
 use crate::testing::{ClusterFixture, iface, known, mac, node_name, value};
-use health::delay::Delay;
+use health::world::delay::Delay;
 
 const DOWN: Option<MiiStatus> = Some(MiiStatus::Down);
 const DEGRADED: &str = "bond-degraded warning pve-03/bond0";

@@ -5,8 +5,8 @@ use facts::boot::{Boot, FileSystem};
 use facts::interfaces::Interfaces;
 use facts::reading::{Problem, Reading};
 
-use crate::boot_testing::*;
 use crate::rule::faults::*;
+use crate::testing::boot::*;
 use crate::testing::{ClusterFixture, known, value};
 
 #[test]

@@ -10,11 +10,11 @@ use facts::link::Link;
 use health::cluster::ConnectionState;
 use health::element::Element;
 
-use crate::ceph_testing::causes;
 use crate::lease::testing::take;
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::ceph::causes;
+use crate::testing::network::*;
 use crate::testing::{name, set_cmap};
 
 #[test]

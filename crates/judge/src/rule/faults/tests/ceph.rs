@@ -8,10 +8,10 @@ use facts::reading::Reading;
 use facts::storage::StorageKind;
 use health::cluster::ConnectionState;
 
-use crate::ceph_testing::{causes, edit_ceph, stop, with_ceph};
 use crate::lease::testing::take;
-use crate::network_testing::{ClusterFixture, alarms, link, pull, storage_config, value};
 use crate::rule::faults::*;
+use crate::testing::ceph::{causes, edit_ceph, stop, with_ceph};
+use crate::testing::network::{ClusterFixture, alarms, link, pull, storage_config, value};
 
 #[test]
 fn daemons_of_one_node_are_one_alarm() {
@@ -310,6 +310,6 @@ fn full_ceph_names_its_guests() {
     let mut fixture = with_check("OSD_FULL", &HealthStatus::Err, "1 full osd(s)", false);
     expect![[r#"critical Ceph: 3 guests lost storage: Ceph is full, and accepts no writes: 1 full osd(s); affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3""#]].assert_eq(&alarms(&fixture));
 
-    crate::network_testing::set_inactive(&mut fixture, "pve-01", "nas");
+    crate::testing::network::set_inactive(&mut fixture, "pve-01", "nas");
     assert_eq!(causes(&fixture, STORAGE_INACTIVE), ["ceph-error"]);
 }

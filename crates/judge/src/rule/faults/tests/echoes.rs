@@ -7,15 +7,15 @@ use facts::network_tests::{Echo, EchoRound};
 use health::cluster::tested_testing::{
     SERVER, bad_end, bad_port, set_echoes, test_echoes, test_frames,
 };
-use health::delay::Delay;
 use health::element::Element;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::State;
 use health::topology::{Failures, PathState};
+use health::world::delay::Delay;
 
-use crate::network_test;
-use crate::network_testing::*;
+use crate::report::network_test;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 use crate::testing::node_name;
 
 const STORAGE: &str = "10.40.0";

@@ -7,10 +7,10 @@ use facts::guest_ports::{Answers, Attachment};
 use facts::network_tests::Delivery;
 use health::cluster::tested_testing::{bad_end, set_echoes};
 
-use crate::answer::Answer;
-use crate::network_testing::*;
+use crate::request::answer::Answer;
 use crate::request::{Action, Request};
 use crate::rule::faults::GUEST_UNANSWERED;
+use crate::testing::network::*;
 use crate::testing::*;
 
 /// Three nodes with two talking guests each, on a card of their own.
@@ -44,7 +44,7 @@ fn answer(fixture: &ClusterFixture) -> Answer {
     );
     let leases = Default::default();
     let scene = scene.with_leases(Some(&leases));
-    crate::gate::check(&scene, &crate::rule::findings(&scene), &request).answer
+    crate::check::check(&scene, &crate::rule::findings(&scene), &request).answer
 }
 
 #[test]

@@ -3,10 +3,10 @@
 use expect_test::expect;
 use facts::ceph::SlowHeartbeat;
 
-use crate::ceph_testing::{causes, edit_ceph, with_ceph};
 use crate::lease::testing::take;
-use crate::network_testing::{ClusterFixture, alarms, link};
 use crate::rule::faults::*;
+use crate::testing::ceph::{causes, edit_ceph, with_ceph};
+use crate::testing::network::{ClusterFixture, alarms, link};
 
 fn slow(pairs: &[[u32; 2]]) -> ClusterFixture {
     let mut fixture = with_ceph(false);

@@ -6,12 +6,12 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::Reading;
 use facts::tasks::{RunningTask, Task, TaskKind};
 use health::cluster::testing::declared;
-use health::delay::Delay;
 use health::element::Element;
+use health::world::delay::Delay;
 
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 use crate::testing::{ClusterFixture, known, name, set_cmap, value};
 
 fn cut(fixture: &mut ClusterFixture, one: u32, other: u32) {
@@ -391,7 +391,7 @@ fn ignores_a_small_loss() {
 #[test]
 fn is_critical_while_the_other_link_is_down() {
     let mut fixture = loses(&[1], of_node_3);
-    crate::network_testing::disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
+    crate::testing::network::disconnect(&mut fixture, 0, |one, other| one == 3 || other == 3);
     assert_eq!(fixture.found(KNET_PACKET_LOSS), ["critical pve-03/eno3"]);
 }
 
@@ -432,7 +432,7 @@ fn small_loss_to_another_peer_shows_the_port() {
 fn counters_show_which_port_of_a_pair_is_bad() {
     let mut fixture = loses(&[1], |from, to| if (from, to) == (1, 3) { 12 } else { 0 });
     fixture.advance_s(60).edit("pve-03", |report| {
-        let port = crate::network_testing::link(report, "eno3");
+        let port = crate::testing::network::link(report, "eno3");
         port.statistics.as_mut().unwrap().rx_crc_errors = Some(500);
     });
     assert_eq!(fixture.found(KNET_PACKET_LOSS), ["warning pve-03/eno3"]);

@@ -1,9 +1,9 @@
 //! Loops and floods.
 
-use crate::answer::Answer;
-use crate::gate;
-use crate::network_testing::alarms;
+use crate::check;
+use crate::request::answer::Answer;
 use crate::request::{Action, Request};
+use crate::testing::network::alarms;
 use crate::testing::{name, set_cmap};
 use expect_test::expect;
 use facts::cmap::{CmapValue, RECENT_LATENCY, RECENT_LOSS};
@@ -14,11 +14,11 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 use jiff::Timestamp;
 
-use crate::cause::Causes;
+use crate::finding::cause::Causes;
 use crate::finding::{Finding, Severity};
-use crate::network_testing::link;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::link;
 use crate::testing::{ClusterFixture, iface, known, mac, value};
 
 const BRIDGE_MAC: &str = "02:00:00:00:99:01";
@@ -149,7 +149,7 @@ fn signs_without_loss_refuse_no_work() {
 
         for node in ["pve-01", "pve-03"] {
             let request = Request::of_nodes([name(node)], Action::Reboot);
-            let verdict = gate::check(&fixture.scene(), &found, &request);
+            let verdict = check::check(&fixture.scene(), &found, &request);
             assert_eq!(verdict.answer, Answer::Go, "{port}, {node}");
         }
     }

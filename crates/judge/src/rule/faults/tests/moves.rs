@@ -13,12 +13,12 @@ use health::element::Element;
 use health::state::State;
 use jiff::Timestamp;
 
-use crate::diagnosis::{Background, Diagnosis};
+use crate::check::tests::guests::edit_service;
 use crate::finding::Severity;
-use crate::gate::tests::guests::edit_service;
-use crate::network_testing::{migrate_by_ha, stock};
+use crate::report::doctor::{Background, Diagnosis};
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::{migrate_by_ha, stock};
 use crate::testing::{ClusterFixture, name, value};
 
 /// All guests of pve-01 have just failed to migrate. Only VM 101 has HA.

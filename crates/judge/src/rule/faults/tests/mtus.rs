@@ -5,12 +5,12 @@ use facts::cmap::{Cmap, CmapValue};
 use facts::link::Link;
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
-use health::purpose::Purpose;
+use health::element::purpose::Purpose;
 use health::state::Stake;
 
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 
 fn set_mtu(fixture: &mut ClusterFixture, node: &str, interfaces: &[&str], mtu: u32) {
     fixture.edit(node, |report| {
@@ -194,7 +194,7 @@ fn guest_sends_more_than_its_bridge_passes() {
 
 #[test]
 fn guests_without_a_setting_need_what_the_other_nodes_pass() {
-    let mut fixture = crate::network_testing::separate();
+    let mut fixture = crate::testing::network::separate();
     set_mtu(&mut fixture, "pve-02", &["nic3", "vmbr1"], 1_200);
     expect!["warning pve-02/vmbr1: pve-02 vmbr1 drops large frames: MTU 1200, but guest 102 sends 1500 in guest network vmbr1"].assert_eq(&fixture.sentences(MTU_MISMATCH));
 

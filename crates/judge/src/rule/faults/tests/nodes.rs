@@ -6,7 +6,7 @@ use facts::journal::{Mishap, RecordEntry};
 use facts::report::NodeReport;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
-use health::delay::Delay;
+use health::world::delay::Delay;
 use jiff::Timestamp;
 
 use crate::rule::faults::*;

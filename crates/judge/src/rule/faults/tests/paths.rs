@@ -11,9 +11,9 @@ use health::element::Element;
 
 use super::mtus::is_corosync_at_stake;
 use crate::finding::{Finding, Severity};
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 
 #[test]
 fn port_that_loses_more_than_vlans_is_reported_here() {
@@ -159,7 +159,7 @@ fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
     migrate_by_ha(&mut fixture);
     fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
 
-    let grid = crate::network::Overview::new(&fixture.scene()).guest_vlans;
+    let grid = crate::report::network::Overview::new(&fixture.scene()).guest_vlans;
     assert!(grid.iter().all(|row| row.tag != Some(31)));
 }
 

@@ -7,8 +7,8 @@ use health::element::Element;
 use jiff::Timestamp;
 
 use super::{faults, sentences};
-use crate::network_testing::{ACTIVE_BACKUP, add_traffic, link, separate, stock, trunk};
 use crate::rule::faults::{LINK_HUNG, LINK_SLOW};
+use crate::testing::network::{ACTIVE_BACKUP, add_traffic, link, separate, stock, trunk};
 use crate::testing::{ClusterFixture, iface, known, value};
 
 fn count(fixture: &mut ClusterFixture, statistics: &Statistics) {

@@ -142,7 +142,7 @@ fn silent_standalone_node_is_critical() {
 
 #[test]
 fn names_the_card_that_corosync_does_not_watch() {
-    use crate::network_testing::{SEPARATE, STOCK, layout};
+    use crate::testing::network::{SEPARATE, STOCK, layout};
     let sentences = |ring: &str| {
         let mut fixture = layout(3, &format!("{STOCK}{SEPARATE}"), &[ring], &[]);
         fixture

@@ -6,9 +6,9 @@ use facts::read_error::{ReadError, ReadErrorKind};
 use facts::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_end, set_echoes};
-use health::delay::Delay;
 use health::element::Element;
 use health::state::State;
+use health::world::delay::Delay;
 
 use crate::rule::faults::*;
 use crate::rule::findings_of;
@@ -39,7 +39,7 @@ fn reports_minority_partition_once() {
 
 #[test]
 fn names_the_port_on_which_no_peer_answers() {
-    let mut fixture = crate::network_testing::stock(3);
+    let mut fixture = crate::testing::network::stock(3);
     without_quorum(&mut fixture, &[3]);
     expect!["critical pve-03: pve-03 has no quorum: 1 vote, 2 needed; the others keep running"]
         .assert_eq(&fixture.sentences(QUORUM_LOST));
@@ -55,7 +55,7 @@ fn names_the_port_on_which_no_peer_answers() {
 
 #[test]
 fn lossy_port_explains_the_lost_quorum_of_a_node_whose_links_are_up() {
-    let mut fixture = crate::network_testing::stock(3);
+    let mut fixture = crate::testing::network::stock(3);
     set_echoes(&mut fixture, "10.10.", bad_end(1, Delivery::Lossy));
     without_quorum(&mut fixture, &[3]);
     let is_explained = |fixture: &ClusterFixture| {

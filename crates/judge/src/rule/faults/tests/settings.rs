@@ -9,8 +9,8 @@ use health::cluster::tested_testing::test_frames;
 use health::element::Element;
 use health::topology::{DeclaredSwitch, PortPattern};
 
-use crate::network_testing::{ACTIVE_BACKUP, iface, pull, trunk, value, *};
 use crate::rule::faults::*;
+use crate::testing::network::{ACTIVE_BACKUP, iface, pull, trunk, value, *};
 use crate::testing::{ClusterFixture, known, name};
 
 fn configure(report: &mut NodeReport, bridges: &[&str]) {

@@ -5,9 +5,9 @@ use facts::power::PowerState;
 use facts::tasks::Start;
 
 use super::{faults, named_faults, sentences};
-use crate::cause::Causes;
-use crate::network_testing::set_inactive;
+use crate::finding::cause::Causes;
 use crate::rule::faults::GUEST_NOT_STARTED;
+use crate::testing::network::set_inactive;
 use crate::testing::*;
 
 const NODE: &str = "pve-01";

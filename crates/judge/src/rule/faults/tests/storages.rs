@@ -2,8 +2,8 @@
 
 use expect_test::expect;
 
-use crate::network_testing::*;
 use crate::rule::faults::*;
+use crate::testing::network::*;
 
 #[test]
 fn storages_on_one_server_are_one_alarm() {

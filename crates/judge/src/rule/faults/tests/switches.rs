@@ -3,7 +3,7 @@
 use expect_test::expect;
 use facts::report::NodeReport;
 use health::cluster::{Cluster, ConnectionState, NodeFacts};
-use health::delay::Delay;
+use health::world::delay::Delay;
 
 use crate::rule::faults::*;
 use crate::rule::findings_of;

@@ -7,9 +7,9 @@ use facts::link::Link;
 use health::cluster::ConnectionState;
 use health::element::Element;
 
-use crate::network_testing::*;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
+use crate::testing::network::*;
 use crate::testing::{add_guest, name};
 
 fn findings(fixture: &ClusterFixture) -> Vec<Finding> {
@@ -90,7 +90,7 @@ fn trunk_needs_the_vlans_that_it_names() {
 
     let lacking = with(trunk(LACP), &[30..=30, 99..=99]);
     expect![[r#"critical pve-03/vmbr0: VM 103 "web-3" lost a network: VLAN 99 is missing on vmbr0 of pve-03: no path to guest VLAN 99 on vmbr0"#]].assert_eq(&alarms(&lacking));
-    let grid = crate::network::Overview::new(&lacking.scene()).guest_vlans;
+    let grid = crate::report::network::Overview::new(&lacking.scene()).guest_vlans;
     let row = grid.iter().find(|row| row.tag == Some(99)).unwrap();
     assert_eq!(row.state, Some(health::state::State::Broken));
 

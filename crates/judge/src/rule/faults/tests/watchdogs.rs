@@ -9,8 +9,8 @@ use facts::reading::Reading;
 use facts::report::NodeReport;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::{ConnectionState, NodePast};
-use health::delay::Delay;
 use health::element::Element;
+use health::world::delay::Delay;
 use jiff::Timestamp;
 
 use crate::finding::Severity;

@@ -1,0 +1,138 @@
+//! Calls to the collector's `Gate` gRPC service, which checks and reserves maintenance work.
+
+use std::hash::{BuildHasher as _, RandomState};
+use std::thread::sleep;
+use std::time::Duration;
+
+use judge::check::ReasonKind;
+use proto::v1;
+use proto::v1::gate_client::GateClient;
+use views::convert::VerdictExt;
+
+use super::{Client, ClientError};
+
+/// How many times `begin` sends its request if the response is lost, as in a collector restart.
+const ATTEMPTS: u32 = 3;
+const PAUSE: Duration = Duration::from_secs(2);
+
+impl Client {
+    pub(crate) fn check(&self, request: &v1::CheckRequest) -> Result<v1::Verdict, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).check(request.clone()).await)
+    }
+
+    /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
+    pub(crate) fn preview_verdicts(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
+        let ask = async |channel| {
+            let cluster = cluster.to_owned();
+            let mut gate = GateClient::new(channel);
+            let answer = tokio::time::timeout(limit, gate.preview(v1::PreviewRequest { cluster }));
+            answer
+                .await
+                .unwrap_or(Ok(v1::PreviewResponse::default().into()))
+        };
+        self.call(&ask).unwrap_or_default()
+    }
+
+    /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
+    /// same request id, so a retry cannot create a second lease.
+    pub(crate) fn begin_lease(
+        &self,
+        mut request: v1::BeginRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
+        request.request_id = random_request_id();
+
+        let (mut attempt, mut may_be_granted) = (1, false);
+        loop {
+            let answer =
+                self.call(&async |channel| GateClient::new(channel).begin(request.clone()).await);
+            let is_definite = match &answer {
+                Ok(answer) => {
+                    may_be_granted |= lease_may_be_saved(answer);
+                    answer.is_done() || verdict_answer(answer) != v1::Answer::Unknown
+                }
+                Err(error) => {
+                    may_be_granted |= error.may_have_arrived();
+                    matches!(
+                        error,
+                        ClientError::Refused { .. } | ClientError::NotFound { .. }
+                    )
+                }
+            };
+
+            if is_definite || !may_be_granted || attempt == ATTEMPTS {
+                return answer;
+            }
+            attempt += 1;
+            sleep(PAUSE);
+        }
+    }
+
+    pub(crate) fn end_lease(
+        &self,
+        request: &v1::EndRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).end(request.clone()).await)
+    }
+
+    pub(crate) fn break_lease(
+        &self,
+        request: &v1::BreakRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).r#break(request.clone()).await)
+    }
+
+    pub(crate) fn add_note(
+        &self,
+        request: &v1::AddNoteRequest,
+    ) -> Result<v1::LeaseResponse, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
+    }
+
+    pub(crate) fn test_network(
+        &self,
+        request: &v1::TestNetworkRequest,
+    ) -> Result<v1::TestNetworkResponse, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).test_network(request.clone()).await)
+    }
+
+    pub(crate) fn get_rollout(
+        &self,
+        request: &v1::GetRolloutRequest,
+    ) -> Result<v1::Rollout, ClientError> {
+        self.call(&async |channel| GateClient::new(channel).get_rollout(request.clone()).await)
+    }
+
+    pub(crate) fn change_rollout(
+        &self,
+        request: &v1::ChangeRolloutRequest,
+    ) -> Result<v1::ChangeRolloutResponse, ClientError> {
+        self.call(&async |channel| {
+            GateClient::new(channel)
+                .change_rollout(request.clone())
+                .await
+        })
+    }
+
+    pub(crate) fn list_leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
+        let request = v1::ListLeasesRequest {
+            cluster: cluster.to_owned(),
+        };
+        self.call(&async |channel| GateClient::new(channel).list_leases(request.clone()).await)
+    }
+}
+
+fn random_request_id() -> String {
+    let random = || RandomState::new().hash_one(std::process::id());
+    format!("{:016x}{:016x}", random(), random())
+}
+
+fn verdict_answer(answer: &v1::LeaseResponse) -> v1::Answer {
+    let verdict = answer.verdict.as_ref();
+    verdict.map_or(v1::Answer::Unknown, v1::Verdict::answer)
+}
+
+/// Whether the collector itself cannot tell if the lease was saved.
+fn lease_may_be_saved(answer: &v1::LeaseResponse) -> bool {
+    let verdict = answer.verdict.as_ref();
+    verdict.is_some_and(|verdict| verdict.has_reason(ReasonKind::NotRecorded))
+}

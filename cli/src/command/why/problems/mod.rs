@@ -1,0 +1,45 @@
+//! Incidents in the terminal: as a list, or in full.
+
+mod table;
+
+use proto::v1;
+
+use crate::client::{Client, ClientError};
+use crate::render::terminal;
+
+pub(in crate::command) use table::render_incident;
+
+/// Formats all incidents as a list.
+pub(crate) fn render(status: &v1::GetStatusResponse) -> String {
+    table::render_incidents(status, terminal::width())
+}
+
+/// Fetches the status with only the incidents that concern `target`.
+pub(crate) fn fetch_status_for(
+    client: &Client,
+    cluster: &str,
+    target: Option<&v1::Thing>,
+    with_closed: bool,
+) -> Result<v1::GetStatusResponse, ClientError> {
+    let mut status = client.complete_status(&v1::GetStatusRequest {
+        cluster: cluster.to_owned(),
+        with_closed_incidents: with_closed,
+        // The present state of a target includes its health.
+        with_overview: target.is_some() && !with_closed,
+    })?;
+
+    if let Some(target) = target {
+        for cluster in &mut status.clusters {
+            // An incident can have become part of another one since the lookup.
+            let found = target
+                .incidents
+                .iter()
+                .filter_map(|number| cluster.incident(*number));
+            let numbers = Vec::from_iter(found.map(|incident| incident.number));
+            cluster
+                .incidents
+                .retain(|incident| numbers.contains(&incident.number));
+        }
+    }
+    Ok(status)
+}

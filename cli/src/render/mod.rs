@@ -1,0 +1,9 @@
+//! Turns answers into text for the terminal.
+
+pub(crate) mod answer;
+pub(crate) mod grid;
+pub(crate) mod network_table;
+pub(crate) mod node_table;
+pub(crate) mod severity;
+pub(crate) mod terminal;
+pub(crate) mod verdict;

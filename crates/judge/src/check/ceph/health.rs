@@ -1,0 +1,87 @@
+//! Checks whether Ceph's health is worse than usual. Ceph's `ok-to-stop` only says that data stays
+//! available. The health shows the risk of another failure during the maintenance.
+
+use crate::check::case::Case;
+use crate::check::verdict::Reason;
+use crate::check::witnesses::merge_witness_reasons;
+use crate::finding::text::Text;
+use crate::request::kind::ReasonKind;
+use crate::rule::faults::CEPH_WARNING;
+use facts::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
+use facts::report::{Facts as _, Family};
+use health::cluster::{FreshNode, witness};
+use health::element::Element;
+use health::world::ceph::is_usual;
+
+pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
+    let witnesses = witness::of_ceph(&case.fresh_nodes, has_health);
+    if witnesses.is_empty() {
+        let text = "there is no recent data on Ceph's health, so it was not checked";
+        let reason = Reason::warning(ReasonKind::CephHealth, Element::Cluster, text.to_owned());
+        return vec![reason.remedy("Run `ceph health detail` on another node.")];
+    }
+    merge_witness_reasons(
+        witnesses
+            .iter()
+            .map(|node| (node.name(), health_check_reasons(case, node))),
+    )
+}
+
+/// Returns a reason for each Ceph health check that is raised in this node's report.
+fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
+    let Some(health) = health_of(node) else {
+        return Vec::new();
+    };
+
+    let mut reasons = Vec::new();
+    for (name, check) in &health.checks {
+        let evidence = case.evidence(node, Family::Ceph, name);
+        reasons.push(health_check_reason(case, name, check).seen(evidence));
+    }
+
+    if reasons.is_empty()
+        && let Some(status) = &health.status
+        && *status != HealthStatus::Ok
+    {
+        let text = format!("Ceph says {status} without a reason");
+        reasons.push(
+            Reason::warning(ReasonKind::CephHealth, Element::Cluster, text)
+                .remedy("Run `ceph health detail`.")
+                .seen(case.evidence(node, Family::Ceph, status.as_str())),
+        );
+    }
+    reasons
+}
+
+/// Turns one raised Ceph health check into a warning, or into a note if it is harmless.
+fn health_check_reason(case: &Case<'_>, name: &str, check: &HealthCheck) -> Reason {
+    let subject = Element::Ceph(name.to_owned());
+    let mut text = Text::new(
+        format!("Ceph says {}", check.severity),
+        format!("{} ({name})", check.summary.message),
+    );
+    if check.muted {
+        text = text.and("somebody has muted it");
+    }
+
+    if is_usual(name, check) {
+        return Reason::note(ReasonKind::CephHealth, subject, text);
+    }
+    let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
+    let found = case.finding(CEPH_WARNING, &subject);
+    let warning = Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy);
+    case.unless_accepted(
+        warning,
+        found.filter(|_| check.severity == HealthStatus::Warn),
+    )
+}
+
+fn has_health(ceph: &Ceph) -> bool {
+    ceph.health
+        .as_ref()
+        .is_some_and(|health| health.status.is_some())
+}
+
+fn health_of<'a>(node: &'a FreshNode<'_>) -> Option<&'a CephHealth> {
+    node.ceph()?.health.as_ref()
+}

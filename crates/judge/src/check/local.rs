@@ -1,0 +1,73 @@
+//! Judges a request on the node itself, for when no collector answers.
+//!
+//! The node knows its own state and membership. It does not know who holds the lease, which other
+//! nodes are going down, or what they see. The answer is therefore never better than WARN.
+
+use super::case::Case;
+use super::claims::{Claims, Proven};
+use super::verdict::{Reason, Verdict, WarnProof};
+use super::{
+    Action, Request, backups, ceph, dependencies, guests, ha, members, next_boot, problems,
+};
+use super::{inputs, tasks, unknown_node_reasons, votes};
+use crate::finding::Finding;
+use crate::finding::text::Text;
+use crate::request::kind::ReasonKind;
+use crate::scene::Scene;
+use facts::name::NodeName;
+use health::element::Element;
+
+/// Judges a request from this node's report alone. The cluster in `scene` is built from that report
+/// ([`health::cluster::Cluster::of_one`]).
+pub fn check_local(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    node: &NodeName,
+    action: Action,
+) -> Verdict {
+    let request = Request::of_nodes([node.clone()], action);
+    let case = Case::new(scene, found, &request, false);
+
+    let mut reasons = unknown_node_reasons(&request, scene);
+    let votes = votes::evaluate_local(&case, &mut reasons);
+    let members = members::evaluate_local(&case, &mut reasons);
+    let returns = next_boot::evaluate(&case, &mut reasons);
+    let tasks = tasks::evaluate(&case, &mut reasons);
+    let ha = ha::evaluate(&case, &mut reasons);
+    let ceph = ceph::evaluate(&case, &mut reasons);
+    dependencies::evaluate_local(&case, &mut reasons);
+    let inputs = inputs::evaluate(&case, &mut reasons);
+    guests::evaluate(&case, &mut reasons);
+    backups::evaluate(&case, &mut reasons);
+    problems::evaluate(&case, &case.request.nodes, &mut reasons);
+
+    let proven = Proven {
+        quorum: votes.is_some() && members.is_some(),
+        ceph: ceph.is_some(),
+        guests: tasks.is_some() && ha.is_some(),
+        next_boot: returns.is_some(),
+    };
+    let claims = Claims::new(&case, &proven, &reasons);
+    let evidence = || {
+        Some(WarnProof::new(
+            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?,
+        ))
+    };
+    Verdict::local(
+        &request,
+        evidence().as_ref(),
+        &claims,
+        local_only_warning(node),
+        reasons,
+    )
+}
+
+fn local_only_warning(node: &NodeName) -> Reason {
+    let text = Text::new(
+        format!("only {node} itself was asked"),
+        "it does not know if somebody works on another node",
+    );
+    Reason::warning(ReasonKind::OwnWordAlone, Element::Node(node.clone()), text).remedy(
+        "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",
+    )
+}

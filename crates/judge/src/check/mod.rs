@@ -1,0 +1,191 @@
+//! The gate judges whether a request, such as rebooting a node, is safe now. Each check is an
+//! independent module, and the verdict lists the reasons from all of them.
+//!
+//! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of
+//! the proof once it has seen enough, and no other module can construct that part. If data is
+//! unknown, the check returns no proof: finding nothing wrong is not enough.
+
+mod backups;
+mod basis;
+mod canary;
+mod case;
+mod ceph;
+mod claims;
+mod dependencies;
+mod guests;
+mod ha;
+mod inputs;
+mod lease_end;
+mod leases;
+mod local;
+mod members;
+mod next_boot;
+mod outcome;
+mod paths;
+mod problems;
+mod promises;
+mod qdevice;
+pub mod recovery;
+mod reliance;
+mod reload;
+mod tasks;
+#[cfg(test)]
+pub(crate) mod tests;
+mod unproven;
+mod verdict;
+pub mod version;
+mod votes;
+mod witnesses;
+
+use std::collections::BTreeSet;
+
+use crate::finding::Finding;
+use crate::rule;
+use crate::scene::Scene;
+use case::Case;
+use claims::{Claims, Proven};
+use facts::name::NodeName;
+use health::element::Element;
+use health::fault::panic_guard::PanicGuard;
+use health::topology::Topology;
+use verdict::GoProof;
+
+pub use crate::request::answer::Answer;
+pub use crate::request::kind::ReasonKind;
+pub use crate::request::{Action, Request};
+pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
+pub use basis::Basis;
+pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
+pub use lease_end::{LeaseEnding, add_note, break_lease, end};
+pub use local::check_local;
+pub use outcome::{OutcomeStatus, RequestOutcome};
+pub use promises::{Promise, PromiseLine, Visibility};
+pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
+
+/// Judges a request, without side effects. The caller passes the rules' findings as `found`,
+/// because some rules need history that a snapshot of the cluster lacks.
+pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
+    judge(scene, found, request, false)
+}
+
+/// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
+pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
+    judge(scene, found, request, true)
+}
+
+/// After a panic, here or in the diagnosis, a reason to refuse can be missing.
+fn judge(scene: &Scene<'_>, found: &[Finding], request: &Request, is_holder: bool) -> Verdict {
+    let verdict = PanicGuard::default().run("verdicts", || {
+        let request = with_switch_names(scene, request);
+        Some(run_all_checks(&Case::new(
+            scene, found, &request, is_holder,
+        )))
+    });
+
+    match verdict {
+        Some(verdict) if verdict.answer == Answer::NoGo || !rule::has_panicked(found) => verdict,
+        _ => {
+            let sentence = "a bug in Quorate can hide a reason to refuse".to_owned();
+            let remedy = "See `quorate explain collector-bug`.".to_owned();
+            Verdict::unknown(
+                request,
+                Unavailable::new(ReasonKind::ReadingMissing, sentence, remedy),
+            )
+        }
+    }
+}
+
+/// Replaces each switch's id by its name, if that means the same switch to the topology and to the
+/// lease. An id from LLDP is a hardware address, which nobody recognises.
+fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
+    if request.elements.is_empty() {
+        return request.clone();
+    }
+
+    let topology = scene.world().topology();
+    let mut elements = BTreeSet::new();
+    for element in &request.elements {
+        elements
+            .insert(switch_by_name(scene, topology, element).unwrap_or_else(|| element.clone()));
+    }
+    Request {
+        elements,
+        ..request.clone()
+    }
+}
+
+/// Returns the switch under its name instead of its id, if the name is unique and matches the same
+/// lease.
+fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> Option<Element> {
+    let Element::Switch(asked) = element else {
+        return None;
+    };
+    let (_, switch) = topology.switches.iter().find(|(id, _)| id.0 == *asked)?;
+    let name = &switch.label;
+    let named = Element::Switch(name.clone());
+
+    let namesakes = topology.switches_called(name);
+    let lease = scene.leases.and_then(|leases| leases.current());
+    let is_same_lease = lease.is_none_or(|lease| lease.is_of(element) == lease.is_of(&named));
+    (namesakes.count() == 1 && is_same_lease).then_some(named)
+}
+
+fn run_all_checks(case: &Case<'_>) -> Verdict {
+    let (scene, request) = (case.scene, case.request);
+    let outage = reload::outage(case);
+    let outage = &Case::new(scene, case.found, &outage, case.is_holder);
+
+    let mut reasons = unknown_node_reasons(request, scene);
+    let leases = leases::evaluate(case, &mut reasons);
+    let votes = votes::evaluate(outage, &mut reasons);
+    let members = members::evaluate(outage, &mut reasons);
+    let returns = next_boot::evaluate(case, &mut reasons);
+    let tasks = tasks::evaluate(case, &mut reasons);
+    let ha = ha::evaluate(case, &mut reasons);
+    let ceph = ceph::evaluate(outage, &mut reasons);
+    dependencies::evaluate(outage, &mut reasons);
+    guests::evaluate(case, &mut reasons);
+    backups::evaluate(case, &mut reasons);
+    canary::evaluate(case, &mut reasons);
+    let inputs = inputs::evaluate(case, &mut reasons);
+    problems::evaluate(outage, &request.nodes, &mut reasons);
+
+    let proven = Proven {
+        quorum: votes.is_some() && members.is_some(),
+        ceph: ceph.is_some(),
+        guests: tasks.is_some() && ha.is_some(),
+        next_boot: returns.is_some(),
+    };
+    let claims = Claims::new(case, &proven, &reasons);
+    let evidence = || {
+        Some(GoProof::new(
+            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?, leases?,
+        ))
+    };
+    Verdict::new(request, evidence().as_ref(), &claims, reasons)
+}
+
+/// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
+/// not pass as a harmless node.
+fn unknown_node_reasons(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
+    let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
+    let mut reasons = Vec::new();
+    for name in &request.nodes {
+        if !scene.cluster.nodes.contains_key(name) {
+            let sentence = format!("the collector knows no node {name} in this cluster");
+            let subject = Element::Node(name.clone());
+            let reason = Reason::missing(ReasonKind::NoSuchNode, subject, sentence);
+            reasons.push(reason.remedy(format!("Its nodes are {}.", known.join(", "))));
+        }
+    }
+
+    if request.nodes.is_empty() && request.elements.is_empty() {
+        let sentence = "no node is named".to_owned();
+        reasons.push(Reason::missing(
+            ReasonKind::NoSuchNode,
+            Element::Cluster,
+            sentence,
+        ));
+    }
+    reasons
+}

@@ -1,0 +1,313 @@
+//! The state and the order of the nodes, in an open rollout or in the plan for a new one.
+
+use std::collections::BTreeSet;
+
+use super::work::Work;
+use crate::check::recovery::{Reboot, is_member, missing};
+use crate::check::{Answer, ReasonKind, Verdict};
+use crate::finding::{Finding, Severity};
+use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
+use crate::lease::{LeaseState, Leases};
+use crate::scene::{Scene, is_running};
+use facts::ha::Ha;
+use facts::identity::short_name;
+use facts::name::NodeName;
+use facts::name_list::listed;
+use facts::report::Facts as _;
+use facts::text::counted;
+use health::cluster::FreshNode;
+use health::state::{Stake, State};
+use health::topology::SharedService;
+use health::world::service::claims;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// The node is not part of the rollout.
+    UpToDate,
+    Waiting,
+    InMaintenance,
+    /// It does not report, or no work is left but it has not been healthy for long enough.
+    Recovering,
+    Done,
+    Skipped,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NodeProgress {
+    pub name: NodeName,
+    pub status: Status,
+    /// What the node needs or waits for. For a skipped node it names a person.
+    pub detail: String,
+    pub work: Work,
+    pub hosts_collector: bool,
+}
+
+/// All nodes of a cluster. Those that take part come first, in the order of work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Progress<'a> {
+    /// `None` if this is the plan for a new rollout.
+    pub rollout: Option<&'a Rollout>,
+    pub nodes: Vec<NodeProgress>,
+}
+
+impl<'a> Progress<'a> {
+    pub fn new(scene: &Scene<'_>, found: &[Finding], leases: &'a Leases) -> Self {
+        let rollout = leases.rollout().filter(|rollout| rollout.is_open());
+        let members = rollout
+            .map(|rollout| rollout.nodes.as_slice())
+            .unwrap_or_default();
+        let mut names = Vec::from_iter(members.iter().map(|member| member.name.clone()));
+        for name in rollout_order(scene) {
+            if !names.contains(&name) {
+                names.push(name);
+            }
+        }
+
+        let collector = nodes_hosting(scene, SharedService::Collector);
+        let mut nodes = Vec::new();
+        for name in names {
+            let node = scene.node(&name);
+            let work = node.as_ref().map(Work::of).unwrap_or_default();
+            let member = members.iter().find(|member| member.name == name);
+            let (status, detail) = match member {
+                Some(member) => node_status(scene, found, leases, member),
+                None if work.is_known() && !work.is_left() => (Status::UpToDate, String::new()),
+                None if rollout.is_some() => (Status::UpToDate, "not in this rollout".to_owned()),
+                None if node.is_none() => (Status::Waiting, SILENT.to_owned()),
+                None if leases.lease_of(&name).is_some() => {
+                    (Status::InMaintenance, work.sentence.clone())
+                }
+                None => (Status::Waiting, work.sentence.clone()),
+            };
+            nodes.push(NodeProgress {
+                hosts_collector: collector.contains(&name),
+                name,
+                status,
+                detail,
+                work,
+            });
+        }
+
+        nodes.sort_by_key(|node| node.status == Status::UpToDate);
+        Self { rollout, nodes }
+    }
+
+    /// The node to look at now. One that was begun comes before those that wait.
+    pub fn next(&self) -> Option<&NodeProgress> {
+        self.first_with(Status::InMaintenance)
+            .or_else(|| self.first_with(Status::Recovering))
+            .or_else(|| self.first_with(Status::Waiting))
+    }
+
+    fn first_with(&self, status: Status) -> Option<&NodeProgress> {
+        self.nodes.iter().find(|node| node.status == status)
+    }
+
+    /// The nodes that are finished or need nothing. A guest can always migrate to newer versions, but
+    /// not always back.
+    pub fn updated(&self) -> BTreeSet<NodeName> {
+        self.nodes
+            .iter()
+            .filter(|node| matches!(node.status, Status::Done | Status::UpToDate))
+            .map(|node| node.name.clone())
+            .collect()
+    }
+
+    /// Describes the progress: `3 of 8 done, next pve-04: GO`. `verdict` is about the next node.
+    pub fn summary(&self, verdict: Option<&Verdict>) -> String {
+        let taking_part = self
+            .nodes
+            .iter()
+            .filter(|node| node.status != Status::UpToDate);
+        let count = match self.rollout {
+            Some(rollout) => describe_count(rollout),
+            None => format!("{} to update", counted(taking_part.count(), "node")),
+        };
+        let Some(NodeProgress { name, status, .. }) = self.next() else {
+            return "all nodes are up to date".to_owned();
+        };
+        match (status, verdict) {
+            (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
+            (Status::Recovering, _) => format!("{count}, waiting for {name}"),
+            (_, Some(verdict)) if !lacks_only_ceph(verdict) => {
+                format!("{count}, next {name}: {}", verdict.answer)
+            }
+            _ => format!("{count}, next {name}"),
+        }
+    }
+}
+
+const SILENT: &str = "its agent does not report";
+
+/// Whether the answer is UNKNOWN only because nobody has asked Ceph.
+pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
+    let mut missing = verdict.reasons_for(Answer::Unknown).peekable();
+    verdict.answer == Answer::Unknown
+        && missing.peek().is_some()
+        && missing.all(|reason| reason.kind == ReasonKind::CephNotAsked)
+}
+
+/// Counts the finished nodes: `3 of 8 done, pve-02 skipped`.
+fn describe_count(rollout: &Rollout) -> String {
+    let (mut done, mut skipped) = (0_usize, BTreeSet::new());
+    for node in &rollout.nodes {
+        match node.finish {
+            Some(Finish::Done) => done += 1,
+            Some(Finish::Skipped(_)) => {
+                skipped.insert(&node.name);
+            }
+            None => {}
+        }
+    }
+
+    let count = format!("{done} of {} done", rollout.nodes.len());
+    match skipped.is_empty() {
+        true => count,
+        false => format!("{count}, {} skipped", listed(skipped)),
+    }
+}
+
+/// Describes a rollout that is no longer open: `finished, 8 of 8 done`.
+pub fn ending(rollout: &Rollout) -> String {
+    let how = rollout
+        .cancelled
+        .as_ref()
+        .map_or("finished", |_| "cancelled");
+    format!("{how}, {}", describe_count(rollout))
+}
+
+fn nodes_hosting(scene: &Scene<'_>, service: SharedService) -> Vec<NodeName> {
+    claims(scene.world(), service)
+}
+
+/// Orders all nodes for a new rollout. The first is the canary, so it has the fewest guests. The HA
+/// master comes late, so that its role moves only once, and the hosts of shared services come last.
+fn rollout_order(scene: &Scene<'_>) -> Vec<NodeName> {
+    let collector = nodes_hosting(scene, SharedService::Collector);
+    let qdevice = nodes_hosting(scene, SharedService::Qdevice);
+
+    let mut names = Vec::from_iter(scene.cluster.nodes.keys().cloned());
+    names.sort_by_cached_key(|name| {
+        let node = scene.node(name);
+        (
+            collector.contains(name),
+            qdevice.contains(name),
+            node.is_none(),
+            node.as_ref().is_some_and(is_ha_master),
+            node.as_ref().map(count_running_guests),
+        )
+    });
+    names
+}
+
+fn is_ha_master(node: &FreshNode<'_>) -> bool {
+    node.ha().and_then(Ha::master) == Some(node.name())
+}
+
+fn count_running_guests(node: &FreshNode<'_>) -> usize {
+    let guests = node.known_guests();
+    guests.filter(|guest| guest.running != Some(false)).count()
+}
+
+/// Returns the status of a node in the open rollout, and what it waits for.
+fn node_status(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    member: &RolloutNode,
+) -> (Status, String) {
+    match &member.finish {
+        Some(Finish::Done) => return (Status::Done, String::new()),
+        Some(Finish::Skipped(Decision { by, reason })) => {
+            return (Status::Skipped, format!("by {}: {reason}", short_name(by)));
+        }
+        None => {}
+    }
+
+    let unfinished = why_unfinished(scene, found, leases, member);
+    if leases.lease_of(&member.name).is_some() {
+        let detail = unfinished.map(|(_, detail)| detail);
+        return (Status::InMaintenance, detail.unwrap_or_default());
+    }
+    let settling = "it must stay healthy for a moment";
+    unfinished.unwrap_or_else(|| (Status::Recovering, settling.to_owned()))
+}
+
+/// Returns why a node is not healthy on the new versions, or `None` if it is.
+pub(super) fn why_unfinished(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    member: &RolloutNode,
+) -> Option<(Status, String)> {
+    let recovering = |detail: &str| Some((Status::Recovering, detail.to_owned()));
+    let Some(node) = scene.node(&member.name) else {
+        return recovering(SILENT);
+    };
+
+    let work = Work::of(&node);
+    if work.is_left() {
+        return Some((Status::Waiting, work.sentence));
+    }
+
+    // Where the facts cannot show the work, a reboot has to.
+    let has_rebooted = node.node.seen.boot_id != member.boot_id;
+    if (member.must_reboot || !work.is_known()) && !has_rebooted {
+        let detail = "has not rebooted since the rollout began";
+        return Some((Status::Waiting, detail.to_owned()));
+    }
+
+    // The next node would get the upgrade that did this.
+    for finding in found {
+        if finding.subject.nodes() == [&member.name] && endangers_boot(scene, finding, has_rebooted)
+        {
+            return Some((Status::Waiting, finding.text.to_string()));
+        }
+    }
+
+    let lacks_updates = member.lists_updates && work.updates.is_none();
+    if node.packages().is_none() || node.boot().is_none() || lacks_updates {
+        return recovering("it does not report its versions");
+    }
+    recovering(&health_problem(scene, found, leases, &node)?)
+}
+
+/// Whether the finding says that the node would not come back, or names a boot risk that neither a
+/// reboot nor an operator has cleared.
+fn endangers_boot(scene: &Scene<'_>, finding: &Finding, has_rebooted: bool) -> bool {
+    let is_cleared = has_rebooted || finding.accepted_at(scene.now.unix_ms).is_some();
+    finding.stakes.iter().any(|(stake, state)| {
+        matches!(stake, Stake::Files(_) | Stake::Boot(_))
+            && (*state == State::Broken || !is_cleared)
+    })
+}
+
+/// Returns the first reason why an updated node does not count as healthy yet.
+fn health_problem(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    node: &FreshNode<'_>,
+) -> Option<String> {
+    let name = node.name();
+    if !is_running(node) {
+        return Some("it is booting or shutting down".to_owned());
+    }
+    if is_member(scene, name) != Some(true) {
+        return Some("it has not rejoined the cluster".to_owned());
+    }
+
+    // A lease ends in the normal way only when its nodes are healthy. An end by force proves nothing.
+    for lease in leases.in_rollout(name) {
+        if lease.state == LeaseState::Broken
+            && let Some(pending) = missing(scene, lease, Reboot::NotDone).into_iter().next()
+        {
+            return Some(pending.sentence);
+        }
+    }
+
+    let critical = found.iter().find(|finding| {
+        finding.severity == Severity::Critical && finding.subject.nodes() == [name]
+    })?;
+    Some(critical.text.headline.clone())
+}

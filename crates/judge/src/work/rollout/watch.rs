@@ -1,0 +1,111 @@
+//! Marks nodes as done, and writes the message for the chat after each change.
+
+use std::collections::BTreeMap;
+
+use super::progress::{Progress, Status, ending, lacks_only_ceph, why_unfinished};
+use crate::check::recovery::has_rebooted;
+use crate::check::{self, Action, Answer, Request};
+use crate::finding::Finding;
+use crate::finding::text::Text;
+use crate::lease::Leases;
+use crate::lease::rollout::{Finish, Rollout, RolloutStep};
+use crate::scene::Scene;
+use facts::name::NodeName;
+
+/// The time for which a node must be healthy on the new versions. Its facts arrive one by one, so
+/// the updates can be gone before the new kernel shows.
+const SETTLES_MS: u64 = 30_000;
+
+/// The timers of the open rollout. Losing them in a restart only delays its progress.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RolloutWatch {
+    ready_since_ms: BTreeMap<NodeName, u64>,
+}
+
+impl RolloutWatch {
+    /// Returns the rollout's next step: nodes that have stayed healthy are finished, or else a
+    /// pending message is written.
+    pub(crate) fn update(
+        &mut self,
+        leases: &Leases,
+        found: &[Finding],
+        scene: &Scene<'_>,
+    ) -> Option<RolloutStep> {
+        let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.ready_since_ms));
+        let rollout = leases.rollout()?;
+
+        let mut nodes = Vec::new();
+        for member in rollout.nodes.iter().filter(|_| rollout.is_open()) {
+            // After a maintenance without a reboot, one with a reboot can follow.
+            let lease = leases.lease_of(&member.name);
+            let is_early = lease.is_some_and(|lease| !has_rebooted(scene, lease, &member.name));
+            if member.finish.is_some()
+                || is_early
+                || why_unfinished(scene, found, leases, member).is_some()
+            {
+                continue;
+            }
+
+            let since = earlier.get(&member.name).copied().unwrap_or(now_ms);
+            self.ready_since_ms.insert(member.name.clone(), since);
+            let has_settled = now_ms.saturating_sub(since) >= SETTLES_MS;
+            if has_settled && lease.is_none() {
+                nodes.push(member.name.clone());
+            }
+        }
+
+        if !nodes.is_empty() {
+            let finish = Finish::Done;
+            return Some(RolloutStep::Finished { nodes, finish });
+        }
+        if rollout.news.is_some() {
+            return None;
+        }
+        Some(RolloutStep::Announced(progress_message(
+            scene, found, leases, rollout,
+        )))
+    }
+}
+
+/// Builds the chat message about a rollout: its progress, and the verdict for the next node.
+fn progress_message(
+    scene: &Scene<'_>,
+    found: &[Finding],
+    leases: &Leases,
+    rollout: &Rollout,
+) -> Text {
+    if !rollout.is_open() {
+        return ending(rollout).into();
+    }
+
+    let progress = Progress::new(scene, found, leases);
+    let Some(next) = progress.next() else {
+        return Text::new(progress.summary(None), "");
+    };
+    if next.status != Status::Waiting {
+        let damage = latest_damage(leases, rollout, &next.name);
+        return Text::new(progress.summary(None), damage.unwrap_or_default());
+    }
+
+    let request = Request::of_nodes([next.name.clone()], Action::Upgrade);
+    let verdict = check::check(scene, found, &request);
+    let detail = if verdict.answer == Answer::Go {
+        None
+    } else if lacks_only_ceph(&verdict) {
+        // Ceph is asked when the maintenance begins.
+        let warning = verdict.reasons_for(Answer::Warn).next();
+        warning.map(|reason| reason.text.headline.clone())
+    } else {
+        Some(verdict.summary.clone())
+    };
+    Text::new(progress.summary(Some(&verdict)), detail.unwrap_or_default())
+}
+
+/// Describes  the node's latest regression in this rollout.
+fn latest_damage(leases: &Leases, rollout: &Rollout, name: &NodeName) -> Option<String> {
+    let regression = leases
+        .regressions()
+        .filter(|regression| regression.lease >= rollout.first_lease && regression.node == *name)
+        .last()?;
+    Some(regression.text().to_string())
+}

@@ -1,0 +1,154 @@
+//! The page of one incident: who is hurt, the cause, the fix, and the events on all nodes.
+
+use askama::Template;
+use proto::v1::{
+    AlertDelivery, ClusterStatus, HistoryEntry, Incident, IncidentFinding, SettingChange,
+};
+
+use crate::convert::HasText;
+use crate::html::parts::{self, Symbol};
+use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::layout::causes;
+use crate::text;
+
+#[derive(Debug, Template)]
+#[template(path = "incident.html", blocks = ["incident", "cause", "fix", "lines", "act"])]
+pub struct IncidentPage<'a> {
+    pub context: PageContext<'a>,
+    /// The cluster's status, including its closed incidents.
+    pub status: &'a ClusterStatus,
+    pub incident: &'a Incident,
+    /// The node events and incident updates, starting 30 s before the incident opened, oldest first
+    /// (`Query.ListHistory`).
+    pub history: &'a [HistoryEntry],
+    /// The settings that changed on its nodes around its time, oldest first.
+    pub changes: &'a [SettingChange],
+}
+
+impl Page for IncidentPage<'_> {
+    fn title(&self) -> String {
+        format!("Problem {}", self.incident.number)
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(Some(Tab::History))
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("incident", &self.as_incident()),
+            Region::new("cause", &self.as_cause()),
+            Region::new("fix", &self.as_fix()),
+            Region::new("act", &self.as_act()),
+            Region::new("lines", &self.as_lines()),
+        ]
+    }
+
+    fn forms(&self) -> &'static [&'static str] {
+        match self.can_act() {
+            true => &["mute-form"],
+            false => &[],
+        }
+    }
+}
+
+/// The maximum number of history lines shown.
+const MAX_LINES: usize = 400;
+/// Further guests are folded away.
+const MAX_GUESTS: usize = 8;
+
+impl IncidentPage<'_> {
+    fn can_act(&self) -> bool {
+        self.context.can_act && self.incident.closed_unix_ms.is_none()
+    }
+
+    fn symbol(&self) -> Symbol {
+        match self.incident.closed_unix_ms {
+            Some(_) if self.incident.recovery.is_some() => Symbol::Good,
+            Some(_) => Symbol::Plain,
+            None => Symbol::of_severity(self.incident.severity()),
+        }
+    }
+
+    /// The deliveries grouped by receiver, in the order of each receiver's first message.
+    fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
+        let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
+        for delivery in &self.incident.deliveries {
+            match receivers
+                .iter_mut()
+                .find(|(name, _)| *name == delivery.receiver)
+            {
+                Some((_, messages)) => messages.push(delivery),
+                None => receivers.push((&delivery.receiver, vec![delivery])),
+            }
+        }
+        receivers
+    }
+
+    /// The finding that explains the others.
+    fn cause(&self) -> Option<&IncidentFinding> {
+        self.incident.findings.first()
+    }
+
+    fn help_title(&self) -> &str {
+        match judge::rule::named(&self.incident.rule) {
+            Some(rule) => rule.page.title(),
+            None => &self.incident.rule,
+        }
+    }
+
+    /// Whether the incident's detail says something else than its cause.
+    fn has_own_detail(&self) -> bool {
+        self.cause()
+            .is_none_or(|cause| cause.details != self.incident.details)
+    }
+
+    /// Returns the changes that came just before the incident opened or came back.
+    fn suspect_changes(&self) -> Vec<&SettingChange> {
+        // Advice is often far older than its incident.
+        if causes::is_weak_point(self.incident) {
+            return Vec::new();
+        }
+
+        let starts = [self.incident.opened_unix_ms, self.incident.since_unix_ms()];
+        let mut suspects = Vec::new();
+        for change in self.changes {
+            if starts
+                .iter()
+                .any(|start| health::cluster::settings::can_be_cause(change.at_unix_ms, *start))
+            {
+                suspects.push(change);
+            }
+        }
+        suspects
+    }
+
+    /// Returns the incident's updates and the nodes' events until its end, each with its time.
+    fn events(&self) -> Vec<(i64, &HistoryEntry)> {
+        let mut events = Vec::new();
+        for entry in self.history {
+            let unix_ms = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
+            let belongs = match entry.incident {
+                Some(number) => self.incident.has_number(number),
+                None => self
+                    .incident
+                    .closed_unix_ms
+                    .is_none_or(|end| unix_ms.min(entry.stored_unix_ms) <= end),
+            };
+            if belongs {
+                events.push((unix_ms, entry));
+            }
+        }
+
+        events.sort_by_key(|(unix_ms, _)| *unix_ms);
+        events.truncate(MAX_LINES);
+        events
+    }
+
+    /// The spread of the nodes' clocks, which limits how reliable the order of the lines is.
+    fn clock_spread_ms(&self) -> i64 {
+        let skews = self.status.nodes.iter().filter_map(|node| node.skew_ms);
+        let (min, max) = (skews.clone().min(), skews.max());
+        max.unwrap_or_default() - min.unwrap_or_default()
+    }
+}

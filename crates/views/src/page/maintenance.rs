@@ -1,0 +1,139 @@
+//! The maintenance page: the current lease, the forms to begin and end one, and the rollout.
+
+use askama::Template;
+use proto::v1::{
+    Action, Lease, LeaseResponse, LeaseState, ListLeasesResponse, Outcome, OutcomeStatus, Reason,
+    Rollout, RolloutNodeState, RolloutState, Verdict,
+};
+
+use crate::convert::HasText;
+use crate::convert::RolloutExt;
+use crate::convert::RolloutNodeExt;
+use crate::html::form_target::FormTarget;
+use crate::html::parts::{self, Symbol};
+use crate::html::region::{Layout, Page, PageContext, Region, Tab};
+use crate::layout::take_down::TakeDownTarget;
+use crate::text;
+use crate::verdict::VerdictLayout;
+
+#[derive(Debug, Template)]
+#[template(path = "maintenance.html", blocks = ["answer", "held", "begin", "rollout", "past"])]
+pub struct MaintenancePage<'a> {
+    pub context: PageContext<'a>,
+    pub leases: &'a ListLeasesResponse,
+    /// `None` if the collector cannot tell now.
+    pub rollout: Option<&'a Rollout>,
+    /// The selectable nodes and switches.
+    pub targets: &'a [TakeDownTarget],
+    /// The form's values: those of a refused request, or else the defaults.
+    pub wanted: &'a BeginForm,
+    /// The answer to the form that was just sent.
+    pub answer: Option<&'a LeaseResponse>,
+}
+
+/// The values in the form that begins a maintenance.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct BeginForm {
+    pub target: Option<FormTarget>,
+    pub action: Action,
+    pub minutes: String,
+    pub reason: String,
+}
+
+impl Page for MaintenancePage<'_> {
+    fn title(&self) -> String {
+        "Maintenance".to_owned()
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(Some(Tab::Maintenance))
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("answer", &self.as_answer()),
+            Region::new("held", &self.as_held()),
+            Region::new("begin", &self.as_begin()),
+            Region::new("rollout", &self.as_rollout()),
+            Region::new("past", &self.as_past()),
+        ]
+    }
+
+    fn forms(&self) -> &'static [&'static str] {
+        // List both forms, so that both get the CSRF token: a live update can replace one with the
+        // other.
+        match self.context.can_act {
+            true => &["begin-form", "end-form"],
+            false => &[],
+        }
+    }
+}
+
+/// The actions in the form, with their labels.
+const ACTIONS: &[(Action, &str)] = &[
+    (Action::Reboot, "Reboot"),
+    (Action::Shutdown, "Shut down"),
+    (Action::Upgrade, "Upgrade packages"),
+    (Action::Network, "Change the network"),
+];
+
+impl MaintenancePage<'_> {
+    fn held_lease(&self) -> Option<&Lease> {
+        self.leases.leases.iter().find(|lease| lease.is_held())
+    }
+
+    fn past_leases(&self) -> Vec<&Lease> {
+        let leases = self.leases.leases.iter();
+        leases.filter(|lease| !lease.is_held()).collect()
+    }
+
+    fn verdict(&self) -> Option<&Verdict> {
+        self.answer?.verdict.as_ref()
+    }
+
+    fn outcome(&self) -> Option<&Outcome> {
+        self.answer?.outcome.as_ref()
+    }
+
+    fn symbol_of_outcome(outcome: &Outcome) -> Symbol {
+        match outcome.status() {
+            OutcomeStatus::Done => Symbol::Good,
+            OutcomeStatus::Refused => Symbol::Bad,
+            OutcomeStatus::Unknown | OutcomeStatus::Unspecified => Symbol::Unknown,
+        }
+    }
+
+    fn refusal_reasons(&self) -> &[Reason] {
+        self.outcome().map_or(&[], |outcome| &outcome.reasons)
+    }
+
+    /// Whether to offer an override: only if the request was refused because of a safety verdict.
+    fn can_override(&self) -> bool {
+        self.verdict().is_some() && self.outcome().is_some_and(|outcome| !outcome.is_done())
+    }
+
+    /// Whether the form has this node or switch selected.
+    fn is_chosen(&self, target: &TakeDownTarget) -> bool {
+        self.wanted.target == Some(target.form_target())
+    }
+
+    fn symbol_of_node(state: RolloutNodeState) -> Symbol {
+        match state {
+            RolloutNodeState::Done => Symbol::Good,
+            RolloutNodeState::InMaintenance | RolloutNodeState::Recovering => Symbol::Doubtful,
+            _ => Symbol::Plain,
+        }
+    }
+
+    fn is_open(rollout: &Rollout) -> bool {
+        rollout.state() == RolloutState::Open
+    }
+
+    fn symbol_of_lease(lease: &Lease) -> Symbol {
+        match lease.state() {
+            LeaseState::Withdrawn => Symbol::Bad,
+            _ if lease.is_overdue => Symbol::Doubtful,
+            _ => Symbol::Good,
+        }
+    }
+}

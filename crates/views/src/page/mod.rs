@@ -1,0 +1,15 @@
+//! The web pages, and the reports that are one HTML file.
+
+pub mod cluster;
+pub mod doctor;
+pub mod explain;
+pub mod history;
+pub mod incident;
+pub mod maintenance;
+pub mod network;
+pub mod notice;
+pub mod search;
+pub mod settings;
+pub mod thing;
+pub mod trends;
+pub mod why;

@@ -1,0 +1,96 @@
+//! The page of one node, guest or switch. It starts with its health.
+
+use askama::Template;
+use facts::shell;
+use facts::shell_command::ShellCommand;
+use proto::v1::failure::Part;
+use proto::v1::{Answer, GuestForecast, HistoryEntry, Overview};
+
+use crate::convert::HasText;
+use crate::html::failure;
+use crate::html::parts::{self, Html, Symbol};
+use crate::html::region::{Layout, Page, PageContext, Region};
+use crate::layout::details::Details;
+use crate::layout::item::Item;
+use crate::layout::node_table::{self, Clicks};
+use crate::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
+use crate::verdict::VerdictLayout;
+
+#[derive(Debug, Template)]
+#[template(path = "thing.html", blocks = ["health", "lists", "answer", "history"])]
+pub struct ElementPage<'a> {
+    pub context: PageContext<'a>,
+    pub overview: &'a Overview,
+    pub details: Details<'a>,
+    /// Whether a node or switch is safe to take down. This includes Ceph's answer, which is fetched
+    /// only when a person opens this page.
+    pub take_down: Option<&'a TakeDown>,
+    /// What happens to a guest if its node fails.
+    pub forecast: Option<&'a GuestForecast>,
+    /// A node's recent history, oldest first.
+    pub history: &'a [HistoryEntry],
+}
+
+impl Page for ElementPage<'_> {
+    fn title(&self) -> String {
+        self.details.name.clone()
+    }
+
+    fn layout(&self) -> Layout {
+        Layout::Full(None)
+    }
+
+    fn regions(&self) -> Vec<Region> {
+        vec![
+            Region::new("health", &self.as_health()),
+            Region::new("lists", &self.as_lists()),
+            Region::new("answer", &self.as_answer()),
+            Region::new("history", &self.as_history()),
+        ]
+    }
+}
+
+impl ElementPage<'_> {
+    fn item_html(&self, item: &Item) -> Html {
+        Clicks::Open(self.context.links).item_html(item)
+    }
+
+    fn safety_question(take_down: &TakeDown) -> &'static str {
+        match take_down.target {
+            TakeDownTarget::Node(_) => "Safe to reboot?",
+            TakeDownTarget::Switch { .. } => "Safe to take down?",
+        }
+    }
+
+    /// Whether a maintenance can begin without an override.
+    fn can_begin_maintenance(take_down: &TakeDown) -> bool {
+        matches!(take_down.answer.preview(), Some(Answer::Go | Answer::Warn))
+    }
+
+    /// Returns the URL of the simulation in which the thing fails, or the guest's node.
+    fn what_if_url(&self) -> Option<String> {
+        let part = match self.take_down.map(|take_down| &take_down.target) {
+            Some(TakeDownTarget::Node(name)) => Part::Node(name.clone()),
+            Some(TakeDownTarget::Switch { id, .. }) => failure::switch_part(id, self.overview),
+            None => Part::Node(self.forecast?.node.clone()),
+        };
+        Some(self.context.links.what_if(&[part.into()]))
+    }
+
+    fn maintenance_url(&self, take_down: &TakeDown) -> String {
+        let target = take_down.target.form_target();
+        self.context.links.maintenance_of(&target)
+    }
+
+    fn check_command(&self, take_down: &TakeDown) -> ShellCommand {
+        match &take_down.target {
+            TakeDownTarget::Node(name) => shell!("quorate check {}", name),
+            TakeDownTarget::Switch { id, .. } => {
+                shell!(
+                    "quorate check {}",
+                    failure::switch_name_or_id(id, self.overview)
+                )
+            }
+        }
+    }
+}
