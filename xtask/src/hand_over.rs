@@ -1,5 +1,5 @@
 //! Runs the xtask commands that need Quorate's binaries: builds them, then replaces this process
-//! with `quorate-lab` or `quorate-trial`.
+//! with `quorate-demo`, `quorate-lab` or `quorate-trial`.
 
 use std::env::args_os;
 use std::os::unix::process::CommandExt as _;
@@ -21,10 +21,12 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     } else {
         ("dev", "target/debug")
     };
-    let lab = Path::new(dir).join(match command {
+    let name = match command {
+        Command::Demo(_) => "quorate-demo",
         Command::Trial(_) => "quorate-trial",
         _ => "quorate-lab",
-    });
+    };
+    let lab = Path::new(dir).join(name);
     if !lab.is_file() {
         let minutes = if measures { 25 } else { 5 };
         println!("Building Quorate first. On two cores this takes about {minutes} minutes, once.");
@@ -43,7 +45,7 @@ pub(crate) fn to_lab(command: &Command) -> Result<()> {
     if needs_agent {
         programs::build_all(profile)?;
     } else {
-        programs::build_without_agent(profile)?;
+        programs::build_without_agent(profile, name)?;
     }
     let mut run = if real_demo {
         shell::as_root(&lab)

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use crate::shell::{self, LIBRARIES};
 
 /// The programs that the simulated demo runs. They build without corosync's libraries.
-const WITHOUT_AGENT: [&str; 4] = ["quorate", "quorate-collector", "quorate-lab", "fleet"];
+const WITHOUT_AGENT: [&str; 3] = ["quorate", "quorate-collector", "fleet"];
 
 /// The protobuf code generator. No other package needs it or its dependencies.
 pub(crate) const GENERATOR: &str = "quorate-generate";
@@ -31,9 +31,9 @@ pub(crate) fn build_all(profile: &str) -> Result<()> {
     shell::run(&mut build).context("cannot build the programs")
 }
 
-pub(crate) fn build_without_agent(profile: &str) -> Result<()> {
+pub(crate) fn build_without_agent(profile: &str, tool: &str) -> Result<()> {
     let mut build = cargo_build(profile);
-    for program in WITHOUT_AGENT {
+    for program in WITHOUT_AGENT.into_iter().chain([tool]) {
         build.args(["--bin", program]);
     }
     shell::run(&mut build).context("cannot build the programs")

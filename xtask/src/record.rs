@@ -23,7 +23,7 @@ const UNMEASURED: [&str; 12] = [
     "docs/performance.md",
     "docs/reference",
     "docs/scoreboard.md",
-    "tests/tests",
+    "tests/cluster/tests",
 ];
 
 pub fn keep(name: &str, command: &str, result: &str) -> Result<()> {

@@ -19,7 +19,7 @@ const LAYERS: &[&[&str]] = &[
     &["quorate-views"],
     &["quorate-agent", "quorate-collector", "quorate"],
     &["quorate-manpages", "quorate-tests"],
-    &["quorate-lab", "quorate-trial"],
+    &["quorate-demo", "quorate-lab", "quorate-trial"],
 ];
 /// The development tools. They must not depend on Quorate's other crates, so that they build in
 /// seconds.

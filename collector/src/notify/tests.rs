@@ -13,7 +13,7 @@ use super::sample::{BEGAN_UNIX_MS, SAMPLES};
 use super::testing::{message, sending};
 use super::*;
 
-#[path = "../../../tests/src/chats/rules.rs"]
+#[path = "../../../tests/cluster/src/chats/rules.rs"]
 #[expect(unreachable_pub, reason = "the module is public in the tests crate")]
 mod rules;
 

@@ -1,4 +1,4 @@
-//! Local experiments and measurements. `cargo xtask demo`, `oracle`, `lab`, `bench` and
+//! Local experiments and measurements. `cargo xtask oracle`, `lab`, `bench` and
 //! `pictures` build what this program needs and pass their arguments to it.
 #![allow(
     clippy::print_stdout,
@@ -7,7 +7,6 @@
 )]
 
 mod bench;
-mod demo;
 mod machine;
 mod oracle;
 mod pictures;
@@ -19,7 +18,6 @@ use xtask::command::{Cli, Command};
 
 fn main() -> ExitCode {
     let done = match &Cli::parse().command {
-        Command::Demo(args) => demo::run(args),
         Command::Oracle(args) => oracle::run(args),
         Command::Lab(args) => machine::run(args),
         Command::Bench(args) => bench::run(args),

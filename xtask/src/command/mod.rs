@@ -1,4 +1,4 @@
-//! Defines the command line of `cargo xtask`. The `quorate-lab` binary uses it to parse the same
+//! Defines the command line of `cargo xtask`. The programs that it hands over to use it to parse the same
 //! arguments.
 
 pub mod bench;

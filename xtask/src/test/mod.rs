@@ -197,7 +197,12 @@ fn commands(tier: Tier) -> Vec<Job> {
 
 /// Creates a job for a `cargo xtask` command whose programs are already built.
 fn lab(name: &str, kind: Kind, args: &str) -> Job {
-    let mut command = Command::new("target/debug/quorate-lab");
+    let program = if args.starts_with("demo") {
+        "demo"
+    } else {
+        "lab"
+    };
+    let mut command = Command::new(format!("target/debug/quorate-{program}"));
     command.args(args.split(' '));
     Job {
         name: name.to_owned(),

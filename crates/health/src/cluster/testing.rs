@@ -1,7 +1,7 @@
 //! A cluster for the tests of rules and verdicts: the reports of a simulated site, and methods to edit
 //! them.
 //!
-//! The usual site is `tests/site/sites/simulated/mlag-pair.toml`. Each node has eno1 and eno2 in bond0
+//! The usual site is `tests/sites/simulated/mlag-pair.toml`. Each node has eno1 and eno2 in bond0
 //! (LACP, to the MLAG pair sw-a and sw-b), vmbr0 on bond0 with the address 10.0.0.N, and eno3 with
 //! 10.1.0.N at sw-b. Corosync uses the first network as link 0 and the second as link 1.
 
