@@ -29,15 +29,18 @@ impl HasOutcome for v1::MuteResponse {
     }
 }
 
-impl HasOutcome for v1::LeaseResponse {
+impl HasOutcome for v1::MaintenanceResponse {
     fn into_outcome(self) -> Option<v1::Outcome> {
         self.outcome
     }
 
     fn details(&self, width: Option<usize>) -> String {
-        let ended = self.lease.iter().filter(|lease| !lease.is_held());
+        let ended = self
+            .maintenance
+            .iter()
+            .filter(|maintenance| !maintenance.is_held());
         ended
-            .map(|lease| render_differences(lease, width))
+            .map(|maintenance| render_differences(maintenance, width))
             .collect()
     }
 }
@@ -80,10 +83,10 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
     text
 }
 
-/// Formats the comparison of a lease's nodes before and after.
-pub(crate) fn render_differences(lease: &v1::Lease, width: Option<usize>) -> String {
+/// Formats the comparison of a maintenance's nodes before and after.
+pub(crate) fn render_differences(maintenance: &v1::Maintenance, width: Option<usize>) -> String {
     let mut text = String::new();
-    for difference in &lease.differences {
+    for difference in &maintenance.differences {
         let word = if difference.is_loss {
             "lost"
         } else {

@@ -6,8 +6,8 @@ use facts::guests::GuestKind;
 use facts::name_list::listed;
 
 use crate::v1::{
-    Answer, ClusterStatus, Harm, HurtGuest, Incident, IncidentFinding, Lease, LeaseResponse,
-    LeaseState, Outcome, OutcomeStatus, RolloutNodeState,
+    Answer, ClusterStatus, Harm, HurtGuest, Incident, IncidentFinding, Maintenance,
+    MaintenanceResponse, MaintenanceState, Outcome, OutcomeStatus, RolloutNodeState,
 };
 
 impl Answer {
@@ -38,13 +38,16 @@ impl fmt::Display for Outcome {
     }
 }
 
-impl Lease {
-    /// Whether the lease is still in force and so blocks other maintenance.
+impl Maintenance {
+    /// Whether the maintenance is still in force and so blocks other maintenance.
     pub fn is_held(&self) -> bool {
-        !matches!(self.state(), LeaseState::Ended | LeaseState::Broken)
+        !matches!(
+            self.state(),
+            MaintenanceState::Ended | MaintenanceState::Broken
+        )
     }
 
-    /// Names what the lease is for, such as `pve-01, pve-02` or `switch sw-a`.
+    /// Names what the maintenance is for, such as `pve-01, pve-02` or `switch sw-a`.
     pub fn target(&self) -> String {
         match &self.switch {
             None => listed(&self.nodes),
@@ -52,16 +55,16 @@ impl Lease {
         }
     }
 
-    /// Describes the lease's state, with the owner's last note or the reason why it ended.
+    /// Describes the maintenance's state, with the owner's last note or the reason why it ended.
     pub fn progress(&self) -> String {
         let state = match self.state() {
-            LeaseState::Granted => "It is still up",
-            LeaseState::Withdrawn => "No longer safe, do not take it down",
-            LeaseState::Departed => "It is down",
-            LeaseState::Back => "It is back, but not healthy yet",
-            LeaseState::Settled => "It is back and healthy",
-            LeaseState::Ended | LeaseState::Broken => "Finished",
-            LeaseState::Unspecified => "Its state is unknown",
+            MaintenanceState::Granted => "It is still up",
+            MaintenanceState::Withdrawn => "No longer safe, do not take it down",
+            MaintenanceState::Departed => "It is down",
+            MaintenanceState::Back => "It is back, but not healthy yet",
+            MaintenanceState::Settled => "It is back and healthy",
+            MaintenanceState::Ended | MaintenanceState::Broken => "Finished",
+            MaintenanceState::Unspecified => "Its state is unknown",
         };
         match self.detail.as_str() {
             "" => state.to_owned(),
@@ -196,7 +199,7 @@ impl Outcome {
     }
 }
 
-impl LeaseResponse {
+impl MaintenanceResponse {
     pub fn is_done(&self) -> bool {
         self.outcome.as_ref().is_some_and(Outcome::is_done)
     }

@@ -66,11 +66,11 @@ const FIGURES: [Figure; 11] = [
         command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-tests --test clusters alerts::every -- --ignored --nocapture",
     },
     Figure {
-        name: "leases",
+        name: "maintenances",
         unit: "rounds",
         part: 10,
         command: "QUORATE_ASKERS=50 QUORATE_ROUNDS={many} QUORATE_SEED={seed} \
-            cargo test -p quorate-tests --test clusters leases::lease_stays_exclusive -- --ignored --nocapture",
+            cargo test -p quorate-tests --test clusters maintenances::maintenance_stays_exclusive -- --ignored --nocapture",
     },
     Figure {
         name: "failovers",

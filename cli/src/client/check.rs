@@ -33,12 +33,12 @@ impl Client {
         self.call(&ask).unwrap_or_default()
     }
 
-    /// Requests a maintenance lease, and retries if the response is lost. All attempts carry the
-    /// same request id, so a retry cannot create a second lease.
-    pub(crate) fn begin_lease(
+    /// Requests a maintenance, and retries if the response is lost. All attempts carry the
+    /// same request id, so a retry cannot create a second maintenance.
+    pub(crate) fn begin_maintenance(
         &self,
         mut request: v1::BeginRequest,
-    ) -> Result<v1::LeaseResponse, ClientError> {
+    ) -> Result<v1::MaintenanceResponse, ClientError> {
         request.request_id = random_request_id();
 
         let (mut attempt, mut may_be_granted) = (1, false);
@@ -47,7 +47,7 @@ impl Client {
                 self.call(&async |channel| GateClient::new(channel).begin(request.clone()).await);
             let is_definite = match &answer {
                 Ok(answer) => {
-                    may_be_granted |= lease_may_be_saved(answer);
+                    may_be_granted |= maintenance_may_be_saved(answer);
                     answer.is_done() || verdict_answer(answer) != v1::Answer::Unknown
                 }
                 Err(error) => {
@@ -67,24 +67,24 @@ impl Client {
         }
     }
 
-    pub(crate) fn end_lease(
+    pub(crate) fn end_maintenance(
         &self,
         request: &v1::EndRequest,
-    ) -> Result<v1::LeaseResponse, ClientError> {
+    ) -> Result<v1::MaintenanceResponse, ClientError> {
         self.call(&async |channel| GateClient::new(channel).end(request.clone()).await)
     }
 
-    pub(crate) fn break_lease(
+    pub(crate) fn break_maintenance(
         &self,
         request: &v1::BreakRequest,
-    ) -> Result<v1::LeaseResponse, ClientError> {
+    ) -> Result<v1::MaintenanceResponse, ClientError> {
         self.call(&async |channel| GateClient::new(channel).r#break(request.clone()).await)
     }
 
     pub(crate) fn add_note(
         &self,
         request: &v1::AddNoteRequest,
-    ) -> Result<v1::LeaseResponse, ClientError> {
+    ) -> Result<v1::MaintenanceResponse, ClientError> {
         self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
     }
 
@@ -113,11 +113,18 @@ impl Client {
         })
     }
 
-    pub(crate) fn list_leases(&self, cluster: &str) -> Result<v1::ListLeasesResponse, ClientError> {
-        let request = v1::ListLeasesRequest {
+    pub(crate) fn list_maintenances(
+        &self,
+        cluster: &str,
+    ) -> Result<v1::ListMaintenancesResponse, ClientError> {
+        let request = v1::ListMaintenancesRequest {
             cluster: cluster.to_owned(),
         };
-        self.call(&async |channel| GateClient::new(channel).list_leases(request.clone()).await)
+        self.call(&async |channel| {
+            GateClient::new(channel)
+                .list_maintenances(request.clone())
+                .await
+        })
     }
 }
 
@@ -126,13 +133,13 @@ fn random_request_id() -> String {
     format!("{:016x}{:016x}", random(), random())
 }
 
-fn verdict_answer(answer: &v1::LeaseResponse) -> v1::Answer {
+fn verdict_answer(answer: &v1::MaintenanceResponse) -> v1::Answer {
     let verdict = answer.verdict.as_ref();
     verdict.map_or(v1::Answer::Unknown, v1::Verdict::answer)
 }
 
-/// Whether the collector itself cannot tell if the lease was saved.
-fn lease_may_be_saved(answer: &v1::LeaseResponse) -> bool {
+/// Whether the collector itself cannot tell if the maintenance was saved.
+fn maintenance_may_be_saved(answer: &v1::MaintenanceResponse) -> bool {
     let verdict = answer.verdict.as_ref();
     verdict.is_some_and(|verdict| verdict.has_reason(ReasonKind::NotRecorded))
 }

@@ -14,7 +14,7 @@ use views::convert::IntoMessage as _;
 
 use crate::access::permission::role::{AuthorizedCaller, authorized_caller};
 use crate::api::gate::GateService;
-use crate::api::lease::parse_single_line;
+use crate::api::maintenance::parse_single_line;
 use crate::api::requests::{LoggedResult, log_request};
 use crate::cluster::keeper::state::AlertAnswer;
 
@@ -124,9 +124,9 @@ impl Alerts for AlertsService {
         let keeper = keeper
             .map_err(|why| Status::failed_precondition(format!("mutes are unknown here: {why}")))?;
 
-        // Missing leases mean that the ledger could not be read, so the mutes are unknown too.
+        // Missing maintenances mean that the ledger could not be read, so the mutes are unknown too.
         let (view, now_unix_ms) = (keeper.view(), keeper.now().unix_ms);
-        if view.leases.is_none() {
+        if view.maintenances.is_none() {
             return Err(Status::failed_precondition(
                 "cannot read the mutes; the collector's log says why",
             ));

@@ -1,4 +1,4 @@
-//! The Gate service: verdicts and leases.
+//! The Gate service: verdicts and maintenances.
 //!
 //! An authorized caller gets the model's verdict on the current view of the cluster.
 
@@ -25,14 +25,14 @@ use crate::api::ceph::{self, Reuse};
 use crate::api::enrol::{check_name_length, parse_node_name};
 use crate::api::export::verdict_id;
 use crate::api::judged_verdict::{self, basis};
-use crate::api::lease::{self, LeaseView};
+use crate::api::maintenance::{self, MaintenanceView};
 use crate::api::preview::Preview;
 use crate::api::query::run_blocking;
 use crate::api::requests::{LoggedResult, log_request};
 use crate::api::tally::AnswerCounts;
 use crate::api::{lookup, network_test, node_questions, rollout};
 use crate::cluster::keeper::handle::Keeper;
-use crate::cluster::keeper::state::{Input, LeaseAnswer, LeaseRequest};
+use crate::cluster::keeper::state::{Input, MaintenanceAnswer, MaintenanceRequest};
 use crate::cluster::registry::keepers::Keepers;
 use crate::store::recording::Occasion;
 
@@ -158,7 +158,7 @@ impl GateService {
         Ok(keeper)
     }
 
-    /// Returns the handle to the cluster if this collector can give verdicts and leases for it, or
+    /// Returns the handle to the cluster if this collector can give verdicts and maintenances for it, or
     /// else the reason why not.
     pub(crate) async fn judging_keeper(
         &self,
@@ -235,16 +235,16 @@ impl GateService {
         run_blocking(judge).await
     }
 
-    /// Runs `look` on the current leases, on a blocking thread.
-    pub(crate) async fn with_lease_view<T: Send + 'static>(
+    /// Runs `look` on the current maintenances, on a blocking thread.
+    pub(crate) async fn with_maintenance_view<T: Send + 'static>(
         &self,
         keeper: Keeper,
-        look: impl FnOnce(&LeaseView<'_>) -> Result<T, Status> + Send + 'static,
+        look: impl FnOnce(&MaintenanceView<'_>) -> Result<T, Status> + Send + 'static,
     ) -> Result<T, Status> {
         let declared = self.keepers.declared().clone();
         let look = move || {
             let view = keeper.view();
-            look(&LeaseView {
+            look(&MaintenanceView {
                 view: &view,
                 declared: &declared,
                 now: keeper.now(),
@@ -253,18 +253,21 @@ impl GateService {
         run_blocking(look).await
     }
 
-    /// Passes a lease request to the cluster's task and logs the result. `verb` and `named` are the
+    /// Passes a maintenance request to the cluster's task and logs the result. `verb` and `named` are the
     /// action and its objects in the log line.
-    pub(super) async fn change_lease(
+    pub(super) async fn change_maintenance(
         &self,
         caller: &AuthorizedCaller,
         cluster: &KnownCluster,
         (verb, named): (&str, &[String]),
-        ask: LeaseRequest,
-    ) -> Result<v1::LeaseResponse, Status> {
+        ask: MaintenanceRequest,
+    ) -> Result<v1::MaintenanceResponse, Status> {
         let response = match self.judging_keeper(cluster).await {
-            Ok(keeper) => self.decide_lease(keeper, ask).await?,
-            Err(why) => lease::lease_response(LeaseAnswer::unknown(ask.to_judge(), why), None),
+            Ok(keeper) => self.decide_maintenance(keeper, ask).await?,
+            Err(why) => maintenance::maintenance_response(
+                MaintenanceAnswer::unknown(ask.to_judge(), why),
+                None,
+            ),
         };
         if let Some(verdict) = &response.verdict {
             self.given.count(verdict.answer());
@@ -274,17 +277,17 @@ impl GateService {
         Ok(response)
     }
 
-    /// Validates a lease request, and has the keeper decide it.
-    async fn decide_lease(
+    /// Validates a maintenance request, and has the keeper decide it.
+    async fn decide_maintenance(
         &self,
         keeper: Keeper,
-        mut ask: LeaseRequest,
-    ) -> Result<v1::LeaseResponse, Status> {
+        mut ask: MaintenanceRequest,
+    ) -> Result<v1::MaintenanceResponse, Status> {
         let declared = self.keepers.declared();
-        lookup::check_lease_request(&keeper, declared, &ask).await?;
+        lookup::check_maintenance_request(&keeper, declared, &ask).await?;
 
         // Ask the nodes first: the cluster's task decides synchronously and cannot wait for them.
-        if let LeaseRequest::Begin(begin) = &mut ask {
+        if let MaintenanceRequest::Begin(begin) = &mut ask {
             begin.fresh_answers = node_questions::collect_fresh_answers(
                 &keeper,
                 declared,
@@ -292,33 +295,36 @@ impl GateService {
                 Reuse::Never,
             )
             .await;
-        } else if matches!(ask, LeaseRequest::End { .. }) {
+        } else if matches!(ask, MaintenanceRequest::End { .. }) {
             ceph::refresh_state(&keeper, declared, Reuse::Never).await;
         }
 
         let to_judge = ask.to_judge().cloned();
         let id = verdict_id(&self.keepers, Occasion::Change, keeper.now());
-        let mut answer = keeper.lease(ask).await.unwrap_or_else(|| {
+        let mut answer = keeper.maintenance(ask).await.unwrap_or_else(|| {
             let sentence = "the change might not be saved".to_owned();
             let remedy = "check with `quorate maintenance list`".to_owned();
             let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
-            LeaseAnswer::unknown(to_judge.as_ref(), why)
+            MaintenanceAnswer::unknown(to_judge.as_ref(), why)
         });
         if let Some(verdict) = &mut answer.verdict {
             verdict.id = id;
         }
 
-        let respond = move |leases: &LeaseView<'_>| {
-            // The record of a lease that has just ended is saved a moment later.
-            if let Some(ended) = &mut answer.lease
+        let respond = move |maintenances: &MaintenanceView<'_>| {
+            // The record of a maintenance that has just ended is saved a moment later.
+            if let Some(ended) = &mut answer.maintenance
                 && ended.state.is_over()
             {
-                ended.differences = differences(&leases.scene(), ended);
+                ended.differences = differences(&maintenances.scene(), ended);
             }
-            let lease = answer.lease.as_ref().map(|lease| leases.message(lease));
-            Ok(lease::lease_response(answer, lease))
+            let maintenance = answer
+                .maintenance
+                .as_ref()
+                .map(|maintenance| maintenances.message(maintenance));
+            Ok(maintenance::maintenance_response(answer, maintenance))
         };
-        self.with_lease_view(keeper, respond).await
+        self.with_maintenance_view(keeper, respond).await
     }
 }
 
@@ -413,78 +419,83 @@ impl Gate for GateService {
     async fn begin(
         &self,
         request: Request<v1::BeginRequest>,
-    ) -> Result<Response<v1::LeaseResponse>, Status> {
+    ) -> Result<Response<v1::MaintenanceResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let begin = request.into_inner();
         let check = begin.check.clone().unwrap_or_default();
         let cluster = self.authorize(&caller, &check.cluster, &check.nodes)?;
         let named = target_names(&check)?;
 
-        let ask =
-            lease::parse_begin_request(begin, parse_node_names(&check.nodes)?, caller.name())?;
-        let response = self.change_lease(&caller, &cluster, ("begin", &named), ask);
+        let ask = maintenance::parse_begin_request(
+            begin,
+            parse_node_names(&check.nodes)?,
+            caller.name(),
+        )?;
+        let response = self.change_maintenance(&caller, &cluster, ("begin", &named), ask);
         response.await.map(Response::new)
     }
 
     async fn end(
         &self,
         request: Request<v1::EndRequest>,
-    ) -> Result<Response<v1::LeaseResponse>, Status> {
+    ) -> Result<Response<v1::MaintenanceResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let end = request.into_inner();
-        let of = lease::parse_lease_target(end.node, end.switch)?;
+        let of = maintenance::parse_maintenance_target(end.node, end.switch)?;
         let named = [of.to_string()];
         let cluster = self.authorize(&caller, &end.cluster, &node_names_in(&of))?;
-        let ask = lease::end_request(of, caller.name(), end.not_rebooted);
-        let response = self.change_lease(&caller, &cluster, ("end", &named), ask);
+        let ask = maintenance::end_request(of, caller.name(), end.not_rebooted);
+        let response = self.change_maintenance(&caller, &cluster, ("end", &named), ask);
         response.await.map(Response::new)
     }
 
     async fn r#break(
         &self,
         request: Request<v1::BreakRequest>,
-    ) -> Result<Response<v1::LeaseResponse>, Status> {
+    ) -> Result<Response<v1::MaintenanceResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let request = request.into_inner();
-        let of = lease::parse_lease_target(request.node, request.switch)?;
+        let of = maintenance::parse_maintenance_target(request.node, request.switch)?;
         let named = [of.to_string()];
         let cluster = self.authorize(&caller, &request.cluster, &node_names_in(&of))?;
-        let ask = LeaseRequest::Break {
+        let ask = MaintenanceRequest::Break {
             of,
             by: caller.name(),
-            reason: lease::parse_required_reason(&request.reason)?,
+            reason: maintenance::parse_required_reason(&request.reason)?,
         };
-        let response = self.change_lease(&caller, &cluster, ("break", &named), ask);
+        let response = self.change_maintenance(&caller, &cluster, ("break", &named), ask);
         response.await.map(Response::new)
     }
 
     async fn add_note(
         &self,
         request: Request<v1::AddNoteRequest>,
-    ) -> Result<Response<v1::LeaseResponse>, Status> {
+    ) -> Result<Response<v1::MaintenanceResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let request = request.into_inner();
         let nodes = [request.node];
         let cluster = self.authorize(&caller, &request.cluster, &nodes)?;
-        let ask = LeaseRequest::AddNote {
+        let ask = MaintenanceRequest::AddNote {
             node: parse_node_name("node", nodes[0].clone())?,
             by: caller.name(),
-            text: lease::parse_single_line("text", &request.text)?,
+            text: maintenance::parse_single_line("text", &request.text)?,
         };
-        let response = self.change_lease(&caller, &cluster, ("add a note to", &nodes), ask);
+        let response = self.change_maintenance(&caller, &cluster, ("add a note to", &nodes), ask);
         response.await.map(Response::new)
     }
 
-    /// Lists a cluster's leases. Fails if another collector grants them, because an empty list
+    /// Lists a cluster's maintenances. Fails if another collector grants them, because an empty list
     /// would mislead.
-    async fn list_leases(
+    async fn list_maintenances(
         &self,
-        request: Request<v1::ListLeasesRequest>,
-    ) -> Result<Response<v1::ListLeasesResponse>, Status> {
+        request: Request<v1::ListMaintenancesRequest>,
+    ) -> Result<Response<v1::ListMaintenancesResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let cluster = self.authorize(&caller, &request.into_inner().cluster, &[])?;
         let keeper = self.listing_keeper(&cluster).await?;
-        let list = self.with_lease_view(keeper, |leases| leases.list()).await?;
+        let list = self
+            .with_maintenance_view(keeper, |maintenances| maintenances.list())
+            .await?;
         Ok(Response::new(list))
     }
 
@@ -499,14 +510,14 @@ impl Gate for GateService {
         let mut answers = rollout::PlanAnswers::default();
         if !request.is_watch {
             let waiting = self
-                .with_lease_view(keeper.clone(), rollout::waiting_nodes)
+                .with_maintenance_view(keeper.clone(), rollout::waiting_nodes)
                 .await?;
             answers =
                 rollout::collect_plan_answers(&keeper, self.keepers.declared(), waiting).await;
         }
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = self.listing_keeper(&cluster).await?;
-        let message = self.with_lease_view(keeper, move |known| {
+        let message = self.with_maintenance_view(keeper, move |known| {
             rollout::rollout_message(known, &answers)
         });
         message.await.map(Response::new)
@@ -521,7 +532,7 @@ impl Gate for GateService {
         let cluster = self.authorize(&caller, &request.cluster, &request.nodes)?;
         let ask = rollout::parse_change_request(&request, caller.name())?;
         let named = [format!("the rollout ({})", request.reason.trim())];
-        let response = self.change_lease(&caller, &cluster, ("change", &named), ask);
+        let response = self.change_maintenance(&caller, &cluster, ("change", &named), ask);
         let outcome = response.await?.outcome;
         Ok(Response::new(v1::ChangeRolloutResponse { outcome }))
     }

@@ -52,16 +52,19 @@ pub(crate) fn basis(
     now: Now,
     fresh_answers: FreshAnswers,
 ) -> Basis {
-    let lease = view.leases.as_ref().and_then(|leases| leases.current());
+    let maintenance = view
+        .maintenances
+        .as_ref()
+        .and_then(|maintenances| maintenances.current());
     Basis {
         cluster: Cluster {
             name: view.name.clone(),
             ..Cluster::clone(&view.seen)
         },
-        leases: view.leases.clone(),
+        maintenances: view.maintenances.clone(),
         found: fresh_answers.add_to_findings(Arc::clone(&view.found)),
         ceph_answers: fresh_answers.ceph,
-        is_holder: lease.is_some_and(|lease| lease.grant.owner == asker),
+        is_holder: maintenance.is_some_and(|maintenance| maintenance.grant.owner == asker),
         now,
         request,
         thresholds: Arc::clone(&declared.thresholds),

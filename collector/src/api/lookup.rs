@@ -12,7 +12,7 @@ use views::convert::FromModel as _;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::handle::Keeper;
-use crate::cluster::keeper::state::LeaseRequest;
+use crate::cluster::keeper::state::MaintenanceRequest;
 use crate::cluster::keeper::view::ClusterView;
 
 const MAX_NAMES: usize = 256;
@@ -32,7 +32,7 @@ pub(crate) async fn check_elements_exist(
     let task = tokio::task::spawn_blocking(move || {
         let scene = declared
             .scene(&view.seen, now)
-            .with_leases(view.leases.as_deref());
+            .with_maintenances(view.maintenances.as_deref());
         parts
             .iter()
             .try_for_each(|part| lookup::check_part(&scene, part))
@@ -43,19 +43,23 @@ pub(crate) async fn check_elements_exist(
     found.map_err(|unknown| Status::not_found(unknown.to_string()))
 }
 
-/// Checks that the nodes or the switch named in a lease request exist.
-pub(crate) async fn check_lease_request(
+/// Checks that the nodes or the switch named in a maintenance request exist.
+pub(crate) async fn check_maintenance_request(
     keeper: &Keeper,
     declared: &Declarations,
-    request: &LeaseRequest,
+    request: &MaintenanceRequest,
 ) -> Result<(), Status> {
     let parts = match request {
-        LeaseRequest::Begin(begin) => begin.request.parts().collect(),
-        LeaseRequest::End { of, .. } | LeaseRequest::Break { of, .. } => vec![of.clone()],
-        LeaseRequest::AddNote { node, .. } => vec![Element::Node(node.clone())],
+        MaintenanceRequest::Begin(begin) => begin.request.parts().collect(),
+        MaintenanceRequest::End { of, .. } | MaintenanceRequest::Break { of, .. } => {
+            vec![of.clone()]
+        }
+        MaintenanceRequest::AddNote { node, .. } => vec![Element::Node(node.clone())],
         // A node that has left the cluster can still be skipped.
-        LeaseRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
-        LeaseRequest::Rollout(asked) => asked.nodes.iter().cloned().map(Element::Node).collect(),
+        MaintenanceRequest::Rollout(asked) if asked.change == RolloutChange::Skip => return Ok(()),
+        MaintenanceRequest::Rollout(asked) => {
+            asked.nodes.iter().cloned().map(Element::Node).collect()
+        }
     };
     check_elements_exist(keeper, declared, parts).await
 }
@@ -76,7 +80,7 @@ pub(crate) fn find_things(
 
     let scene = declared
         .scene(&view.seen, now)
-        .with_leases(view.leases.as_deref());
+        .with_maintenances(view.maintenances.as_deref());
     let mut index = NameIndex::of(&scene);
     let incidents = view.incidents.all();
     for incident in &incidents {

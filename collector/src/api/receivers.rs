@@ -59,8 +59,8 @@ pub(crate) fn undelivered_count(view: &ClusterView) -> Option<u64> {
     known_alerts(view).map(|alerts| alerts.given_up)
 }
 
-/// Returns the alerts, or `None` if the ledger could not be read. `view.leases` shows that, because
+/// Returns the alerts, or `None` if the ledger could not be read. `view.maintenances` shows that, because
 /// both are read together.
 fn known_alerts(view: &ClusterView) -> Option<&Alerts> {
-    view.leases.as_ref().map(|_| &*view.alerts)
+    view.maintenances.as_ref().map(|_| &*view.alerts)
 }

@@ -1,4 +1,4 @@
-//! Logs requests about leases and alerts. Successful changes are marked as audit lines.
+//! Logs requests about maintenances and alerts. Successful changes are marked as audit lines.
 
 use proto::v1;
 use views::convert::HasText;
@@ -38,18 +38,18 @@ impl From<&v1::Outcome> for LoggedResult {
     }
 }
 
-impl From<&v1::LeaseResponse> for LoggedResult {
-    /// Builds the log text from the outcome, the verdict and the changed lease. The last two show
-    /// what was overridden and why a lease was broken.
-    fn from(response: &v1::LeaseResponse) -> Self {
+impl From<&v1::MaintenanceResponse> for LoggedResult {
+    /// Builds the log text from the outcome, the verdict and the changed maintenance. The last two show
+    /// what was overridden and why a maintenance was broken.
+    fn from(response: &v1::MaintenanceResponse) -> Self {
         let mut logged = Self::from(&response.outcome.clone().unwrap_or_default());
         if let Some(verdict) = &response.verdict {
             logged.sentence = format!("{}; {}", logged.sentence, verdict.sentence);
         }
         if response.is_done()
-            && let Some(lease) = &response.lease
+            && let Some(maintenance) = &response.maintenance
         {
-            let (sentence, progress) = (&lease.sentence, lease.progress());
+            let (sentence, progress) = (&maintenance.sentence, maintenance.progress());
             logged.sentence = format!("{}; {sentence}. {progress}", logged.sentence);
         }
         logged

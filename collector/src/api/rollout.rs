@@ -6,8 +6,8 @@ use std::time::Duration;
 use facts::name::NodeName;
 use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
 use judge::forecast::placement::{Fate, Transfer};
-use judge::lease::rollout::Decision;
-use judge::lease::{Leases, clock};
+use judge::maintenance::rollout::Decision;
+use judge::maintenance::{Maintenances, clock};
 use judge::work::rollout::{
     self, NodeProgress, PlannedGuest, Progress, RolloutChange, RolloutRequest,
 };
@@ -19,12 +19,12 @@ use views::convert::IntoMessage;
 use crate::api::ceph::{self, Reuse};
 use crate::api::enrol::parse_node_name;
 use crate::api::judged_verdict::basis;
-use crate::api::lease::{LeaseView, parse_required_reason};
+use crate::api::maintenance::{MaintenanceView, parse_required_reason};
 use crate::api::node_questions;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::{FreshAnswers, Hang};
 use crate::cluster::keeper::handle::Keeper;
-use crate::cluster::keeper::state::LeaseRequest;
+use crate::cluster::keeper::state::MaintenanceRequest;
 
 /// The time for asking Ceph about all nodes. The CLI waits 10 s.
 const CEPH_WITHIN: Duration = Duration::from_secs(7);
@@ -32,7 +32,7 @@ const CEPH_WITHIN: Duration = Duration::from_secs(7);
 pub(crate) fn parse_change_request(
     request: &v1::ChangeRolloutRequest,
     by: String,
-) -> Result<LeaseRequest, Status> {
+) -> Result<MaintenanceRequest, Status> {
     let change = match request.change() {
         v1::RolloutChange::Start => RolloutChange::Start,
         v1::RolloutChange::Skip => RolloutChange::Skip,
@@ -47,7 +47,7 @@ pub(crate) fn parse_change_request(
         nodes.push(parse_node_name("nodes", name.clone())?);
     }
 
-    Ok(LeaseRequest::Rollout(RolloutRequest {
+    Ok(MaintenanceRequest::Rollout(RolloutRequest {
         change,
         nodes,
         must_reboot: request.must_reboot,
@@ -69,13 +69,13 @@ fn upgrade_request(node: &NodeName) -> Request {
 
 /// Returns the nodes that still need their update, in order. The list is empty during a
 /// maintenance, because no other node can go down then.
-pub(crate) fn waiting_nodes(known: &LeaseView<'_>) -> Result<Vec<NodeName>, Status> {
-    let leases = known.known_leases()?;
-    if leases.current().is_some() {
+pub(crate) fn waiting_nodes(known: &MaintenanceView<'_>) -> Result<Vec<NodeName>, Status> {
+    let maintenances = known.known_maintenances()?;
+    if maintenances.current().is_some() {
         return Ok(Vec::new());
     }
 
-    let nodes = Progress::new(&known.scene(), &known.view.found, leases).nodes;
+    let nodes = Progress::new(&known.scene(), &known.view.found, maintenances).nodes;
     Ok(nodes
         .into_iter()
         .filter(|node| node.status == rollout::Status::Waiting)
@@ -114,11 +114,11 @@ pub(crate) async fn collect_plan_answers(
 
 /// Builds the rollout's plan and progress, with a verdict for each node that waits for its update.
 pub(crate) fn rollout_message(
-    known: &LeaseView<'_>,
+    known: &MaintenanceView<'_>,
     answers: &PlanAnswers,
 ) -> Result<v1::Rollout, Status> {
-    let (leases, scene) = (known.known_leases()?, known.scene());
-    let progress = Progress::new(&scene, &known.view.found, leases);
+    let (maintenances, scene) = (known.known_maintenances()?, known.scene());
+    let progress = Progress::new(&scene, &known.view.found, maintenances);
 
     let mut verdicts = BTreeMap::new();
     for node in &progress.nodes {
@@ -132,7 +132,7 @@ pub(crate) fn rollout_message(
         nodes.push(node_message(
             known,
             &progress,
-            leases,
+            maintenances,
             node,
             verdicts.get(&node.name),
         ));
@@ -160,7 +160,7 @@ pub(crate) fn rollout_message(
         ..v1::Rollout::default()
     };
 
-    match leases.rollout() {
+    match maintenances.rollout() {
         Some(open) if open.is_open() => {
             message.state = v1::RolloutState::Open.into();
             message.number = open.number;
@@ -177,7 +177,7 @@ pub(crate) fn rollout_message(
     Ok(message)
 }
 
-fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) -> Verdict {
+fn judge_upgrade(known: &MaintenanceView<'_>, answers: &PlanAnswers, node: &NodeName) -> Verdict {
     let fresh = FreshAnswers {
         ceph: answers.ceph.get(node).cloned().unwrap_or_default(),
         hanging: answers.hanging.clone(),
@@ -194,11 +194,11 @@ fn judge_upgrade(known: &LeaseView<'_>, answers: &PlanAnswers, node: &NodeName) 
 }
 
 /// Returns the reasons that keep a node from going down.
-fn obstacles(verdict: &Verdict, leases: &Leases) -> Vec<v1::Reason> {
+fn obstacles(verdict: &Verdict, maintenances: &Maintenances) -> Vec<v1::Reason> {
     let mut obstacles = Vec::new();
     for reason in &verdict.reasons {
         // While a node is in maintenance, its absence would be listed for all others.
-        let is_listed = leases.current().is_none() || reason.kind == ReasonKind::CanaryFailed;
+        let is_listed = maintenances.current().is_none() || reason.kind == ReasonKind::CanaryFailed;
         if reason.answer > Answer::Go && is_listed {
             obstacles.push(reason.clone().into_message());
         }
@@ -209,9 +209,9 @@ fn obstacles(verdict: &Verdict, leases: &Leases) -> Vec<v1::Reason> {
 /// Describes one node's progress in the rollout. `verdict` is set only while the node waits for its
 /// update.
 fn node_message(
-    known: &LeaseView<'_>,
+    known: &MaintenanceView<'_>,
     progress: &Progress<'_>,
-    leases: &Leases,
+    maintenances: &Maintenances,
     node: &NodeProgress,
     verdict: Option<&Verdict>,
 ) -> v1::RolloutNode {
@@ -233,9 +233,9 @@ fn node_message(
 
     let mut differences = Vec::new();
     if progress.rollout.is_some()
-        && let Some(lease) = leases.in_rollout(&node.name).next()
+        && let Some(maintenance) = maintenances.in_rollout(&node.name).next()
     {
-        differences = known.differences(lease);
+        differences = known.differences(maintenance);
         differences.retain(|difference| difference.node == node.name.as_str());
     }
 
@@ -253,7 +253,7 @@ fn node_message(
         needs_reboot: node.work.needs_reboot,
         hosts_collector: node.hosts_collector,
         obstacles: verdict
-            .map(|verdict| obstacles(verdict, leases))
+            .map(|verdict| obstacles(verdict, maintenances))
             .unwrap_or_default(),
         guests: guests.iter().map(guest_message).collect(),
         differences,

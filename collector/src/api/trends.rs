@@ -7,7 +7,7 @@ use facts::identity::short_name;
 use facts::name::NodeName;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
 use judge::finding::Severity;
-use judge::lease::{Lease, Leases};
+use judge::maintenance::{Maintenance, Maintenances};
 use proto::v1;
 use proto::v1::TrendMarkKind;
 
@@ -35,8 +35,11 @@ pub(super) async fn trends_response(
     }
 
     let marks = incident_and_maintenance_marks(&view, node, now_ms);
-    let cut = incidents_kept_since_ms(&view.incidents)
-        .max(view.leases.as_deref().and_then(leases_kept_since_ms));
+    let cut = incidents_kept_since_ms(&view.incidents).max(
+        view.maintenances
+            .as_deref()
+            .and_then(maintenances_kept_since_ms),
+    );
     v1::GetTrendsResponse {
         error,
         marks_cut_unix_ms: cut.filter(|cut| *cut > request.from_unix_ms),
@@ -181,29 +184,29 @@ fn incident_and_maintenance_marks(
         }
     }
 
-    if let Some(leases) = &view.leases {
-        for lease in leases.over().chain(leases.current()) {
-            marks.push(maintenance_mark(lease, now_ms));
+    if let Some(maintenances) = &view.maintenances {
+        for maintenance in maintenances.over().chain(maintenances.current()) {
+            marks.push(maintenance_mark(maintenance, now_ms));
         }
     }
     marks
 }
 
-fn maintenance_mark(lease: &Lease, now_ms: i64) -> v1::TrendMark {
-    let (target, owner) = (lease.names(), short_name(&lease.grant.owner));
-    let mut label = match lease.grant.reason.as_str() {
+fn maintenance_mark(maintenance: &Maintenance, now_ms: i64) -> v1::TrendMark {
+    let (target, owner) = (maintenance.names(), short_name(&maintenance.grant.owner));
+    let mut label = match maintenance.grant.reason.as_str() {
         "" => format!("{target} ({owner})"),
         reason => format!("{target}: {reason} ({owner})"),
     };
 
-    let mut to_ms = lease.since_unix_ms;
-    if !lease.state.is_over() {
+    let mut to_ms = maintenance.since_unix_ms;
+    if !maintenance.state.is_over() {
         label.push_str(", in progress");
         to_ms = now_ms;
     }
     trend_mark(
         TrendMarkKind::Maintenance,
-        lease.began_unix_ms,
+        maintenance.began_unix_ms,
         to_ms,
         label,
     )
@@ -217,9 +220,9 @@ fn incidents_kept_since_ms(incidents: &Incidents) -> Option<i64> {
     incidents.closed().next()?.closed_unix_ms
 }
 
-/// Returns the time before which finished leases were dropped from memory.
-fn leases_kept_since_ms(leases: &Leases) -> Option<i64> {
-    let oldest = leases.over().next()?;
+/// Returns the time before which finished maintenances were dropped from memory.
+fn maintenances_kept_since_ms(maintenances: &Maintenances) -> Option<i64> {
+    let oldest = maintenances.over().next()?;
     (oldest.number > 1).then_some(oldest.began_unix_ms)
 }
 

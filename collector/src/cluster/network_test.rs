@@ -139,8 +139,8 @@ impl Runner {
         let ready = self.ready_ports().await;
 
         // A maintenance was allowed on the promise that the other ports stay.
-        let leases = self.keeper.view().leases.clone();
-        if leases.is_none_or(|leases| leases.current().is_some()) {
+        let maintenances = self.keeper.view().maintenances.clone();
+        if maintenances.is_none_or(|maintenances| maintenances.current().is_some()) {
             return Err(
                 "no frames are sent during a maintenance; see `quorate maintenance list`"
                     .to_owned(),

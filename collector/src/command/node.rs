@@ -2,14 +2,14 @@
 
 use facts::text::error_chain;
 use jiff::Timestamp;
-use judge::lease::Lease;
+use judge::maintenance::Maintenance;
 
 use super::table::table;
 use super::{ConfigArg, ListArgs};
 use crate::access::identity::node::{EnrolmentState, KnownNode};
 use crate::command::exit::{print, print_json};
 use crate::store::ledger::LedgerError;
-use crate::store::ledger::current_lease::current_lease;
+use crate::store::ledger::current_maintenance::current_maintenance;
 
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum NodeCommand {
@@ -53,8 +53,8 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
                 args.name, cluster.name
             ))?;
             let store = identities.membership().map(|(_, store)| &**store);
-            let lease = current_lease(&config.state_dir, store, &cluster.id);
-            lease_warning(&args.name, lease).map_or(Ok(()), print)
+            let maintenance = current_maintenance(&config.state_dir, store, &cluster.id);
+            maintenance_warning(&args.name, maintenance).map_or(Ok(()), print)
         }
         NodeCommand::RenameCluster(args) => {
             let (_, identities) = args.config_file.open()?;
@@ -68,13 +68,22 @@ pub(crate) fn run(command: &NodeCommand) -> anyhow::Result<()> {
 }
 
 /// Returns a warning if a revoked node is in maintenance, or if that is unknown.
-fn lease_warning(name: &str, lease: Result<Option<Lease>, LedgerError>) -> Option<String> {
-    match lease {
-        Ok(Some(lease)) if lease.grant.nodes.iter().any(|node| node.as_str() == name) => {
+fn maintenance_warning(
+    name: &str,
+    maintenance: Result<Option<Maintenance>, LedgerError>,
+) -> Option<String> {
+    match maintenance {
+        Ok(Some(maintenance))
+            if maintenance
+                .grant
+                .nodes
+                .iter()
+                .any(|node| node.as_str() == name) =>
+        {
             Some(format!(
                 "Its maintenance still blocks all other maintenance: {}. {}",
-                lease.sentence(),
-                lease.break_advice()
+                maintenance.sentence(),
+                maintenance.break_advice()
             ))
         }
         Ok(_) => None,

@@ -24,7 +24,7 @@ use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::hello::MAX_BOOTTIME_MS;
 use crate::cluster::keeper::state::{
-    Entry, Input, KeeperState, LeaseAnswer, LeaseRequest, LedgerRequest, Output, Start,
+    Entry, Input, KeeperState, LedgerRequest, MaintenanceAnswer, MaintenanceRequest, Output, Start,
 };
 use crate::cluster::keeper::view::ClusterView;
 use crate::config::alerts::default_route;
@@ -276,11 +276,11 @@ impl<'a> Replay<'a> {
                 let forecast = what_if(&self.view, &self.declared, failures, now);
                 self.tell(Outcome::Forecast(forecast.ok().map(Box::new)));
             }
-            Input::Lease(request) => {
-                if let LeaseRequest::Begin(begin) = &*request {
+            Input::Maintenance(request) => {
+                if let MaintenanceRequest::Begin(begin) = &*request {
                     self.count_unanswered(&begin.request, &begin.fresh_answers);
                 }
-                if let Err(answer) = self.state.lease(self.position, &request, now) {
+                if let Err(answer) = self.state.maintenance(self.position, &request, now) {
                     self.tell_verdict(*answer);
                 }
             }
@@ -318,7 +318,7 @@ impl<'a> Replay<'a> {
                         let written = AppendOutcome::Ok(Revision(expected.0 + 1));
                         self.state.appended(written, self.now);
                     }
-                    Output::Leased { response, .. } => self.tell_verdict(*response),
+                    Output::Reserved { response, .. } => self.tell_verdict(*response),
                     _ => {}
                 }
             }
@@ -349,7 +349,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn tell_verdict(&mut self, answer: LeaseAnswer) {
+    fn tell_verdict(&mut self, answer: MaintenanceAnswer) {
         if let Some(verdict) = answer.verdict {
             self.tell(Outcome::Verdict(Box::new(verdict.into_message())));
         }

@@ -129,8 +129,8 @@ async fn render_json(
             json::to_line(gate.check(request).await?.get_ref())
         }
         "maintenance" => {
-            let request = v1::ListLeasesRequest { cluster };
-            json::to_line(gate.list_leases(request).await?.get_ref())
+            let request = v1::ListMaintenancesRequest { cluster };
+            json::to_line(gate.list_maintenances(request).await?.get_ref())
         }
         "rollout" => {
             let is_watch = true;

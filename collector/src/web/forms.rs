@@ -95,7 +95,10 @@ impl<'a> Submission<'a> {
 
     /// Redirects to the live maintenance page on success. After a refusal, shows the form again so
     /// that it can be corrected.
-    async fn maintenance_response(&self, answer: Result<v1::LeaseResponse, Status>) -> Response {
+    async fn maintenance_response(
+        &self,
+        answer: Result<v1::MaintenanceResponse, Status>,
+    ) -> Response {
         let answer = match answer {
             Ok(answer) if answer.is_done() => {
                 return Redirect::to(&self.maker.links.maintenance()).into_response();

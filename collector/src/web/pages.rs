@@ -232,13 +232,14 @@ impl PageMaker {
         let status = response.clusters.pop().unwrap_or_default();
         let take_downs = self.take_downs();
 
-        let request = v1::ListLeasesRequest {
+        let request = v1::ListMaintenancesRequest {
             cluster: self.cluster_id(),
         };
-        // Listing the maintenance leases fails while another collector also claims the cluster.
+        // Listing the maintenances fails while another collector also claims the cluster.
         // Show none then.
-        let leases = self.services.gate().list_leases(request).await;
-        let leases = leases.map_or_else(|_| Vec::new(), |listed| listed.into_inner().leases);
+        let maintenances = self.services.gate().list_maintenances(request).await;
+        let maintenances =
+            maintenances.map_or_else(|_| Vec::new(), |listed| listed.into_inner().maintenances);
 
         Ok(to_rendered_page(&ClusterPage {
             context: self.context(),
@@ -246,7 +247,7 @@ impl PageMaker {
             collector_incidents: &response.collector_incidents,
             take_downs: &take_downs,
             risks: self.risks().ok(),
-            leases: &leases,
+            maintenances: &maintenances,
             mode,
         }))
     }
@@ -436,19 +437,19 @@ impl PageMaker {
     pub(super) async fn maintenance_page(
         &self,
         wanted: &BeginForm,
-        answer: Option<&v1::LeaseResponse>,
+        answer: Option<&v1::MaintenanceResponse>,
     ) -> Result<RenderedPage, Status> {
-        let request = v1::ListLeasesRequest {
+        let request = v1::ListMaintenancesRequest {
             cluster: self.cluster_id(),
         };
-        let leases = self.services.gate().list_leases(request).await?;
+        let maintenances = self.services.gate().list_maintenances(request).await?;
 
         let (cluster, is_watch) = (self.cluster_id(), true);
         let request = v1::GetRolloutRequest { cluster, is_watch };
         let rollout = self.services.gate().get_rollout(request).await.ok();
         Ok(to_rendered_page(&MaintenancePage {
             context: self.context(),
-            leases: &leases.into_inner(),
+            maintenances: &maintenances.into_inner(),
             rollout: rollout.as_ref().map(tonic::Response::get_ref),
             targets: &self.take_down_targets(),
             wanted,

@@ -137,8 +137,13 @@ async fn new_ca_ends_everything_of_the_old_one() {
 
     let new = fixture.enrol(&token, "pve-01").await.unwrap();
     assert_eq!(new.trust, [fixture.identities.ca().clone()]);
-    let leases = as_root(v1::ListLeasesRequest::default());
-    fixture.gate(&new).await.list_leases(leases).await.unwrap();
+    let maintenances = as_root(v1::ListMaintenancesRequest::default());
+    fixture
+        .gate(&new)
+        .await
+        .list_maintenances(maintenances)
+        .await
+        .unwrap();
 }
 
 /// The database can be in PostgreSQL, on another machine.

@@ -27,8 +27,10 @@ async fn ask(fixture: &Fixture, tls: Arc<ClientConfig>) -> Result<(), Status> {
     let channel = dial(&fixture.fleet.to_string(), tls)
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
-    let leases = v1::ListLeasesRequest::default();
-    GateClient::new(channel).list_leases(leases).await?;
+    let maintenances = v1::ListMaintenancesRequest::default();
+    GateClient::new(channel)
+        .list_maintenances(maintenances)
+        .await?;
     Ok(())
 }
 
@@ -137,18 +139,18 @@ async fn revoking_an_operator_closes_its_connections() {
     let joanna = fixture.person(Role::Operator, "joanna");
     let mut gate = fixture.gate(&anna).await;
     let mut other = fixture.gate(&joanna).await;
-    let ask = v1::ListLeasesRequest::default;
+    let ask = v1::ListMaintenancesRequest::default;
     assert_eq!(
-        gate.list_leases(ask()).await.unwrap_err().code(),
+        gate.list_maintenances(ask()).await.unwrap_err().code(),
         tonic::Code::NotFound
     );
-    other.list_leases(ask()).await.unwrap_err();
+    other.list_maintenances(ask()).await.unwrap_err();
     let revoked = fixture.identities.revoke_person("anna", Timestamp::now());
     assert_eq!(revoked.unwrap(), 1);
     fixture.log.refused(RefusalReason::Revoked).await;
-    let code = gate.list_leases(ask()).await.unwrap_err().code();
+    let code = gate.list_maintenances(ask()).await.unwrap_err().code();
     assert_ne!(code, tonic::Code::NotFound);
-    let code = other.list_leases(ask()).await.unwrap_err().code();
+    let code = other.list_maintenances(ask()).await.unwrap_err().code();
     assert_eq!(code, tonic::Code::NotFound);
 }
 

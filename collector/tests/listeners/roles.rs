@@ -98,7 +98,7 @@ async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own
     let own = gate.begin(as_root(begin(&["pve-01"]))).await.unwrap();
     let own = own.into_inner();
     assert_eq!(own.verdict.unwrap().answer(), v1::Answer::Unknown);
-    assert_eq!(own.lease, None);
+    assert_eq!(own.maintenance, None);
     fixture.log.line("root@pve-01 at ").await;
 
     let mut why = String::new();
@@ -143,8 +143,8 @@ async fn viewer_is_read_only() {
     let viewer = fixture.person(Role::Viewer, "grafana");
     let mut gate = fixture.gate(&viewer).await;
     gate.check(check(&["pve-01"])).await.unwrap();
-    let leases = v1::ListLeasesRequest::default();
-    gate.list_leases(leases).await.unwrap();
+    let maintenances = v1::ListMaintenancesRequest::default();
+    gate.list_maintenances(maintenances).await.unwrap();
     let refused = gate.begin(begin(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let line = fixture.log.not_allowed("Gate/Begin", "viewer").await;
@@ -157,7 +157,7 @@ async fn viewer_is_read_only() {
 }
 
 #[tokio::test]
-async fn operator_can_break_a_lease_but_cannot_open_an_agent_stream() {
+async fn operator_can_break_a_maintenance_but_cannot_open_an_agent_stream() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");

@@ -12,7 +12,7 @@ use crate::roles::{as_root, begin};
 use crate::wait::wait_until;
 
 #[tokio::test]
-async fn lease_of_revoked_node_blocks_and_is_reported() {
+async fn maintenance_of_revoked_node_blocks_and_is_reported() {
     let (fixture, _running, config) = Fixture::program("");
     let stolen = fixture.agent("pve-01").await;
     fixture.agent("pve-02").await;
@@ -22,13 +22,13 @@ async fn lease_of_revoked_node_blocks_and_is_reported() {
         ..begin(&["pve-01"])
     };
     let mut thief = fixture.gate(&stolen).await;
-    wait_until("the lease", async || {
+    wait_until("the maintenance", async || {
         thief
             .begin(as_root(week.clone()))
             .await
             .ok()?
             .into_inner()
-            .lease
+            .maintenance
     })
     .await;
 
@@ -47,13 +47,15 @@ async fn lease_of_revoked_node_blocks_and_is_reported() {
         let incidents = status.unwrap().into_inner().clusters.remove(0).incidents;
         incidents
             .into_iter()
-            .find(|open| open.rule == "lease-node-revoked")
+            .find(|open| open.rule == "maintenance-node-revoked")
     })
     .await;
     let mut gate = fixture.gate(&anna).await;
-    let listed = gate.list_leases(v1::ListLeasesRequest::default()).await;
-    let lease = listed.unwrap().into_inner().leases.remove(0);
-    assert!(lease.is_held() && lease.waiting_for[0].sentence.contains(advice));
+    let listed = gate
+        .list_maintenances(v1::ListMaintenancesRequest::default())
+        .await;
+    let maintenance = listed.unwrap().into_inner().maintenances.remove(0);
+    assert!(maintenance.is_held() && maintenance.waiting_for[0].sentence.contains(advice));
     let by_force = v1::BreakRequest {
         node: "pve-01".to_owned(),
         reason: "stolen".to_owned(),

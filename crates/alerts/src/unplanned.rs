@@ -1,4 +1,4 @@
-//! Nodes that went down, or are about to, without a lease.
+//! Nodes that went down, or are about to, without a maintenance.
 //!
 //! The list is derived from incidents, which are persisted. It therefore survives a collector
 //! restart while the node is down.
@@ -7,7 +7,7 @@ use crate::incident::Incidents;
 use facts::name::NodeName;
 use facts::power::ShutdownKind;
 use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
-use judge::lease::{Leases, clock};
+use judge::maintenance::{Maintenances, clock};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnplannedShutdown {
@@ -19,9 +19,14 @@ pub struct UnplannedShutdown {
 }
 
 impl UnplannedShutdown {
-    /// Returns the nodes that shut down without a lease. Each is listed until it reports a new
+    /// Returns the nodes that shut down without a maintenance. Each is listed until it reports a new
     /// boot, cancels the shutdown, or leaves the cluster.
-    pub fn all(incidents: &Incidents, leases: &Leases, cluster: &Cluster, now: Now) -> Vec<Self> {
+    pub fn all(
+        incidents: &Incidents,
+        maintenances: &Maintenances,
+        cluster: &Cluster,
+        now: Now,
+    ) -> Vec<Self> {
         let mut shutdowns = Vec::new();
         for fault in incidents.open() {
             if fault.rule != judge::rule::faults::NODE_SHUTTING_DOWN {
@@ -32,10 +37,12 @@ impl UnplannedShutdown {
                 let RememberedValue::GoingDown(going) = remembered else {
                     continue;
                 };
-                let is_leased = leases
-                    .lease_of(node)
-                    .is_some_and(|lease| lease.covers(node, going.kind));
-                if !is_leased && !is_back(node, going, cluster, now) && !cluster.gone.contains(node)
+                let is_reserved = maintenances
+                    .maintenance_of(node)
+                    .is_some_and(|maintenance| maintenance.covers(node, going.kind));
+                if !is_reserved
+                    && !is_back(node, going, cluster, now)
+                    && !cluster.gone.contains(node)
                 {
                     shutdowns.push(Self::from_node(node, going));
                 }
@@ -120,8 +127,8 @@ mod tests {
         for step in watch.update(incidents, &found, &fixture.scene()) {
             incidents.apply(&step);
         }
-        let leases = fixture.leases.as_ref().unwrap();
-        UnplannedShutdown::all(incidents, leases, &fixture.cluster, fixture.now)
+        let maintenances = fixture.maintenances.as_ref().unwrap();
+        UnplannedShutdown::all(incidents, maintenances, &fixture.cluster, fixture.now)
     }
 
     #[test]

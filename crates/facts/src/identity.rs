@@ -19,7 +19,7 @@ const UUID_CHARS: usize = 36;
 const MAX_NAME_BYTES: usize = 255;
 /// The punctuation of mail addresses, Entra ID names and the subjects of common providers.
 const NAME_PUNCTUATION: &str = "-_.@+'#!^~|:=";
-/// The prefix under which root on a node appears in leases and logs. No person can imitate it.
+/// The prefix under which root on a node appears in maintenances and logs. No person can imitate it.
 const NODE_ROOT_PREFIX: &str = "root@";
 /// The name of root on the collector's machine. Its prefix keeps people from taking it.
 const COLLECTOR_ROOT: &str = "root@collector";

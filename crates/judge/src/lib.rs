@@ -13,7 +13,7 @@ pub mod scene;
 // What is safe: a request, its verdict, and the work that follows.
 pub mod check;
 pub mod forecast;
-pub mod lease;
+pub mod maintenance;
 pub mod request;
 pub mod work;
 

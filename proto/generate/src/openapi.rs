@@ -79,7 +79,7 @@ const ENDPOINTS: &[ApiEndpoint] = &[
         "maintenance",
         "As `quorate maintenance list --json`",
         &[],
-        "ListLeasesResponse",
+        "ListMaintenancesResponse",
     ),
     endpoint(
         "rollout",

@@ -1177,10 +1177,10 @@ pub struct CheckRequest {
     /// Defaults to a reboot.
     #[prost(enumeration = "Action", tag = "3")]
     pub action: i32,
-    /// Switches that go down, by name or chassis id. A lease covers either nodes or one switch.
+    /// Switches that go down, by name or chassis id. A maintenance covers either nodes or one switch.
     #[prost(string, repeated, tag = "4")]
     pub switches: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Corosync networks that go down, by link number. A lease cannot cover them.
+    /// Corosync networks that go down, by link number. A maintenance cannot cover them.
     #[prost(uint32, repeated, tag = "5")]
     pub networks: ::prost::alloc::vec::Vec<u32>,
     /// Set by programs that poll. The verdict is not saved, no ssh login is tried, and Ceph is not asked, so a node with Ceph daemons gets UNKNOWN at best.
@@ -1351,7 +1351,7 @@ pub struct Evidence {
     #[prost(uint64, optional, tag = "4")]
     pub age_ms: ::core::option::Option<u64>,
 }
-/// The result of a request that changes something: a lease or a mute.
+/// The result of a request that changes something: a maintenance or a mute.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Outcome {
@@ -1381,10 +1381,10 @@ pub struct BeginRequest {
     /// To begin despite NO-GO or UNKNOWN: the names of the nodes or of the switch again, separated by commas.
     #[prost(string, tag = "4")]
     pub r#override: ::prost::alloc::string::String,
-    /// Keeps the lease until End is called, even if everything is healthy again.
+    /// Keeps the maintenance until End is called, even if everything is healthy again.
     #[prost(bool, tag = "5")]
     pub waits_for_end: bool,
-    /// An optional idempotency key of at most 64 letters and digits. A retry with the same key returns the lease of the first
+    /// An optional idempotency key of at most 64 letters and digits. A retry with the same key returns the maintenance of the first
     /// attempt, as long as its nodes have not gone down.
     #[prost(string, tag = "6")]
     pub request_id: ::prost::alloc::string::String,
@@ -1395,7 +1395,7 @@ pub struct EndRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
-    /// Ends the lease although the node was not rebooted.
+    /// Ends the maintenance although the node was not rebooted.
     #[prost(bool, tag = "3")]
     pub not_rebooted: bool,
     /// Set instead of `node`. Operators only.
@@ -1427,33 +1427,33 @@ pub struct AddNoteRequest {
 /// The answer to Begin, End, Break and AddNote.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LeaseResponse {
+pub struct MaintenanceResponse {
     /// For Begin, DONE means that the targets are reserved. With an override that is possible despite NO-GO or UNKNOWN.
     #[prost(message, optional, tag = "1")]
     pub outcome: ::core::option::Option<Outcome>,
     /// Set only by Begin.
     #[prost(message, optional, tag = "2")]
     pub verdict: ::core::option::Option<Verdict>,
-    /// The lease that was changed, or the one that is in the way.
+    /// The maintenance that was changed, or the one that is in the way.
     #[prost(message, optional, tag = "3")]
-    pub lease: ::core::option::Option<Lease>,
+    pub maintenance: ::core::option::Option<Maintenance>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ListLeasesRequest {
+pub struct ListMaintenancesRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct ListLeasesResponse {
-    /// The current lease, then the past ones, newest first.
+pub struct ListMaintenancesResponse {
+    /// The current maintenance, then the past ones, newest first.
     #[prost(message, repeated, tag = "1")]
-    pub leases: ::prost::alloc::vec::Vec<Lease>,
+    pub maintenances: ::prost::alloc::vec::Vec<Maintenance>,
     /// Each is listed until its node has booted again.
     #[prost(message, repeated, tag = "2")]
     pub unplanned_shutdowns: ::prost::alloc::vec::Vec<UnplannedShutdown>,
 }
-/// A node that is down or going down without a lease.
+/// A node that is down or going down without a maintenance.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UnplannedShutdown {
@@ -1475,13 +1475,13 @@ pub struct UnplannedShutdown {
 /// A maintenance: the reservation of nodes or of one switch. A cluster has at most one at a time.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Lease {
+pub struct Maintenance {
     /// Counts up within the cluster.
     #[prost(uint64, tag = "1")]
     pub number: u64,
     #[prost(string, repeated, tag = "2")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Set if the lease covers a switch instead of nodes.
+    /// Set if the maintenance covers a switch instead of nodes.
     #[prost(string, optional, tag = "3")]
     pub switch: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(enumeration = "Action", tag = "4")]
@@ -1499,10 +1499,10 @@ pub struct Lease {
     pub began_unix_ms: i64,
     #[prost(uint32, tag = "8")]
     pub planned_s: u32,
-    #[prost(enumeration = "LeaseState", tag = "9")]
+    #[prost(enumeration = "MaintenanceState", tag = "9")]
     #[serde(
         rename = "state",
-        serialize_with = "crate::json::field::word::<crate::v1::LeaseState, _>"
+        serialize_with = "crate::json::field::word::<crate::v1::MaintenanceState, _>"
     )]
     pub state: i32,
     /// The planned time is over.
@@ -1515,7 +1515,7 @@ pub struct Lease {
         serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
     )]
     pub overridden: ::core::option::Option<i32>,
-    /// The lease in one sentence.
+    /// The maintenance in one sentence.
     #[prost(string, tag = "12")]
     pub sentence: ::prost::alloc::string::String,
     /// The cause of its withdrawal or end. Before that, the owner's last note.
@@ -1524,10 +1524,10 @@ pub struct Lease {
     /// Everything that is not healthy again yet.
     #[prost(message, repeated, tag = "14")]
     pub waiting_for: ::prost::alloc::vec::Vec<PendingRecovery>,
-    /// How long everything has been healthy again. Not set while the lease waits for something.
+    /// How long everything has been healthy again. Not set while the maintenance waits for something.
     #[prost(uint64, optional, tag = "15")]
     pub healthy_for_ms: ::core::option::Option<u64>,
-    /// How long everything must stay healthy before the lease can end.
+    /// How long everything must stay healthy before the maintenance can end.
     #[prost(uint64, tag = "16")]
     pub settles_ms: u64,
     /// What differs from the time before the maintenance, the losses first.
@@ -1547,7 +1547,7 @@ pub struct Difference {
     #[prost(bool, tag = "3")]
     pub is_loss: bool,
 }
-/// Something that must recover before a lease can end.
+/// Something that must recover before a maintenance can end.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PendingRecovery {
@@ -2030,11 +2030,11 @@ impl ShutdownKind {
         }
     }
 }
-/// Clients treat a lease in a state that they do not know as open.
+/// Clients treat a maintenance in a state that they do not know as open.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum LeaseState {
+pub enum MaintenanceState {
     #[serde(rename = "unknown")]
     Unspecified = 0,
     /// The targets are still up, and can be taken down.
@@ -2049,7 +2049,7 @@ pub enum LeaseState {
     /// All targets are back, but not healthy for long enough.
     #[serde(rename = "back")]
     Back = 4,
-    /// Everything is healthy again. The lease waits for End.
+    /// Everything is healthy again. The maintenance waits for End.
     #[serde(rename = "settled")]
     Settled = 5,
     #[serde(rename = "ended")]
@@ -2058,34 +2058,34 @@ pub enum LeaseState {
     #[serde(rename = "broken")]
     Broken = 7,
 }
-impl LeaseState {
+impl MaintenanceState {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable
     /// (if the ProtoBuf definition does not change) and safe for programmatic use.
     pub fn as_str_name(&self) -> &'static str {
         match self {
-            Self::Unspecified => "LEASE_STATE_UNSPECIFIED",
-            Self::Granted => "LEASE_STATE_GRANTED",
-            Self::Withdrawn => "LEASE_STATE_WITHDRAWN",
-            Self::Departed => "LEASE_STATE_DEPARTED",
-            Self::Back => "LEASE_STATE_BACK",
-            Self::Settled => "LEASE_STATE_SETTLED",
-            Self::Ended => "LEASE_STATE_ENDED",
-            Self::Broken => "LEASE_STATE_BROKEN",
+            Self::Unspecified => "MAINTENANCE_STATE_UNSPECIFIED",
+            Self::Granted => "MAINTENANCE_STATE_GRANTED",
+            Self::Withdrawn => "MAINTENANCE_STATE_WITHDRAWN",
+            Self::Departed => "MAINTENANCE_STATE_DEPARTED",
+            Self::Back => "MAINTENANCE_STATE_BACK",
+            Self::Settled => "MAINTENANCE_STATE_SETTLED",
+            Self::Ended => "MAINTENANCE_STATE_ENDED",
+            Self::Broken => "MAINTENANCE_STATE_BROKEN",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
-            "LEASE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
-            "LEASE_STATE_GRANTED" => Some(Self::Granted),
-            "LEASE_STATE_WITHDRAWN" => Some(Self::Withdrawn),
-            "LEASE_STATE_DEPARTED" => Some(Self::Departed),
-            "LEASE_STATE_BACK" => Some(Self::Back),
-            "LEASE_STATE_SETTLED" => Some(Self::Settled),
-            "LEASE_STATE_ENDED" => Some(Self::Ended),
-            "LEASE_STATE_BROKEN" => Some(Self::Broken),
+            "MAINTENANCE_STATE_UNSPECIFIED" => Some(Self::Unspecified),
+            "MAINTENANCE_STATE_GRANTED" => Some(Self::Granted),
+            "MAINTENANCE_STATE_WITHDRAWN" => Some(Self::Withdrawn),
+            "MAINTENANCE_STATE_DEPARTED" => Some(Self::Departed),
+            "MAINTENANCE_STATE_BACK" => Some(Self::Back),
+            "MAINTENANCE_STATE_SETTLED" => Some(Self::Settled),
+            "MAINTENANCE_STATE_ENDED" => Some(Self::Ended),
+            "MAINTENANCE_STATE_BROKEN" => Some(Self::Broken),
             _ => None,
         }
     }
@@ -2438,11 +2438,14 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Preview"));
             self.inner.unary(req, path, codec).await
         }
-        /// Judges an action and, if the verdict allows it, grants the cluster's lease in the same step.
+        /// Judges an action and, if the verdict allows it, grants the cluster's maintenance in the same step.
         pub async fn begin(
             &mut self,
             request: impl tonic::IntoRequest<super::BeginRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -2457,11 +2460,14 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Begin"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends the caller's lease. Refused until its nodes are back and healthy.
+        /// Ends the caller's maintenance. Refused until its nodes are back and healthy.
         pub async fn end(
             &mut self,
             request: impl tonic::IntoRequest<super::EndRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -2476,11 +2482,14 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "End"));
             self.inner.unary(req, path, codec).await
         }
-        /// Ends anybody's lease by force. Operators only. The reason is logged and announced.
+        /// Ends anybody's maintenance by force. Operators only. The reason is logged and announced.
         pub async fn r#break(
             &mut self,
             request: impl tonic::IntoRequest<super::BreakRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -2495,12 +2504,12 @@ pub mod gate_client {
             req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Break"));
             self.inner.unary(req, path, codec).await
         }
-        /// Lists the current lease, past leases, and nodes that went down without one.
-        pub async fn list_leases(
+        /// Lists the current maintenance, past maintenances, and nodes that went down without one.
+        pub async fn list_maintenances(
             &mut self,
-            request: impl tonic::IntoRequest<super::ListLeasesRequest>,
+            request: impl tonic::IntoRequest<super::ListMaintenancesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListLeasesResponse>,
+            tonic::Response<super::ListMaintenancesResponse>,
             tonic::Status,
         > {
             self.inner
@@ -2513,18 +2522,21 @@ pub mod gate_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/ListLeases",
+                "/quorate.v1.Gate/ListMaintenances",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "ListLeases"));
+                .insert(GrpcMethod::new("quorate.v1.Gate", "ListMaintenances"));
             self.inner.unary(req, path, codec).await
         }
-        /// Adds a note to the caller's lease, for example that the script behind it was interrupted.
+        /// Adds a note to the caller's maintenance, for example that the script behind it was interrupted.
         pub async fn add_note(
             &mut self,
             request: impl tonic::IntoRequest<super::AddNoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status> {
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        > {
             self.inner
                 .ready()
                 .await
@@ -2637,34 +2649,46 @@ pub mod gate_server {
             &self,
             request: tonic::Request<super::PreviewRequest>,
         ) -> std::result::Result<tonic::Response<super::PreviewResponse>, tonic::Status>;
-        /// Judges an action and, if the verdict allows it, grants the cluster's lease in the same step.
+        /// Judges an action and, if the verdict allows it, grants the cluster's maintenance in the same step.
         async fn begin(
             &self,
             request: tonic::Request<super::BeginRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status>;
-        /// Ends the caller's lease. Refused until its nodes are back and healthy.
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        >;
+        /// Ends the caller's maintenance. Refused until its nodes are back and healthy.
         async fn end(
             &self,
             request: tonic::Request<super::EndRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status>;
-        /// Ends anybody's lease by force. Operators only. The reason is logged and announced.
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        >;
+        /// Ends anybody's maintenance by force. Operators only. The reason is logged and announced.
         async fn r#break(
             &self,
             request: tonic::Request<super::BreakRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status>;
-        /// Lists the current lease, past leases, and nodes that went down without one.
-        async fn list_leases(
-            &self,
-            request: tonic::Request<super::ListLeasesRequest>,
         ) -> std::result::Result<
-            tonic::Response<super::ListLeasesResponse>,
+            tonic::Response<super::MaintenanceResponse>,
             tonic::Status,
         >;
-        /// Adds a note to the caller's lease, for example that the script behind it was interrupted.
+        /// Lists the current maintenance, past maintenances, and nodes that went down without one.
+        async fn list_maintenances(
+            &self,
+            request: tonic::Request<super::ListMaintenancesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListMaintenancesResponse>,
+            tonic::Status,
+        >;
+        /// Adds a note to the caller's maintenance, for example that the script behind it was interrupted.
         async fn add_note(
             &self,
             request: tonic::Request<super::AddNoteRequest>,
-        ) -> std::result::Result<tonic::Response<super::LeaseResponse>, tonic::Status>;
+        ) -> std::result::Result<
+            tonic::Response<super::MaintenanceResponse>,
+            tonic::Status,
+        >;
         /// Starts the active network tests, or returns their progress and results.
         async fn test_network(
             &self,
@@ -2855,7 +2879,7 @@ pub mod gate_server {
                     struct BeginSvc<T: Gate>(pub Arc<T>);
                     impl<T: Gate> tonic::server::UnaryService<super::BeginRequest>
                     for BeginSvc<T> {
-                        type Response = super::LeaseResponse;
+                        type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
@@ -2898,7 +2922,7 @@ pub mod gate_server {
                     struct EndSvc<T: Gate>(pub Arc<T>);
                     impl<T: Gate> tonic::server::UnaryService<super::EndRequest>
                     for EndSvc<T> {
-                        type Response = super::LeaseResponse;
+                        type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
@@ -2941,7 +2965,7 @@ pub mod gate_server {
                     struct BreakSvc<T: Gate>(pub Arc<T>);
                     impl<T: Gate> tonic::server::UnaryService<super::BreakRequest>
                     for BreakSvc<T> {
-                        type Response = super::LeaseResponse;
+                        type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
@@ -2979,23 +3003,25 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/ListLeases" => {
+                "/quorate.v1.Gate/ListMaintenances" => {
                     #[allow(non_camel_case_types)]
-                    struct ListLeasesSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::ListLeasesRequest>
-                    for ListLeasesSvc<T> {
-                        type Response = super::ListLeasesResponse;
+                    struct ListMaintenancesSvc<T: Gate>(pub Arc<T>);
+                    impl<
+                        T: Gate,
+                    > tonic::server::UnaryService<super::ListMaintenancesRequest>
+                    for ListMaintenancesSvc<T> {
+                        type Response = super::ListMaintenancesResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
                         >;
                         fn call(
                             &mut self,
-                            request: tonic::Request<super::ListLeasesRequest>,
+                            request: tonic::Request<super::ListMaintenancesRequest>,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::list_leases(&inner, request).await
+                                <T as Gate>::list_maintenances(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3006,7 +3032,7 @@ pub mod gate_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = ListLeasesSvc(inner);
+                        let method = ListMaintenancesSvc(inner);
                         let codec = crate::codec::BoundedCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(
@@ -3027,7 +3053,7 @@ pub mod gate_server {
                     struct AddNoteSvc<T: Gate>(pub Arc<T>);
                     impl<T: Gate> tonic::server::UnaryService<super::AddNoteRequest>
                     for AddNoteSvc<T> {
-                        type Response = super::LeaseResponse;
+                        type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
                             tonic::Response<Self::Response>,
                             tonic::Status,
@@ -4891,7 +4917,7 @@ pub struct ClusterStatus {
     /// The name in corosync.conf.
     #[prost(string, tag = "11")]
     pub name: ::prost::alloc::string::String,
-    /// False while another collector claims the cluster: this one then gives no verdicts and no leases.
+    /// False while another collector claims the cluster: this one then gives no verdicts and no maintenances.
     #[prost(bool, tag = "2")]
     pub is_authority: bool,
     #[prost(message, repeated, tag = "4")]

@@ -1,4 +1,4 @@
-//! `quorate maintenance`: begins, ends and lists maintenance leases.
+//! `quorate maintenance`: begins, ends and lists maintenances.
 
 pub(crate) mod run;
 
@@ -114,7 +114,7 @@ pub(crate) fn parse_duration_s(text: &str) -> Result<u32, String> {
     let seconds = u32::try_from(time.as_secs()).unwrap_or_default();
     match seconds {
         0 => Err("the minimum is 1 second".to_owned()),
-        1..=judge::lease::MAX_PLANNED_S => Ok(seconds),
+        1..=judge::maintenance::MAX_PLANNED_S => Ok(seconds),
         _ => Err("the maximum is 1 week".to_owned()),
     }
 }
@@ -123,27 +123,28 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let is_json = args.output.json;
     match &args.what {
         MaintenanceCommand::Run(run) => run::run(run),
-        MaintenanceCommand::List => answer::print(list_leases(args), is_json),
+        MaintenanceCommand::List => answer::print(list_maintenances(args), is_json),
         MaintenanceCommand::Begin(begin) => {
-            answer::print_verdict_or_error(begin_lease(args, begin), is_json)
+            answer::print_verdict_or_error(begin_maintenance(args, begin), is_json)
         }
         MaintenanceCommand::End {
             target,
             reason: Some(reason),
             ..
-        } => outcome::print(break_lease(args, target, reason), is_json),
+        } => outcome::print(break_maintenance(args, target, reason), is_json),
         MaintenanceCommand::End {
             target,
             not_rebooted,
             ..
-        } => outcome::print(end_lease(args, target, *not_rebooted), is_json),
+        } => outcome::print(end_maintenance(args, target, *not_rebooted), is_json),
     }
 }
 
-/// Asks for a lease, and returns the exit code and the output.
-fn begin_lease(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientError> {
+/// Asks for a maintenance, and returns the exit code and the output.
+fn begin_maintenance(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientError> {
     let client = Client::new(&args.client_args)?;
-    let response = client.begin_lease(build_begin_request(&client, &args.cluster.name, begin)?)?;
+    let response =
+        client.begin_maintenance(build_begin_request(&client, &args.cluster.name, begin)?)?;
 
     let text = args.output.format(&response, || {
         render_begin(&response, begin.action, terminal::width())
@@ -151,15 +152,15 @@ fn begin_lease(args: &Args, begin: &BeginArgs) -> Result<(u8, String), ClientErr
     Ok((begin_exit_code(&response), text))
 }
 
-fn end_lease(
+fn end_maintenance(
     args: &Args,
     name: &str,
     not_rebooted: bool,
-) -> Result<v1::LeaseResponse, ClientError> {
+) -> Result<v1::MaintenanceResponse, ClientError> {
     let client = Client::new(&args.client_args)?;
     let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
 
-    client.end_lease(&v1::EndRequest {
+    client.end_maintenance(&v1::EndRequest {
         cluster: args.cluster.name.clone(),
         node,
         switch,
@@ -167,11 +168,15 @@ fn end_lease(
     })
 }
 
-fn break_lease(args: &Args, name: &str, reason: &str) -> Result<v1::LeaseResponse, ClientError> {
+fn break_maintenance(
+    args: &Args,
+    name: &str,
+    reason: &str,
+) -> Result<v1::MaintenanceResponse, ClientError> {
     let client = Client::new(&args.client_args)?;
     let (node, switch) = resolve_node_or_switch(&client, &args.cluster.name, name)?;
 
-    client.break_lease(&v1::BreakRequest {
+    client.break_maintenance(&v1::BreakRequest {
         cluster: args.cluster.name.clone(),
         node,
         switch,
@@ -212,8 +217,8 @@ fn build_begin_request(
 }
 
 /// Returns the exit code of `maintenance begin`. It follows the verdict, except that GO or WARN
-/// without a granted lease becomes UNKNOWN.
-fn begin_exit_code(response: &v1::LeaseResponse) -> u8 {
+/// without a granted maintenance becomes UNKNOWN.
+fn begin_exit_code(response: &v1::MaintenanceResponse) -> u8 {
     match &response.verdict {
         Some(verdict) if response.is_done() || verdict.answer() == v1::Answer::NoGo => {
             verdict::exit_code(verdict)
@@ -224,7 +229,11 @@ fn begin_exit_code(response: &v1::LeaseResponse) -> u8 {
 
 /// Formats the response to `maintenance begin`: the verdict, whether the targets are reserved, and
 /// the next steps.
-fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<usize>) -> String {
+fn render_begin(
+    response: &v1::MaintenanceResponse,
+    action: ActionArg,
+    width: Option<usize>,
+) -> String {
     // Do not show how long the verdict is valid: the maintenance lasts longer than that.
     let verdict = v1::Verdict {
         valid_ms: 0,
@@ -233,34 +242,41 @@ fn render_begin(response: &v1::LeaseResponse, action: ActionArg, width: Option<u
 
     let mut text = verdict::render(&verdict, width) + "\n";
     text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
-    if let Some(lease) = response.lease.as_ref().filter(|_| response.is_done()) {
-        text += &terminal::wrap_all(&next_steps(lease, action, &verdict), 5, width);
+    if let Some(maintenance) = response.maintenance.as_ref().filter(|_| response.is_done()) {
+        text += &terminal::wrap_all(&next_steps(maintenance, action, &verdict), 5, width);
     }
     text
 }
 
 /// Returns the instructions printed after `maintenance begin`: what to do next, and how the
 /// maintenance ends.
-fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Vec<String> {
+fn next_steps(
+    maintenance: &v1::Maintenance,
+    action: ActionArg,
+    verdict: &v1::Verdict,
+) -> Vec<String> {
     let mut lines = Vec::new();
     if verdict::allows_action(verdict) {
         lines.push("Until you finish, all other maintenance gets NO-GO.".to_owned());
         lines.push("Now do these steps yourself:".to_owned());
 
         let stops_ceph = verdict.has_reason(ReasonKind::CephOk);
-        for (number, step) in (1..).zip(work_steps(lease, action, stops_ceph)) {
+        for (number, step) in (1..).zip(work_steps(maintenance, action, stops_ceph)) {
             lines.push(format!("  {number}. {step}"));
         }
     } else {
         lines.push("If you go on, you risk an outage.".to_owned());
     }
 
-    let end = match lease.nodes.first() {
+    let end = match maintenance.nodes.first() {
         Some(node) => shell!("quorate maintenance end {} --not-rebooted", node),
-        None => shell!("quorate maintenance end {} --not-rebooted", lease.switch()),
+        None => shell!(
+            "quorate maintenance end {} --not-rebooted",
+            maintenance.switch()
+        ),
     };
-    let settles_s = lease.settles_ms / 1_000;
-    let planned = terminal::age(u64::from(lease.planned_s) * 1_000);
+    let settles_s = maintenance.settles_ms / 1_000;
+    let planned = terminal::age(u64::from(maintenance.planned_s) * 1_000);
     lines.extend([
         format!("The maintenance ends by itself after the reboot, once all is healthy for {settles_s} s."),
         format!("If you need more than {planned}, the maintenance stays, and Quorate sends a warning."),
@@ -271,12 +287,12 @@ fn next_steps(lease: &v1::Lease, action: ActionArg, verdict: &v1::Verdict) -> Ve
 
 /// Lists the operator's steps for the action, with their commands. `stops_ceph` adds setting and
 /// unsetting `noout`.
-fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<String> {
+fn work_steps(maintenance: &v1::Maintenance, action: ActionArg, stops_ceph: bool) -> Vec<String> {
     const CHECK_AGAIN: &str = "Check again right before you start";
 
-    let node = match lease.nodes.as_slice() {
+    let node = match maintenance.nodes.as_slice() {
         [] => {
-            let check = shell!("quorate check {}", lease.switch());
+            let check = shell!("quorate check {}", maintenance.switch());
             return vec![
                 format!("{CHECK_AGAIN}: `{check}`"),
                 "Work on the switch.".to_owned(),
@@ -291,7 +307,9 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
         ActionArg::Upgrade => ("Upgrade", "--action upgrade"),
         ActionArg::Network => ("Change the network of", "--action network"),
     };
-    let check = shell!("quorate check").args(&lease.nodes).words(option);
+    let check = shell!("quorate check")
+        .args(&maintenance.nodes)
+        .words(option);
     let enable = shell!("ha-manager crm-command node-maintenance enable {}", node);
     let disable = shell!("ha-manager crm-command node-maintenance disable {}", node);
 
@@ -302,7 +320,7 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
         steps.push("Keep Ceph from moving data meanwhile: `ceph osd set noout`".into());
     }
     steps.push(format!("{CHECK_AGAIN}: `{check}`"));
-    steps.push(format!("{verb} {}.", lease.target()));
+    steps.push(format!("{verb} {}.", maintenance.target()));
     if stops_ceph {
         steps.push("When the OSDs are up again, or if you cancel: `ceph osd unset noout`".into());
     }
@@ -310,53 +328,67 @@ fn work_steps(lease: &v1::Lease, action: ActionArg, stops_ceph: bool) -> Vec<Str
     steps
 }
 
-fn list_leases(args: &Args) -> Result<String, ClientError> {
-    let list = Client::new(&args.client_args)?.list_leases(&args.cluster.name)?;
+fn list_maintenances(args: &Args) -> Result<String, ClientError> {
+    let list = Client::new(&args.client_args)?.list_maintenances(&args.cluster.name)?;
     if args.output.json {
         return Ok(answer::to_line(&list));
     }
 
     let width = terminal::width();
     let mut text = String::new();
-    if !list.leases.iter().any(v1::Lease::is_held) {
+    if !list.maintenances.iter().any(v1::Maintenance::is_held) {
         text.push_str("nothing is in maintenance\n");
     }
     for shutdown in &list.unplanned_shutdowns {
         text += &terminal::styled(DOUBTFUL, &shutdown.sentence, 2, width);
     }
 
-    let (held, past): (Vec<_>, Vec<_>) = list.leases.iter().partition(|lease| lease.is_held());
-    text.extend(held.iter().map(|lease| render_lease(lease, width)));
+    let (held, past): (Vec<_>, Vec<_>) = list
+        .maintenances
+        .iter()
+        .partition(|maintenance| maintenance.is_held());
+    text.extend(
+        held.iter()
+            .map(|maintenance| render_maintenance(maintenance, width)),
+    );
     if !past.is_empty() {
         text.push_str("\nPast maintenance:\n");
     }
-    text.extend(past.iter().map(|lease| render_lease(lease, width)));
+    text.extend(
+        past.iter()
+            .map(|maintenance| render_maintenance(maintenance, width)),
+    );
     Ok(text)
 }
 
-/// Formats a maintenance lease with its state and the health conditions that are not met yet.
-fn render_lease(lease: &v1::Lease, width: Option<usize>) -> String {
-    let (style, overdue) = match lease.state() {
-        v1::LeaseState::Withdrawn => (BAD, ""),
-        _ if lease.is_overdue && lease.is_held() => (DOUBTFUL, ", overdue"),
-        _ if lease.is_held() => (GOOD, ""),
+/// Formats a maintenance with its state and the health conditions that are not met yet.
+fn render_maintenance(maintenance: &v1::Maintenance, width: Option<usize>) -> String {
+    let (style, overdue) = match maintenance.state() {
+        v1::MaintenanceState::Withdrawn => (BAD, ""),
+        _ if maintenance.is_overdue && maintenance.is_held() => (DOUBTFUL, ", overdue"),
+        _ if maintenance.is_held() => (GOOD, ""),
         _ => (PLAIN, ""),
     };
 
-    let mut text = terminal::styled(style, &format!("{}{overdue}", lease.sentence), 4, width);
-    let progress = format!("  {}.", terminal::escape(&lease.progress()));
+    let mut text = terminal::styled(
+        style,
+        &format!("{}{overdue}", maintenance.sentence),
+        4,
+        width,
+    );
+    let progress = format!("  {}.", terminal::escape(&maintenance.progress()));
     text.push_str(&terminal::wrap(&progress, 4, width));
-    text.push_str(&outcome::render_differences(lease, width));
-    if !lease.is_held() {
+    text.push_str(&outcome::render_differences(maintenance, width));
+    if !maintenance.is_held() {
         return text;
     }
 
-    for pending in &lease.waiting_for {
+    for pending in &maintenance.waiting_for {
         let line = format!("  not finished: {}", terminal::escape(&pending.sentence));
         text.push_str(&terminal::wrap(&line, 4, width));
     }
-    if let Some(healthy_ms) = lease.healthy_for_ms {
-        let (healthy_s, settles_s) = (healthy_ms / 1_000, lease.settles_ms / 1_000);
+    if let Some(healthy_ms) = maintenance.healthy_for_ms {
+        let (healthy_s, settles_s) = (healthy_ms / 1_000, maintenance.settles_ms / 1_000);
         // Writing to a String cannot fail.
         let _ = writeln!(
             text,
@@ -390,14 +422,14 @@ mod tests {
             }],
             ..v1::Verdict::default()
         };
-        let lease = v1::Lease {
+        let maintenance = v1::Maintenance {
             nodes: nodes.iter().map(ToString::to_string).collect(),
             switch: nodes.is_empty().then(|| "sw-b".to_owned()),
             planned_s: 3_600,
             settles_ms: 30_000,
-            ..v1::Lease::default()
+            ..v1::Maintenance::default()
         };
-        next_steps(&lease, action, &verdict).join("\n")
+        next_steps(&maintenance, action, &verdict).join("\n")
     }
 
     #[test]
@@ -448,7 +480,7 @@ mod tests {
     fn begin_never_exits_0_without_a_reservation() {
         use v1::Answer::{Go, NoGo, Unknown, Warn};
         let code = |answer: v1::Answer, status: v1::OutcomeStatus| {
-            begin_exit_code(&v1::LeaseResponse {
+            begin_exit_code(&v1::MaintenanceResponse {
                 outcome: Some(v1::Outcome {
                     status: status.into(),
                     ..v1::Outcome::default()
@@ -457,7 +489,7 @@ mod tests {
                     answer: answer.into(),
                     ..v1::Verdict::default()
                 }),
-                lease: None,
+                maintenance: None,
             })
         };
         let codes = |status| [Go, Warn, NoGo, Unknown].map(|answer| code(answer, status));

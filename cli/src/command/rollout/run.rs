@@ -1,6 +1,6 @@
 //! `quorate rollout run`: guards the operator's commands on one node after the other.
 //!
-//! It keeps no state of its own: the collector's rollout and lease say where to continue. Upgrade and
+//! It keeps no state of its own: the collector's rollout and maintenance say where to continue. Upgrade and
 //! reboot are two maintenances. So the node must be healthy after its upgrade, and the second one gets
 //! a full verdict on what the upgrade has installed. Only `--evacuate` stores something: what it has
 //! to undo.
@@ -218,10 +218,16 @@ impl<'a> Runner<'a> {
             left.retain(|name| is_pending(&rollout, name));
 
             // Finish what was begun before the next node starts.
-            let leases = self.client.list_leases(&self.args.cluster.name)?.leases;
-            if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
-                left.retain(|name| !lease.nodes.contains(name));
-                self.resume_lease(&plan, number, lease)?;
+            let maintenances = self
+                .client
+                .list_maintenances(&self.args.cluster.name)?
+                .maintenances;
+            if let Some(maintenance) = maintenances
+                .iter()
+                .find(|maintenance| maintenance.is_held())
+            {
+                left.retain(|name| !maintenance.nodes.contains(name));
+                self.resume_maintenance(&plan, number, maintenance)?;
                 continue;
             }
             if self.restore_if_finished(&rollout)? {
@@ -478,23 +484,28 @@ impl<'a> Runner<'a> {
     }
 
     /// Finishes a maintenance that an earlier run has left, and stops at any other.
-    fn resume_lease(&self, plan: &v1::Rollout, number: u64, lease: &v1::Lease) -> Result<(), Stop> {
-        let Some(name) = lease.nodes.first() else {
-            return Err(self.stop_for_open_lease(lease));
+    fn resume_maintenance(
+        &self,
+        plan: &v1::Rollout,
+        number: u64,
+        maintenance: &v1::Maintenance,
+    ) -> Result<(), Stop> {
+        let Some(name) = maintenance.nodes.first() else {
+            return Err(self.stop_for_open_maintenance(maintenance));
         };
         // The name goes into `--verify`.
         if !plan.nodes.iter().any(|node| node.name == *name) {
-            return Err(self.stop_for_open_lease(lease));
+            return Err(self.stop_for_open_maintenance(maintenance));
         }
 
         let node = parse_node_name(name)?;
         let evacuation = self.evacuation.as_ref();
         let is_orphaned = evacuation.is_some_and(|evacuation| evacuation.is_orphaned(&node));
 
-        match Resumption::of(lease, &lease_reason(number), is_orphaned) {
+        match Resumption::of(maintenance, &maintenance_reason(number), is_orphaned) {
             Resumption::Wait(action) => {
                 let step = self.guard_args(number, &node, action);
-                require_finished(self.session.resume(&step, lease))?;
+                require_finished(self.session.resume(&step, maintenance))?;
                 if matches!(action, ActionArg::Reboot) {
                     self.leave_updates(&node)?;
                 }
@@ -503,16 +514,16 @@ impl<'a> Runner<'a> {
             Resumption::Repeat => {
                 let step = self.guard_args(number, &node, ActionArg::Reboot);
                 if !self.session.abandon(&step) {
-                    return Err(self.stop_for_open_lease(lease));
+                    return Err(self.stop_for_open_maintenance(maintenance));
                 }
                 Ok(())
             }
-            Resumption::Refuse => Err(self.stop_for_open_lease(lease)),
+            Resumption::Refuse => Err(self.stop_for_open_maintenance(maintenance)),
         }
     }
 
-    /// Explains that the run stops because this lease is still held.
-    fn stop_for_open_lease(&self, lease: &v1::Lease) -> Stop {
+    /// Explains that the run stops because this maintenance is still held.
+    fn stop_for_open_maintenance(&self, maintenance: &v1::Maintenance) -> Stop {
         let untested = match self.options.verify {
             Some(_) => ", and run --verify for that node by hand",
             None => "",
@@ -520,7 +531,7 @@ impl<'a> Runner<'a> {
         let why = format!(
             "a maintenance is still open: {}. `quorate maintenance list` shows its progress. If \
              nobody works on it, end it with `quorate maintenance end`, if need be with `--force`{untested}",
-            lease.sentence
+            maintenance.sentence
         );
         Stop::new(HELD, why)
     }
@@ -537,7 +548,7 @@ impl<'a> Runner<'a> {
 
         run::Args {
             node: node.to_string(),
-            reason: lease_reason(number),
+            reason: maintenance_reason(number),
             planned_s: options.planned_s,
             action,
             overrides: None,
@@ -586,12 +597,12 @@ impl<'a> Runner<'a> {
     }
 }
 
-/// The reason of a run's leases, by which a later run recognises them.
-fn lease_reason(number: u64) -> String {
+/// The reason of a run's maintenances, by which a later run recognises them.
+fn maintenance_reason(number: u64) -> String {
     format!("rollout {number}")
 }
 
-/// The reason of the lease under which a run empties a node.
+/// The reason of the maintenance under which a run empties a node.
 fn evacuation_reason(own_reason: &str) -> String {
     format!("{own_reason}: evacuation")
 }
@@ -608,20 +619,20 @@ enum Resumption {
 }
 
 impl Resumption {
-    /// Decides what to do with an open lease. `is_orphaned` says that the run which worked on the
+    /// Decides what to do with an open maintenance. `is_orphaned` says that the run which worked on the
     /// node is known to have ended.
-    fn of(lease: &v1::Lease, own_reason: &str, is_orphaned: bool) -> Self {
-        use v1::LeaseState::{Back, Departed, Granted, Settled, Withdrawn};
+    fn of(maintenance: &v1::Maintenance, own_reason: &str, is_orphaned: bool) -> Self {
+        use v1::MaintenanceState::{Back, Departed, Granted, Settled, Withdrawn};
         // Two runs can use the same identity. One that was interrupted or whose test failed has left
         // a note, and one that gave up has waited for longer than it planned. The detail of a withdrawn
-        // lease is the collector's.
-        let has_note = !lease.detail.is_empty() && lease.state() != Withdrawn;
-        let is_left = lease.is_overdue || has_note || is_orphaned;
-        let is_evacuation = lease.reason == evacuation_reason(own_reason);
+        // maintenance is the collector's.
+        let has_note = !maintenance.detail.is_empty() && maintenance.state() != Withdrawn;
+        let is_left = maintenance.is_overdue || has_note || is_orphaned;
+        let is_evacuation = maintenance.reason == evacuation_reason(own_reason);
 
-        match (lease.action(), lease.state()) {
+        match (maintenance.action(), maintenance.state()) {
             (_, Granted | Withdrawn) if is_evacuation && is_left => Self::Repeat,
-            _ if lease.reason != own_reason || !is_left => Self::Refuse,
+            _ if maintenance.reason != own_reason || !is_left => Self::Refuse,
             (v1::Action::Reboot, Departed | Back | Settled) => Self::Wait(ActionArg::Reboot),
             (v1::Action::Upgrade, Granted | Departed | Back | Settled) => {
                 Self::Wait(ActionArg::Upgrade)
@@ -797,20 +808,23 @@ mod tests {
     }
 
     #[test]
-    fn lease_that_can_be_in_use_is_not_taken_over() {
+    fn maintenance_that_can_be_in_use_is_not_taken_over() {
         use v1::Action::{Reboot, Upgrade};
-        use v1::LeaseState::{Back, Granted, Settled, Unspecified, Withdrawn};
-        let of = |action: v1::Action, state: v1::LeaseState, note: &str, why: &str| {
-            let lease = v1::Lease {
+        use v1::MaintenanceState::{Back, Granted, Settled, Unspecified, Withdrawn};
+        let of = |action: v1::Action, state: v1::MaintenanceState, note: &str, why: &str| {
+            let maintenance = v1::Maintenance {
                 action: action.into(),
                 state: state.into(),
                 detail: note.to_owned(),
                 reason: why.to_owned(),
-                ..v1::Lease::default()
+                ..v1::Maintenance::default()
             };
-            format!("{:?}", Resumption::of(&lease, &lease_reason(1), false))
+            format!(
+                "{:?}",
+                Resumption::of(&maintenance, &maintenance_reason(1), false)
+            )
         };
-        let own = &lease_reason(1);
+        let own = &maintenance_reason(1);
         assert_eq!(of(Upgrade, Granted, "", own), "Refuse");
         assert_eq!(of(Upgrade, Back, "", own), "Refuse");
         assert_eq!(of(Reboot, Granted, "", own), "Refuse");
@@ -831,17 +845,17 @@ mod tests {
     }
 
     #[test]
-    fn only_own_lease_is_taken_over_after_a_kill() {
+    fn only_own_maintenance_is_taken_over_after_a_kill() {
         for (why, expected) in [
-            (evacuation_reason(&lease_reason(1)), "Repeat"),
+            (evacuation_reason(&maintenance_reason(1)), "Repeat"),
             ("new disk".to_owned(), "Refuse"),
         ] {
-            let lease = v1::Lease {
-                state: v1::LeaseState::Granted.into(),
+            let maintenance = v1::Maintenance {
+                state: v1::MaintenanceState::Granted.into(),
                 reason: why,
-                ..v1::Lease::default()
+                ..v1::Maintenance::default()
             };
-            let resumption = Resumption::of(&lease, &lease_reason(1), true);
+            let resumption = Resumption::of(&maintenance, &maintenance_reason(1), true);
             assert_eq!(format!("{resumption:?}"), expected);
         }
     }

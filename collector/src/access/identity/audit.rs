@@ -1,4 +1,4 @@
-//! The log lines that say who changed identities, leases and mutes. In the journal they have the
+//! The log lines that say who changed identities, maintenances and mutes. In the journal they have the
 //! field `QUORATE_AUDIT=true`.
 
 use std::fmt;

@@ -90,7 +90,7 @@ pub const MATRIX: &[Row] = &[
     ("quorate.v1.Gate/End", [No, OwnNode, OwnCluster, No]),
     ("quorate.v1.Gate/Break", [No, No, OwnCluster, No]),
     (
-        "quorate.v1.Gate/ListLeases",
+        "quorate.v1.Gate/ListMaintenances",
         [No, OwnCluster, OwnCluster, OwnCluster],
     ),
     ("quorate.v1.Gate/AddNote", [No, OwnNode, OwnCluster, No]),
@@ -210,7 +210,7 @@ impl AuthorizedCaller {
         }
     }
 
-    /// Returns the caller's name, as shown in the log and as the owner of a maintenance lease.
+    /// Returns the caller's name, as shown in the log and as the owner of a maintenance.
     pub fn name(&self) -> String {
         match self.caller {
             Caller::NodeOperator => format!("root@{}", self.peer.identity.name().as_str()),

@@ -12,7 +12,7 @@ use v1::collector_message::Message;
 use super::*;
 use crate::cluster::keeper::MAX_RULE_DELAY_MS;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::state::{LeaseAnswer, LeaseRequest};
+use crate::cluster::keeper::state::{MaintenanceAnswer, MaintenanceRequest};
 use crate::cluster::keeper::tests::actor::{self, Agent, keeper};
 use crate::store::ledger::testing::Memory;
 
@@ -325,16 +325,16 @@ async fn begin_does_not_share_a_query_that_is_already_running() {
     assert!(begun.iter().all(|it| it.asked_at_ms >= came_ms));
 }
 
-async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> LeaseAnswer {
-    let ask = LeaseRequest::Begin(actor::begin(FreshAnswers {
+async fn begin(cluster: &FakeCephCluster, ceph: Vec<CephAnswer>) -> MaintenanceAnswer {
+    let ask = MaintenanceRequest::Begin(actor::begin(FreshAnswers {
         ceph,
         hanging: [].into(),
     }));
-    cluster.keeper.lease(ask).await.unwrap()
+    cluster.keeper.maintenance(ask).await.unwrap()
 }
 
 /// Returns the verdict's Ceph reasons. The other checks do not matter here.
-fn of_ceph(response: &LeaseAnswer) -> Vec<ReasonKind> {
+fn of_ceph(response: &MaintenanceAnswer) -> Vec<ReasonKind> {
     let reasons = &response.verdict.as_ref().unwrap().reasons;
     let kinds = reasons.iter().map(|reason| reason.kind);
     kinds
@@ -343,7 +343,7 @@ fn of_ceph(response: &LeaseAnswer) -> Vec<ReasonKind> {
 }
 
 #[tokio::test(start_paused = true)]
-async fn lease_verdict_uses_only_fresh_and_complete_ceph_answers() {
+async fn maintenance_verdict_uses_only_fresh_and_complete_ceph_answers() {
     use ReasonKind::{CephHealth, CephNoAnswer, CephNotAsked, CephOk};
     let cluster = FakeCephCluster::of(Reply::Yes, Reply::Yes).await;
     let answers = cluster.ask().await;

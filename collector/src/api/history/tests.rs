@@ -43,7 +43,7 @@ impl HistoryFixture {
             id,
             events,
             transitions,
-            leases: vec![],
+            maintenances: vec![],
             alerts: vec![],
         });
         let expected = Revision(self.revision);

@@ -11,7 +11,7 @@ use proto::v1::{self, probe_answer::Answer};
 use std::sync::{Arc, Mutex};
 
 use super::*;
-use crate::cluster::keeper::state::LeaseRequest;
+use crate::cluster::keeper::state::MaintenanceRequest;
 use crate::cluster::keeper::tests::actor::{Agent, begin, keeper};
 use crate::cluster::keeper::view::ClusterView;
 use crate::store::ledger::testing::Memory;
@@ -104,8 +104,8 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
     subjects.sort();
     assert_eq!(subjects, ["pve-03", "pve-04"]);
 
-    let asked = LeaseRequest::Begin(begin(ask_without_ceph(&keeper).await));
-    let verdict = keeper.lease(asked).await.unwrap().verdict.unwrap();
+    let asked = MaintenanceRequest::Begin(begin(ask_without_ceph(&keeper).await));
+    let verdict = keeper.maintenance(asked).await.unwrap().verdict.unwrap();
     let going = verdict
         .reasons
         .iter()

@@ -25,7 +25,7 @@ use super::mailbox::{Mailbox, MailboxItem, MailboxSender, mailbox};
 use super::recorder::Recorder;
 use super::refusal::StreamRefusal;
 use super::state::{
-    AlertAnswer, Input, KeeperState, LeaseAnswer, LeaseRequest, LedgerRequest, Output,
+    AlertAnswer, Input, KeeperState, LedgerRequest, MaintenanceAnswer, MaintenanceRequest, Output,
     QuestionError,
 };
 use super::view::ClusterView;
@@ -81,7 +81,7 @@ pub(super) fn begin(
         streams: BTreeMap::new(),
         paused: BTreeSet::new(),
         asked: BTreeMap::new(),
-        leases_asked: BTreeMap::new(),
+        maintenances_asked: BTreeMap::new(),
         alerts_asked: BTreeMap::new(),
         questions: 0,
         ready,
@@ -142,7 +142,7 @@ struct Actor {
     /// Streams with queued messages that must wait for the ledger.
     paused: BTreeSet<StreamId>,
     asked: BTreeMap<u64, oneshot::Sender<Result<String, QuestionError>>>,
-    leases_asked: BTreeMap<u64, oneshot::Sender<LeaseAnswer>>,
+    maintenances_asked: BTreeMap<u64, oneshot::Sender<MaintenanceAnswer>>,
     alerts_asked: BTreeMap<u64, oneshot::Sender<AlertAnswer>>,
     questions: u64,
     /// The queue of the streams that have a message.
@@ -291,7 +291,9 @@ impl Actor {
                 // Sending fails only if the caller has stopped waiting.
                 Err(error) => drop(answer.send(Err(error))),
             },
-            KeeperCommand::Lease { ask, answer } => self.handle_lease_request(&ask, answer, now),
+            KeeperCommand::Maintenance { ask, answer } => {
+                self.handle_maintenance_request(&ask, answer, now)
+            }
             KeeperCommand::Alerts { ask, answer } => self.handle_mute_request(&ask, answer, now),
             KeeperCommand::Settled(step) => self.state.settled(*step, now),
             KeeperCommand::SetPolicy(policy) => self.state.set_policy(policy),
@@ -326,16 +328,16 @@ impl Actor {
         }
     }
 
-    fn handle_lease_request(
+    fn handle_maintenance_request(
         &mut self,
-        ask: &LeaseRequest,
-        answer: oneshot::Sender<LeaseAnswer>,
+        ask: &MaintenanceRequest,
+        answer: oneshot::Sender<MaintenanceAnswer>,
         now: Now,
     ) {
         self.questions = self.questions.wrapping_add(1);
-        self.record(Input::Lease(Box::new(ask.clone())), now);
-        match self.state.lease(self.questions, ask, now) {
-            Ok(()) => drop(self.leases_asked.insert(self.questions, answer)),
+        self.record(Input::Maintenance(Box::new(ask.clone())), now);
+        match self.state.maintenance(self.questions, ask, now) {
+            Ok(()) => drop(self.maintenances_asked.insert(self.questions, answer)),
             // Sending fails only if the caller has stopped waiting.
             Err(rejection) => drop(answer.send(*rejection)),
         }
@@ -451,10 +453,10 @@ impl Actor {
                         let _ = asked.send(answer);
                     }
                 }
-                Output::Leased { question, response } => {
+                Output::Reserved { question, response } => {
                     // Publish first, so that the caller finds the change in the view.
                     self.publish_view();
-                    if let Some(asked) = self.leases_asked.remove(&question) {
+                    if let Some(asked) = self.maintenances_asked.remove(&question) {
                         let _ = asked.send(*response);
                     }
                 }

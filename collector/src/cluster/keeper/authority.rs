@@ -1,6 +1,6 @@
 //! Tracks agents that name a different collector (a rival) as responsible for their cluster.
 //!
-//! Such a report contests this collector's claim to the cluster, which stops verdicts and leases.
+//! Such a report contests this collector's claim to the cluster, which stops verdicts and maintenances.
 //! One agent is enough at first. So that a stolen key cannot block verdicts for long, a second node
 //! must confirm the rival within ten minutes, if one is connected. Revoked nodes do not count.
 

@@ -19,7 +19,9 @@ use super::fresh_answers::AnswerCache;
 use super::hello::Greeting;
 use super::last_heard::LastHeardFiles;
 use super::mailbox::MailboxSender;
-use super::state::{AlertAnswer, Input, KeeperState, LeaseAnswer, LeaseRequest, QuestionError};
+use super::state::{
+    AlertAnswer, Input, KeeperState, MaintenanceAnswer, MaintenanceRequest, QuestionError,
+};
 use super::view::ClusterView;
 use super::{CollectorRole, Now};
 use crate::cluster::declarations::Declarations;
@@ -31,8 +33,8 @@ use crate::store::recording::Recordings;
 const MAX_UNSENT: usize = 64;
 /// The capacity of the actor's command queue.
 const MAX_COMMANDS: usize = 256;
-/// The timeout for a lease or alert request. After it, the outcome is unknown.
-const LEASE_TIMEOUT: Duration = Duration::from_secs(8);
+/// The timeout for a maintenance or alert request. After it, the outcome is unknown.
+const MAINTENANCE_TIMEOUT: Duration = Duration::from_secs(8);
 /// A message to an agent, or the status that ends its stream.
 pub type ToAgent = Result<Box<v1::CollectorMessage>, Status>;
 
@@ -72,9 +74,9 @@ pub(super) enum KeeperCommand {
         question: v1::probe::Question,
         answer: oneshot::Sender<Result<String, QuestionError>>,
     },
-    Lease {
-        ask: Box<LeaseRequest>,
-        answer: oneshot::Sender<LeaseAnswer>,
+    Maintenance {
+        ask: Box<MaintenanceRequest>,
+        answer: oneshot::Sender<MaintenanceAnswer>,
     },
     Alerts {
         ask: Box<MuteRequest>,
@@ -253,16 +255,16 @@ impl Keeper {
         wait.await.map_err(|_| QuestionError::Ends)?
     }
 
-    /// Sends a lease request and waits until the result is on disk. `None` means the outcome is
+    /// Sends a maintenance request and waits until the result is on disk. `None` means the outcome is
     /// unknown.
-    pub async fn lease(&self, ask: LeaseRequest) -> Option<LeaseAnswer> {
+    pub async fn maintenance(&self, ask: MaintenanceRequest) -> Option<MaintenanceAnswer> {
         let (answer, wait) = oneshot::channel();
         let ask = Box::new(ask);
         self.commands
-            .send(KeeperCommand::Lease { ask, answer })
+            .send(KeeperCommand::Maintenance { ask, answer })
             .await
             .ok()?;
-        timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
+        timeout(MAINTENANCE_TIMEOUT, wait).await.ok()?.ok()
     }
 
     /// Requests a mute or its end, and waits until it is on disk. `None` means the
@@ -274,7 +276,7 @@ impl Keeper {
             .send(KeeperCommand::Alerts { ask, answer })
             .await
             .ok()?;
-        timeout(LEASE_TIMEOUT, wait).await.ok()?.ok()
+        timeout(MAINTENANCE_TIMEOUT, wait).await.ok()?.ok()
     }
 
     /// Reports that an alert was delivered, or never will be.

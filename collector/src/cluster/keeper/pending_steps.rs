@@ -1,4 +1,4 @@
-//! Changes ("steps") to incidents, leases and alerts that are decided but not yet on disk.
+//! Changes ("steps") to incidents, maintenances and alerts that are decided but not yet on disk.
 //!
 //! Each step builds on all earlier ones, persisted or pending. A delayed append from an earlier run
 //! can change the ledger meanwhile. The pending steps are then discarded, because their numbers may
@@ -14,7 +14,7 @@ use std::sync::Arc;
 use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, PendingMessage};
 use alerts::incident::late::{self, LateLine};
 use alerts::incident::{FIRST_PROVISIONAL, FaultId, IncidentStep, IncidentTransition, Incidents};
-use judge::lease::{self, Leases};
+use judge::maintenance::{self, Maintenances};
 
 use super::{MAX_WAITING_STEPS, Now};
 use crate::store::ledger::decision::LedgerState;
@@ -35,8 +35,8 @@ pub(crate) struct PendingSteps {
     waiting: Vec<IncidentTransition>,
     /// The incidents after all persisted, in-flight and queued steps.
     ahead: Arc<Incidents>,
-    waiting_leases: Vec<lease::LeaseTransition>,
-    leases_ahead: Leases,
+    waiting_maintenances: Vec<maintenance::MaintenanceTransition>,
+    maintenances_ahead: Maintenances,
     waiting_alerts: Vec<alert::AlertTransition>,
     alerts_ahead: Arc<Alerts>,
     /// The number of queued steps at which their history is dropped.
@@ -49,8 +49,8 @@ impl PendingSteps {
         Self {
             waiting: Vec::new(),
             ahead: Arc::clone(&kept.incidents),
-            waiting_leases: Vec::new(),
-            leases_ahead: Leases::clone(&kept.leases),
+            waiting_maintenances: Vec::new(),
+            maintenances_ahead: Maintenances::clone(&kept.maintenances),
             waiting_alerts: Vec::new(),
             alerts_ahead: Arc::clone(&kept.alerts),
             compact_at: MAX_WAITING_STEPS,
@@ -110,25 +110,27 @@ impl PendingSteps {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.waiting.is_empty() && self.waiting_leases.is_empty() && self.waiting_alerts.is_empty()
+        self.waiting.is_empty()
+            && self.waiting_maintenances.is_empty()
+            && self.waiting_alerts.is_empty()
     }
 
-    /// Returns the leases including pending steps.
-    pub(super) fn leases_ahead(&self) -> &Leases {
-        &self.leases_ahead
+    /// Returns the maintenances including pending steps.
+    pub(super) fn maintenances_ahead(&self) -> &Maintenances {
+        &self.maintenances_ahead
     }
 
-    /// Applies lease changes in memory, and queues them for the ledger.
-    pub(super) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
+    /// Applies maintenance changes in memory, and queues them for the ledger.
+    pub(super) fn decide_maintenances(&mut self, steps: Vec<maintenance::MaintenanceTransition>) {
         for step in &steps {
-            self.leases_ahead.apply(step);
+            self.maintenances_ahead.apply(step);
         }
-        self.waiting_leases.extend(steps);
+        self.waiting_maintenances.extend(steps);
     }
 
-    /// Takes the queued lease changes for the next append to the ledger.
-    pub(super) fn take_leases(&mut self) -> Vec<lease::LeaseTransition> {
-        take(&mut self.waiting_leases)
+    /// Takes the queued maintenance changes for the next append to the ledger.
+    pub(super) fn take_maintenances(&mut self) -> Vec<maintenance::MaintenanceTransition> {
+        take(&mut self.waiting_maintenances)
     }
 
     /// Returns the alerts including changes that are not on disk yet.

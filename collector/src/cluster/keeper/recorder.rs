@@ -59,7 +59,7 @@ impl Recorder {
     pub(super) fn record(&mut self, mut input: Input, state: &mut KeeperState, now: Now) {
         match &mut input {
             Input::Check { .. } => self.save_until(Occasion::Check, now.mono_ms),
-            Input::Lease(_) => self.save_until(Occasion::Change, now.mono_ms),
+            Input::Maintenance(_) => self.save_until(Occasion::Change, now.mono_ms),
             // An answer is recorded in decoded form: as facts, or with its request.
             Input::Message { message, .. }
                 if matches!(message.decoded, DecodedMessage::Answer { .. }) =>

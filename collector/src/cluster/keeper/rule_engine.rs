@@ -11,7 +11,7 @@ use health::cluster::ConnectionState;
 use health::cluster::{AgentRecord, Cluster, IdentityRecords, NodeFacts, limit_ms};
 use health::world::votes;
 use judge::finding::Finding;
-use judge::lease::{self, Leases};
+use judge::maintenance::{self, Maintenances};
 use judge::rule;
 use judge::scene::Scene;
 use judge::work::watch;
@@ -25,11 +25,11 @@ use super::view::{ClusterView, NodeView};
 /// A larger change of skew between two heartbeats means that a clock was set.
 const CLOCK_JUMP_MS: u64 = 250;
 
-/// The incident and lease changes from one run of the rules, to be written to the ledger.
+/// The incident and maintenance changes from one run of the rules, to be written to the ledger.
 #[derive(Debug)]
 pub(super) struct RuleDecisions {
     pub(super) incidents: Vec<IncidentTransition>,
-    pub(super) leases: Vec<lease::LeaseTransition>,
+    pub(super) maintenances: Vec<maintenance::MaintenanceTransition>,
 }
 
 #[derive(Debug)]
@@ -37,7 +37,7 @@ pub(super) struct RuleEngine {
     pub(super) cluster: Cluster,
     declared: Declarations,
     watch: IncidentWatch,
-    lease_watch: watch::LeaseWatch,
+    maintenance_watch: watch::MaintenanceWatch,
     found: Arc<Vec<Finding>>,
     votes: Arc<[votes::PartitionVotes]>,
     seen: Arc<Cluster>,
@@ -54,7 +54,7 @@ impl RuleEngine {
             cluster: Cluster::default(),
             watch: IncidentWatch::waiting(declared.window_ms),
             declared,
-            lease_watch: watch::LeaseWatch::default(),
+            maintenance_watch: watch::MaintenanceWatch::default(),
             found: Arc::default(),
             votes: Arc::default(),
             seen: Arc::default(),
@@ -137,7 +137,7 @@ impl RuleEngine {
         &mut self,
         incidents: Option<&Incidents>,
         alerts: Option<&Alerts>,
-        leases: Option<&Leases>,
+        maintenances: Option<&Maintenances>,
         now: Now,
     ) -> RuleDecisions {
         let mut runs_rules = self.schedule.record_wake_up(now.mono_ms);
@@ -149,7 +149,10 @@ impl RuleEngine {
             self.cluster.recall(incidents.recalls());
         }
 
-        let scene = self.declared.scene(&self.cluster, now).with_leases(leases);
+        let scene = self
+            .declared
+            .scene(&self.cluster, now)
+            .with_maintenances(maintenances);
         if runs_rules {
             let mut found = match incidents {
                 Some(incidents) => self.watch.findings(incidents, &scene),
@@ -167,12 +170,14 @@ impl RuleEngine {
 
         let found = Arc::clone(&self.found);
         let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
-        let lease_steps = leases.map(|leases| self.lease_watch.update(leases, &found, &scene));
+        let maintenance_steps = maintenances
+            .map(|maintenances| self.maintenance_watch.update(maintenances, &found, &scene));
         self.seen = Arc::new(self.cluster.clone());
 
         self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
         self.schedule.is_waiting = false;
-        self.schedule.is_urgent = leases.is_some_and(|leases| leases.current().is_some());
+        self.schedule.is_urgent =
+            maintenances.is_some_and(|maintenances| maintenances.current().is_some());
         for node in self.cluster.nodes.values() {
             if !node.is_reporting(now) {
                 self.schedule.is_waiting = true;
@@ -182,7 +187,7 @@ impl RuleEngine {
 
         RuleDecisions {
             incidents: steps.unwrap_or_default(),
-            leases: lease_steps.unwrap_or_default(),
+            maintenances: maintenance_steps.unwrap_or_default(),
         }
     }
 
@@ -197,15 +202,15 @@ impl RuleEngine {
 
     /// Returns the input for the rules: the cluster's current state with thresholds and
     /// declarations.
-    pub(super) fn scene<'a>(&'a self, leases: &'a Leases, now: Now) -> Scene<'a> {
+    pub(super) fn scene<'a>(&'a self, maintenances: &'a Maintenances, now: Now) -> Scene<'a> {
         self.declared
             .scene(&self.cluster, now)
-            .with_leases(Some(leases))
+            .with_maintenances(Some(maintenances))
     }
 
-    /// Returns for how long the conditions for ending the current maintenance lease have been met.
+    /// Returns for how long the conditions for ending the current maintenance have been met.
     pub(super) fn healthy_for_ms(&self, now: Now) -> Option<u64> {
-        self.lease_watch.well_for_ms(now.mono_ms)
+        self.maintenance_watch.well_for_ms(now.mono_ms)
     }
 
     /// Returns the cluster as the rules last saw it, so that verdicts use the same data.

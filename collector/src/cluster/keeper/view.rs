@@ -11,7 +11,7 @@ use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact};
 use judge::finding::Finding;
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 
 use proto::v1;
 
@@ -39,8 +39,8 @@ pub struct ClusterView {
     pub recovering: BTreeSet<FaultId>,
     /// The faults that are not found now and still cannot close, each with the reason.
     pub unconfirmed: BTreeMap<FaultId, String>,
-    /// The persisted leases; `None` if unknown.
-    pub leases: Option<Arc<Leases>>,
+    /// The persisted maintenances; `None` if unknown.
+    pub maintenances: Option<Arc<Maintenances>>,
     /// Pending and sent alerts.
     pub alerts: Arc<Alerts>,
     /// The alerts as they are on disk. A delivery worker must remember each result until it appears
@@ -48,7 +48,7 @@ pub struct ClusterView {
     pub alerts_kept: Arc<Alerts>,
     /// Whether `alerts` is persisted. `false` while the ledger is unwritable.
     pub are_alerts_kept: bool,
-    /// Since when the conditions for ending the lease have held, on the collector's monotonic
+    /// Since when the conditions for ending the maintenance have held, on the collector's monotonic
     /// clock.
     pub well_since_ms: Option<u64>,
     /// The number of incident changes that are not on disk yet.
@@ -60,7 +60,7 @@ pub struct ClusterView {
 }
 
 impl ClusterView {
-    /// Whether this collector gives verdicts and leases.
+    /// Whether this collector gives verdicts and maintenances.
     pub fn is_authority(&self) -> bool {
         self.claim == Claim::Held
     }

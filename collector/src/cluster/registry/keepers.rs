@@ -356,7 +356,7 @@ impl Keepers {
     }
 
     /// Asks the database whether this collector is still in charge of the cluster. After a stall it
-    /// may have missed leases that another collector granted.
+    /// may have missed maintenances that another collector granted.
     pub(crate) async fn confirm_still_decider(
         &self,
         view: &ClusterView,

@@ -122,12 +122,12 @@ pub(super) fn write_incident_counts(snapshot: &MetricsSnapshot, lines: &mut Metr
     }
 }
 
-/// Adds whether a lease is held. Only the collector that grants the cluster's leases reports this.
-pub(super) fn write_lease_held(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+/// Adds whether a maintenance is held. Only the collector that grants the cluster's maintenances reports this.
+pub(super) fn write_maintenance_held(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     add_per_cluster(snapshot, lines, |cluster| {
-        let leases = cluster.view.leases.as_ref();
-        let leases = leases.filter(|_| cluster.view.is_authority())?;
-        Some(u8::from(leases.current().is_some()))
+        let maintenances = cluster.view.maintenances.as_ref();
+        let maintenances = maintenances.filter(|_| cluster.view.is_authority())?;
+        Some(u8::from(maintenances.current().is_some()))
     });
 }
 

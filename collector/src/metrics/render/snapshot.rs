@@ -63,7 +63,7 @@ impl ClusterMetrics {
 
     /// Returns whether the cluster's state could be read from the ledger.
     pub(super) fn is_ledger_loaded(&self) -> bool {
-        self.view.leases.is_some()
+        self.view.maintenances.is_some()
     }
 
     /// Returns the votes of each partition. They are expensive, so they are computed on first use.

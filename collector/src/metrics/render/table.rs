@@ -60,7 +60,7 @@ families! {
         "Votes that can be lost before quorum is.";
     "quorate_cluster_incidents" "gauge" of_cluster!("severity"), cluster::write_incident_counts:
         "Open incidents by severity, each cause once.";
-    "quorate_cluster_lease_held" "gauge" of_cluster!(), cluster::write_lease_held:
+    "quorate_cluster_maintenance_held" "gauge" of_cluster!(), cluster::write_maintenance_held:
         "1: a maintenance runs.";
     "quorate_cluster_events_total" "counter" of_cluster!(), cluster::write_event_count:
         "Events ever kept.";

@@ -8,7 +8,7 @@ use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::HeldFact;
 use health::element::{CollectorPart, Element};
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 use views::convert::IntoMessage as _;
 
 use super::*;
@@ -81,7 +81,7 @@ pub(super) fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
         recovering: [].into(),
         unconfirmed: [].into(),
         incidents: Arc::default(),
-        leases: Some(Arc::new(Leases::default())),
+        maintenances: Some(Arc::new(Maintenances::default())),
         alerts: Arc::default(),
         alerts_kept: Arc::default(),
         are_alerts_kept: true,
@@ -162,11 +162,11 @@ fn unknown_values_are_omitted() {
     assert_eq!(values(&output, "quorate_cluster_votes"), [""; 0]);
     assert_eq!(values(&output, "quorate_cluster_quorate"), [""; 0]);
     let unread = ClusterView {
-        leases: None,
+        maintenances: None,
         ..view("pve", &[CONNECTED, (ConnectionState::NeverHeard, None, 0)])
     };
     let output = written(unread);
-    for name in ["incidents", "lease", "events", "ledger", "alerts"] {
+    for name in ["incidents", "maintenance", "events", "ledger", "alerts"] {
         assert_eq!(values(&output, &format!("quorate_cluster_{name}")), [""; 0]);
     }
     assert_eq!(
@@ -190,7 +190,7 @@ fn unknown_values_are_omitted() {
 }
 
 #[test]
-fn collector_with_a_rival_exports_alert_metrics_but_no_lease_metric() {
+fn collector_with_a_rival_exports_alert_metrics_but_no_maintenance_metric() {
     let mut contested = view("pve", &[CONNECTED]);
     contested.claim = Claim::Contested;
     let output = written(contested);
@@ -198,7 +198,7 @@ fn collector_with_a_rival_exports_alert_metrics_but_no_lease_metric() {
         values(&output, "quorate_cluster_authority"),
         ["quorate_cluster_authority{} 0"]
     );
-    assert_eq!(values(&output, "quorate_cluster_lease"), [""; 0]);
+    assert_eq!(values(&output, "quorate_cluster_maintenance"), [""; 0]);
     assert_eq!(values(&output, "quorate_cluster_alerts").len(), 2);
 }
 

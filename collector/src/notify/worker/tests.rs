@@ -184,7 +184,7 @@ async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
             },
             events: Vec::new(),
             transitions: Vec::new(),
-            leases: Vec::new(),
+            maintenances: Vec::new(),
             alerts: alerts.clone(),
         };
         ledger.append_now(cluster, Revision::default(), 1, &Arc::new(decision));

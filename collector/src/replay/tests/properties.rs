@@ -242,7 +242,7 @@ fn assert_laws_hold(paths: impl IntoIterator<Item = PathBuf>) {
             // The view's own findings can be older than its facts.
             let scene = declared
                 .scene(&view.seen, now)
-                .with_leases(view.leases.as_deref());
+                .with_maintenances(view.maintenances.as_deref());
             let (found, waiting) = contradictions(&scene, &rule::findings(&scene));
             lines.extend(found);
             checked += 1;

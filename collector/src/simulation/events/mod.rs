@@ -1,11 +1,11 @@
-//! Checks that no event, incident or lease is lost while agents, collector, connections and store
+//! Checks that no event, incident or maintenance is lost while agents, collector, connections and store
 //! fail. [`run`] has the final checks; [`history`] and the agents check their invariants on the way.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-collector --lib invariants_hold` reruns one
 //! seed; `cargo xtask gather simulation` runs more.
 
 mod history;
-mod leases;
+mod maintenances;
 mod run;
 
 use self::run::{Counts, Run};
@@ -21,7 +21,7 @@ fn invariants_hold_under_faults() {
         all.streams += counts.streams;
         all.restarts += counts.restarts;
         all.incidents += counts.incidents;
-        all.leases += counts.leases;
+        all.maintenances += counts.maintenances;
     }
 
     let Counts {
@@ -29,13 +29,13 @@ fn invariants_hold_under_faults() {
         streams,
         restarts,
         incidents,
-        leases,
+        maintenances,
     } = all;
     // The checks mean nothing if nothing happened.
-    assert!(events > 0 && streams > 0 && restarts > 0 && incidents > 0 && leases > 0);
+    assert!(events > 0 && streams > 0 && restarts > 0 && incidents > 0 && maintenances > 0);
     println!(
         "{} seeds: {events} events, {streams} streams, {restarts} restarts of agents and collectors, {incidents} incidents, \
-         {leases} leases",
+         {maintenances} maintenances",
         seeds.end - seeds.start
     );
 }

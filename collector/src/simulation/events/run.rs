@@ -15,8 +15,8 @@ use proto::v1;
 use site::{Node, Site};
 
 use super::history::{BONDS, Cables, History, open_bonds};
-use super::leases::Asking;
-use crate::cluster::keeper::state::LeaseAnswer;
+use super::maintenances::Asking;
+use crate::cluster::keeper::state::MaintenanceAnswer;
 use crate::cluster::keeper::view::ClusterView;
 use crate::simulation::Simulation;
 use crate::simulation::collector::{cluster_id, node_name};
@@ -44,7 +44,7 @@ pub(super) struct Counts {
     pub(super) streams: u64,
     pub(super) restarts: u64,
     pub(super) incidents: usize,
-    pub(super) leases: usize,
+    pub(super) maintenances: usize,
 }
 
 pub(super) struct Run {
@@ -55,7 +55,7 @@ pub(super) struct Run {
     cables: Cables,
     history: History,
     asking: Asking,
-    answers: Arc<Mutex<Vec<LeaseAnswer>>>,
+    answers: Arc<Mutex<Vec<MaintenanceAnswer>>>,
     restarts: u64,
 }
 
@@ -91,7 +91,7 @@ impl Run {
             for node in self.simulation.site.site().nodes() {
                 self.something_happens(node);
             }
-            self.somebody_asks_for_the_lease();
+            self.somebody_asks_for_the_maintenance();
             self.something_goes_wrong();
             self.step(STEP_MS);
         }
@@ -106,7 +106,9 @@ impl Run {
             streams: agents.iter().map(|agent| agent.streams).sum(),
             restarts: self.restarts,
             incidents: self.history.incidents(),
-            leases: self.asking.check(self.seed, &kept.unwrap().kept.leases),
+            maintenances: self
+                .asking
+                .check(self.seed, &kept.unwrap().kept.maintenances),
         }
     }
 
@@ -145,7 +147,7 @@ impl Run {
         Node(self.rng.usize(1..=self.simulation.agents.len()))
     }
 
-    fn somebody_asks_for_the_lease(&mut self) {
+    fn somebody_asks_for_the_maintenance(&mut self) {
         let keeper = self.simulation.collector.keeper().cloned();
         let Some(keeper) = keeper.filter(|_| self.rng.u8(0..40) == 0) else {
             return;
@@ -154,7 +156,7 @@ impl Run {
         let request = self.asking.next(&node, &mut self.rng);
         let answers = Arc::clone(&self.answers);
         self.simulation.collector.spawn(async move {
-            let answer = keeper.lease(request).await;
+            let answer = keeper.maintenance(request).await;
             answers.lock().unwrap().extend(answer);
         });
     }

@@ -27,7 +27,7 @@ use super::collector::node_name;
 use super::faults::Faults;
 use super::{Simulation, corosync_conf};
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::state::{BeginLease, LeaseRequest};
+use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceRequest};
 
 /// The site of a story that extends no other.
 const USUAL_SITE: &str = "extends = 'simulated/mlag-pair'\n";
@@ -111,7 +111,7 @@ impl Story {
             ["why"] => self.transcript.write_unseen(),
             ["collector", "restarts"] => self.restart_collector(),
             ["check", node] => self.check(node)?,
-            ["lease", nodes] => {
+            ["maintenance", nodes] => {
                 let nodes = site.parse_nodes(nodes)?;
                 self.begin_maintenance(nodes)?;
             }
@@ -205,7 +205,7 @@ impl Story {
     }
 
     fn begin_maintenance(&mut self, nodes: Vec<Node>) -> Result<()> {
-        let request = LeaseRequest::Begin(BeginLease {
+        let request = MaintenanceRequest::Begin(BeginMaintenance {
             request: Request::of_nodes(nodes.into_iter().map(node_name), Action::Reboot),
             owner: "anna".to_owned(),
             reason: "new kernel".to_owned(),
@@ -216,7 +216,7 @@ impl Story {
             fresh_answers: FreshAnswers::default(),
         });
         let collector = &self.simulation.collector;
-        let answer = collector.ask(async |keeper| keeper.lease(request).await);
+        let answer = collector.ask(async |keeper| keeper.maintenance(request).await);
         let answer = answer.context("the keeper did not answer")?;
         ensure!(answer.outcome.is_done(), "refused: {:?}", answer.verdict);
         self.transcript.follow(&collector.log);
@@ -268,7 +268,7 @@ impl Story {
         let declared = collector.declarations();
         let scene = declared
             .scene(&view.seen, now)
-            .with_leases(view.leases.as_deref());
+            .with_maintenances(view.maintenances.as_deref());
 
         let request = Request::of_nodes([facts::name::NodeName::new(node)?], Action::Reboot);
         let verdict = judge::check::check(&scene, &judge::rule::findings(&scene), &request);

@@ -141,7 +141,7 @@ impl Screen {
             collector_incidents: &[],
             take_downs: &[],
             risks: None,
-            leases: &[],
+            maintenances: &[],
             mode: Mode::Live,
         });
 

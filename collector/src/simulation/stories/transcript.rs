@@ -108,10 +108,10 @@ impl Transcript {
             }
             self.incidents.apply(transition);
         }
-        for step in &decision.leases {
+        for step in &decision.maintenances {
             self.write_at(
                 at_ms,
-                &format!("lease {} {}", step.number, step.step.name()),
+                &format!("maintenance {} {}", step.number, step.step.name()),
             );
         }
 

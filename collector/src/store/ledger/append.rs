@@ -10,7 +10,7 @@ use rusqlite::params;
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};
 use super::read::{lock_head, spools};
 use super::retention::EventShare;
-use super::{AppendOutcome, faults, leases};
+use super::{AppendOutcome, faults, maintenances};
 use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number};
 
 /// Writes a batch of events and changes, unless another member has the cluster, or the ledger has a
@@ -48,7 +48,7 @@ pub(super) fn append(
     let last_place = insert_events(sql, cluster, &decision.events, head.last_place)?;
     faults::apply(sql, cluster, &decision.transitions)?;
     super::alerts::apply(sql, cluster, &decision.alerts)?;
-    leases::apply(sql, cluster, &decision.leases)?;
+    maintenances::apply(sql, cluster, &decision.maintenances)?;
 
     let (mut last_incident, mut last_fault) = (head.last_incident, head.last_fault);
     for step in &decision.transitions {

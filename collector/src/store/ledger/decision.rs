@@ -9,7 +9,7 @@ use std::sync::Arc;
 use alerts::alert::{self, Alerts};
 use alerts::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
 use facts::name::NodeName;
-use judge::lease::{self, Leases};
+use judge::maintenance::{self, Maintenances};
 use serde::{Deserialize, Serialize};
 
 /// A ledger's version: the number of batches (`Decision`) appended so far.
@@ -69,21 +69,21 @@ pub struct TakenEvent {
     pub body: Vec<u8>,
 }
 
-/// One atomic ledger entry: a batch of events and of changes to incidents, leases and alerts.
+/// One atomic ledger entry: a batch of events and of changes to incidents, maintenances and alerts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     pub id: DecisionId,
     pub events: Vec<TakenEvent>,
     pub transitions: Vec<IncidentTransition>,
-    pub leases: Vec<lease::LeaseTransition>,
-    /// The alert changes that result from the incident and lease changes in this batch.
+    pub maintenances: Vec<maintenance::MaintenanceTransition>,
+    /// The alert changes that result from the incident and maintenance changes in this batch.
     pub alerts: Vec<alert::AlertTransition>,
 }
 
 impl Decision {
-    /// Whether the batch contains changes to incidents, leases or alerts, and not only events.
+    /// Whether the batch contains changes to incidents, maintenances or alerts, and not only events.
     pub fn has_steps(&self) -> bool {
-        !(self.transitions.is_empty() && self.leases.is_empty() && self.alerts.is_empty())
+        !(self.transitions.is_empty() && self.maintenances.is_empty() && self.alerts.is_empty())
     }
 }
 
@@ -154,10 +154,10 @@ pub struct LedgerState {
     pub spools: BTreeMap<(NodeName, SpoolId), SpoolRow>,
     /// The ledger position of the last event.
     pub last_place: u64,
-    /// The cluster's incidents. They, the leases and the alerts are in an `Arc` because readers
+    /// The cluster's incidents. They, the maintenances and the alerts are in an `Arc` because readers
     /// share them.
     pub incidents: Arc<Incidents>,
-    pub leases: Arc<Leases>,
+    pub maintenances: Arc<Maintenances>,
     pub alerts: Arc<Alerts>,
 }
 
@@ -177,7 +177,7 @@ impl LedgerState {
             .map(|((_, spool), row)| (*spool, *row))
     }
 
-    /// Applies the batch's changes to incidents, leases and alerts.
+    /// Applies the batch's changes to incidents, maintenances and alerts.
     pub fn apply(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
             let incidents = Arc::make_mut(&mut self.incidents);
@@ -186,10 +186,10 @@ impl LedgerState {
             }
         }
 
-        if !decision.leases.is_empty() {
-            let leases = Arc::make_mut(&mut self.leases);
-            for step in &decision.leases {
-                leases.apply(step);
+        if !decision.maintenances.is_empty() {
+            let maintenances = Arc::make_mut(&mut self.maintenances);
+            for step in &decision.maintenances {
+                maintenances.apply(step);
             }
         }
 

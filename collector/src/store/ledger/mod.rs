@@ -20,11 +20,11 @@ pub mod writer;
 
 mod alerts;
 mod append;
-pub(crate) mod current_lease;
+pub(crate) mod current_maintenance;
 pub mod database;
 mod faults;
 mod history;
-mod leases;
+mod maintenances;
 mod read;
 pub(crate) mod retention;
 pub(crate) mod sqlite_schema;

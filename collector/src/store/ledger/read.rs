@@ -10,7 +10,7 @@ use rusqlite::params;
 use super::decision::{
     DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
 };
-use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, Snapshot, faults, leases};
+use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, Snapshot, faults, maintenances};
 use crate::store::sql::transaction::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
 #[derive(Debug, Default)]
@@ -82,7 +82,7 @@ pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
         incidents: Arc::new(incidents.with_faults(faults::read(sql, cluster)?)),
-        leases: Arc::new(leases::read(sql, cluster)?),
+        maintenances: Arc::new(maintenances::read(sql, cluster)?),
         alerts: Arc::new(super::alerts::read(sql, cluster)?),
     };
     Ok(Snapshot {

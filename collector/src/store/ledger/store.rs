@@ -253,7 +253,7 @@ mod tests {
             id: DecisionId { writer: 1, number },
             events: vec![],
             transitions: vec![],
-            leases: vec![],
+            maintenances: vec![],
             alerts: vec![],
         })
     }

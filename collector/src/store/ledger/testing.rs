@@ -264,7 +264,7 @@ impl Store {
             },
             events: Vec::new(),
             transitions: Vec::new(),
-            leases: Vec::new(),
+            maintenances: Vec::new(),
             alerts: Vec::new(),
         };
         let cluster = self.clusters.entry(id.clone()).or_default();

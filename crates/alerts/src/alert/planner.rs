@@ -16,7 +16,7 @@ use health::element::Element;
 use health::state::Harm;
 use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
-use judge::lease::rollout::Rollout;
+use judge::maintenance::rollout::Rollout;
 use judge::rule::InMaintenance;
 
 /// How long a fault that has reopened before must stay closed until it is announced as resolved. A

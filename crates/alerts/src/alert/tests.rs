@@ -19,7 +19,7 @@ use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::world::votes::{self, PartitionVotes};
 use judge::finding::Finding;
-use judge::lease::rollout::{News, Rollout};
+use judge::maintenance::rollout::{News, Rollout};
 
 static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
     let fixture = judge::testing::ClusterFixture::healthy();
@@ -786,7 +786,7 @@ fn rollout_is_one_thread_with_one_message_for_each_change() {
             owner: "anna".to_owned(),
             reason: "updates".to_owned(),
             began_unix_ms: BEGIN,
-            first_lease: 1,
+            first_maintenance: 1,
             nodes: Vec::new(),
             cancelled: None,
             news: Some(News {

@@ -77,7 +77,7 @@ fn is_aggregate_element(element: &Element) -> bool {
     )
 }
 
-/// Whether the fault is the collector's record about a part of the cluster, such as a lease.
+/// Whether the fault is the collector's record about a part of the cluster, such as a maintenance.
 fn is_record_about_cluster(fault: &Fault) -> bool {
     fault.said.rests_on.is_empty()
         && !matches!(fault.subject, Element::Collector(_) | Element::Agent(_))
@@ -85,7 +85,7 @@ fn is_record_about_cluster(fault: &Fault) -> bool {
 
 /// Returns why the fault could not be found now, even if it were there.
 pub(super) fn missing_input_reason(fault: &Fault, scene: &Scene<'_>) -> Option<String> {
-    if is_record_about_cluster(fault) && scene.leases.is_none() {
+    if is_record_about_cluster(fault) && scene.maintenances.is_none() {
         return Some("the maintenance records cannot be read".to_owned());
     }
 

@@ -19,7 +19,7 @@ use health::world::thresholds::Thresholds;
 use health::world::votes;
 use judge::check::{self, CephAnswer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 use judge::scene::Scene;
 use judge::testing::{START_UNIX_MS, name};
 use serde_json::json;
@@ -224,9 +224,10 @@ impl Lab {
 
     /// Ceph is not simulated, and agrees to everything.
     pub(crate) fn check(&self, request: &Request) -> Verdict {
-        let (now, thresholds, leases) = (self.now(), Thresholds::default(), Leases::default());
+        let (now, thresholds, maintenances) =
+            (self.now(), Thresholds::default(), Maintenances::default());
         let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared);
-        let scene = scene.with_leases(Some(&leases));
+        let scene = scene.with_maintenances(Some(&maintenances));
 
         let mut answers = Vec::new();
         let asked = check::ceph_questions(&scene, request);
@@ -253,9 +254,10 @@ impl Lab {
     }
 
     fn evaluate(&mut self) {
-        let (now, thresholds, leases) = (self.now(), Thresholds::default(), Leases::default());
+        let (now, thresholds, maintenances) =
+            (self.now(), Thresholds::default(), Maintenances::default());
         let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared);
-        let scene = scene.with_leases(Some(&leases));
+        let scene = scene.with_maintenances(Some(&maintenances));
 
         let findings = self.watch.findings(&self.incidents, &scene);
         for transition in self.watch.update(&self.incidents, &findings, &scene) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::NodeName;
 use serde::{Deserialize, Serialize};
 
-/// The time in which a revoked node can still get a lease, until its connection is closed.
+/// The time in which a revoked node can still get a maintenance, until its connection is closed.
 const REVOCATION_DELAY_MS: i64 = 10_000;
 
 /// Revocations, and signs that two machines have the key of one node.
@@ -24,7 +24,7 @@ pub struct IdentityRecords {
 }
 
 impl NodeIdentities {
-    /// Returns those of `nodes` that were revoked since a lease on them began.
+    /// Returns those of `nodes` that were revoked since a maintenance on them began.
     pub fn revoked_since<'a>(
         &self,
         nodes: impl IntoIterator<Item = &'a NodeName>,

@@ -73,8 +73,8 @@ thresholds! {
     memory_pressure_percent: u32 = 10;
     clock_skew_ms: u32 = 1_000;
     certificate_days: u32 = 14;
-    /// How long a node can be in HA maintenance without a lease before that is reported.
-    maintenance_without_lease_s: u32 = 3_600;
+    /// How long a node can be in HA's maintenance mode, outside a maintenance, before that is reported.
+    ha_maintenance_s: u32 = 3_600;
 }
 
 /// The effective thresholds for one node or one of its interfaces.

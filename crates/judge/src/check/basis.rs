@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{CephAnswer, Request, Verdict, check, check_as_holder};
 use crate::finding::Finding;
-use crate::lease::Leases;
+use crate::maintenance::Maintenances;
 use crate::scene::{Scene, Thresholds};
 use health::cluster::{Cluster, Now};
 use health::topology::Site;
@@ -16,19 +16,19 @@ pub struct Basis {
     pub now: Now,
     pub thresholds: Arc<Thresholds>,
     pub site: Arc<Site>,
-    pub leases: Option<Arc<Leases>>,
+    pub maintenances: Option<Arc<Maintenances>>,
     pub ceph_answers: Vec<CephAnswer>,
     /// The rules' latest findings at the time of the verdict.
     pub found: Arc<Vec<Finding>>,
     pub request: Request,
-    /// Whether the requester holds the maintenance lease for the requested nodes.
+    /// Whether the requester holds the maintenance for the requested nodes.
     pub is_holder: bool,
 }
 
 impl Basis {
     pub fn scene(&self) -> Scene<'_> {
         Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
-            .with_leases(self.leases.as_deref())
+            .with_maintenances(self.maintenances.as_deref())
             .with_ceph_answers(&self.ceph_answers)
     }
 

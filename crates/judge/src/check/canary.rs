@@ -5,12 +5,17 @@ use health::element::Element;
 
 use super::case::Case;
 use super::{Reason, ReasonKind};
-use crate::lease::Leases;
+use crate::maintenance::Maintenances;
 use crate::rule::faults::UPDATE_FAILED;
 
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     let action = case.request.action;
-    for update in case.scene.leases.into_iter().flat_map(Leases::regressions) {
+    for update in case
+        .scene
+        .maintenances
+        .into_iter()
+        .flat_map(Maintenances::regressions)
+    {
         if !action.stops_guests() || !case.targets().any(|node| update.would_reach(node, action)) {
             continue;
         }

@@ -30,7 +30,7 @@ use health::world::membership::{agreed_membership, names};
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
     pub(super) request: &'a Request,
-    /// Whether the requester holds the maintenance lease for the requested nodes.
+    /// Whether the requester holds the maintenance for the requested nodes.
     pub(super) is_holder: bool,
     pub(super) health: Arc<Health<'a>>,
     /// All reporting nodes.

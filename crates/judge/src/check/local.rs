@@ -1,6 +1,6 @@
 //! Judges a request on the node itself, for when no collector answers.
 //!
-//! The node knows its own state and membership. It does not know who holds the lease, which other
+//! The node knows its own state and membership. It does not know who holds the maintenance, which other
 //! nodes are going down, or what they see. The answer is therefore never better than WARN.
 
 use super::case::Case;

@@ -15,9 +15,9 @@ mod dependencies;
 mod guests;
 mod ha;
 mod inputs;
-mod lease_end;
-mod leases;
 mod local;
+mod maintenance_end;
+mod maintenances;
 mod members;
 mod next_boot;
 mod outcome;
@@ -56,8 +56,8 @@ pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 pub use basis::Basis;
 pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
-pub use lease_end::{LeaseEnding, add_note, break_lease, end};
 pub use local::check_local;
+pub use maintenance_end::{MaintenanceEnding, add_note, break_maintenance, end};
 pub use outcome::{OutcomeStatus, RequestOutcome};
 pub use promises::{Promise, PromiseLine, Visibility};
 pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
@@ -68,7 +68,7 @@ pub fn check(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict
     judge(scene, found, request, false)
 }
 
-/// Like `check`, for the holder of the lease on these nodes. The holder's own lease does not block.
+/// Like `check`, for the holder of the maintenance on these nodes. The holder's own maintenance does not block.
 pub fn check_as_holder(scene: &Scene<'_>, found: &[Finding], request: &Request) -> Verdict {
     judge(scene, found, request, true)
 }
@@ -96,7 +96,7 @@ fn judge(scene: &Scene<'_>, found: &[Finding], request: &Request, is_holder: boo
 }
 
 /// Replaces each switch's id by its name, if that means the same switch to the topology and to the
-/// lease. An id from LLDP is a hardware address, which nobody recognises.
+/// maintenance. An id from LLDP is a hardware address, which nobody recognises.
 fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
     if request.elements.is_empty() {
         return request.clone();
@@ -115,7 +115,7 @@ fn with_switch_names(scene: &Scene<'_>, request: &Request) -> Request {
 }
 
 /// Returns the switch under its name instead of its id, if the name is unique and matches the same
-/// lease.
+/// maintenance.
 fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> Option<Element> {
     let Element::Switch(asked) = element else {
         return None;
@@ -125,9 +125,12 @@ fn switch_by_name(scene: &Scene<'_>, topology: &Topology, element: &Element) -> 
     let named = Element::Switch(name.clone());
 
     let namesakes = topology.switches_called(name);
-    let lease = scene.leases.and_then(|leases| leases.current());
-    let is_same_lease = lease.is_none_or(|lease| lease.is_of(element) == lease.is_of(&named));
-    (namesakes.count() == 1 && is_same_lease).then_some(named)
+    let maintenance = scene
+        .maintenances
+        .and_then(|maintenances| maintenances.current());
+    let is_same_maintenance = maintenance
+        .is_none_or(|maintenance| maintenance.is_of(element) == maintenance.is_of(&named));
+    (namesakes.count() == 1 && is_same_maintenance).then_some(named)
 }
 
 fn run_all_checks(case: &Case<'_>) -> Verdict {
@@ -136,7 +139,7 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
     let outage = &Case::new(scene, case.found, &outage, case.is_holder);
 
     let mut reasons = unknown_node_reasons(request, scene);
-    let leases = leases::evaluate(case, &mut reasons);
+    let maintenances = maintenances::evaluate(case, &mut reasons);
     let votes = votes::evaluate(outage, &mut reasons);
     let members = members::evaluate(outage, &mut reasons);
     let returns = next_boot::evaluate(case, &mut reasons);
@@ -159,7 +162,14 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
     let claims = Claims::new(case, &proven, &reasons);
     let evidence = || {
         Some(GoProof::new(
-            votes?, members?, returns?, tasks?, ha?, ceph?, inputs?, leases?,
+            votes?,
+            members?,
+            returns?,
+            tasks?,
+            ha?,
+            ceph?,
+            inputs?,
+            maintenances?,
         ))
     };
     Verdict::new(request, evidence().as_ref(), &claims, reasons)

@@ -1,4 +1,4 @@
-//! The result of a request that changes something: a lease or a mute.
+//! The result of a request that changes something: a maintenance or a mute.
 //!
 //! An outcome says what was done. It never says that anything is safe: only a [`Verdict`] does.
 

@@ -5,7 +5,7 @@ use std::fmt;
 
 use super::claims::Claims;
 use super::promises::{self, PromiseLine, Visibility};
-use super::{Request, ceph, ha, inputs, leases, members, next_boot, tasks, votes};
+use super::{Request, ceph, ha, inputs, maintenances, members, next_boot, tasks, votes};
 use crate::finding::Finding;
 use crate::finding::text::Text;
 use crate::request::answer::Answer;
@@ -91,7 +91,7 @@ impl Reason {
     /// Whether this reason blocks because of other nodes, whatever the target nodes do.
     ///
     /// A refusal by Ceph never counts as such. It applies only to the moment of the question, and
-    /// Ceph refuses anyway once the targets' daemons are stopping. The lease holder checks again
+    /// Ceph refuses anyway once the targets' daemons are stopping. The maintenance holder checks again
     /// before starting (`maintenance run` does), which also asks Ceph again.
     pub fn is_about_others(&self, request: &Request) -> bool {
         let is_theirs =
@@ -154,7 +154,7 @@ impl GoProof {
         _: ha::NothingStuck,
         _: ceph::MayStop,
         _: inputs::AllRead,
-        _: leases::NobodyElse,
+        _: maintenances::NobodyElse,
     ) -> Self {
         Self { votes }
     }

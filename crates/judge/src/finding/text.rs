@@ -81,7 +81,7 @@ impl Text {
         self.clauses.join("; ")
     }
 
-    /// Adds the people who are responsible, such as the owner of a lease.
+    /// Adds the people who are responsible, such as the owner of a maintenance.
     #[must_use]
     pub fn by(mut self, people: impl IntoIterator<Item = Attribution>) -> Self {
         self.people.extend(people);

@@ -1,6 +1,6 @@
 //! Judges a cluster from one reading of each node, without a collector.
 //!
-//! It runs the same rules and simulations as a collector. It has no history and knows no leases.
+//! It runs the same rules and simulations as a collector. It has no history and knows no maintenances.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

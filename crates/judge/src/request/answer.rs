@@ -34,7 +34,7 @@ impl Answer {
     }
 }
 
-/// A negative verdict that an operator overrode to begin maintenance, as stored with the lease.
+/// A negative verdict that an operator overrode to begin maintenance, as stored with the maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OverriddenVerdict {
     pub answer: Answer,

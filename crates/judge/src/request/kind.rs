@@ -1,4 +1,4 @@
-//! The kinds of reasons that a maintenance verdict can give. Leases store reasons by these names.
+//! The kinds of reasons that a maintenance verdict can give. Maintenances store reasons by these names.
 
 use serde::{Deserialize, Serialize};
 
@@ -79,10 +79,10 @@ macro_rules! kinds {
 kinds! {
     AuthorityUnsettled = "authority" => NoPromise,
     NothingKnown = "nothing-known" => NoPromise,
-    LeasesUnknown = "leases-unknown" => NoPromise,
-    LeaseHeld = "lease-held" => NoPromise,
-    LeaseWithdrawn = "lease-withdrawn" => NoPromise,
-    LeaseOwn = "lease-own" => NoPromise,
+    MaintenancesUnknown = "maintenances-unknown" => NoPromise,
+    MaintenanceHeld = "maintenance-held" => NoPromise,
+    MaintenanceWithdrawn = "maintenance-withdrawn" => NoPromise,
+    MaintenanceOwn = "maintenance-own" => NoPromise,
     NotBack = "not-back" => NoPromise,
     NotRecorded = "not-recorded" => NoPromise,
     NoSuchNode = "no-such-node" => NoPromise,

@@ -15,10 +15,12 @@ use health::world::unknown_name::UnknownName;
 
 /// Checks that the named node, switch or corosync network exists. Other kinds of `Element` are not checked.
 pub fn check_part(scene: &Scene<'_>, part: &Element) -> Result<(), UnknownName> {
-    let lease = scene.leases.and_then(|leases| leases.current());
+    let maintenance = scene
+        .maintenances
+        .and_then(|maintenances| maintenances.current());
     match part {
         // A maintenance can be ended even if its node or switch is gone.
-        _ if lease.is_some_and(|lease| lease.is_of(part)) => Ok(()),
+        _ if maintenance.is_some_and(|maintenance| maintenance.is_of(part)) => Ok(()),
         Element::Node(node) => check_node(scene, node),
         Element::Switch(name) => check_switch(scene, name),
         Element::Network(_) => check_known_to_simulator(scene, part),
@@ -80,7 +82,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::lease::testing::take;
+    use crate::maintenance::testing::take;
     use crate::testing::{ClusterFixture, name};
 
     #[test]
@@ -118,17 +120,17 @@ mod tests {
     }
 
     #[test]
-    fn node_known_only_from_nodelist_or_lease_is_accepted() {
+    fn node_known_only_from_nodelist_or_maintenance_is_accepted() {
         let mut fixture = ClusterFixture::with_nodes(3);
         let part = Element::Node(name("pve-02"));
         take(&mut fixture, "pve-02");
-        let leases = fixture.leases.take();
+        let maintenances = fixture.maintenances.take();
         fixture.cluster.nodes.remove(&name("pve-02"));
         assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
         // The other nodes stop reporting, and the nodelist is unknown.
         fixture.now.mono_ms += 86_400_000;
         assert!(check_part(&fixture.scene(), &part).is_err());
-        fixture.leases = leases;
+        fixture.maintenances = maintenances;
         assert_eq!(check_part(&fixture.scene(), &part), Ok(()));
     }
 }

@@ -8,7 +8,7 @@ pub mod thing;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::lease::{Lease, Leases};
+use crate::maintenance::{Maintenance, Maintenances};
 use facts::name::NodeName;
 use facts::power::PowerState;
 use facts::report::Facts as _;
@@ -29,29 +29,29 @@ pub struct Scene<'a> {
     pub thresholds: &'a Thresholds,
     /// The switches and service locations that the operator declared in the configuration.
     pub site: &'a Site,
-    /// The cluster's maintenance leases. `None` if they cannot be read.
-    pub leases: Option<&'a Leases>,
+    /// The cluster's maintenances. `None` if they cannot be read.
+    pub maintenances: Option<&'a Maintenances>,
     /// Ceph's answers to the `ok-to-stop` queries for the request being judged.
     pub ceph_answers: &'a [CephAnswer],
     health: Arc<Health<'a>>,
 }
 
 impl<'a> Scene<'a> {
-    /// Creates a scene with unknown leases and no answers from Ceph.
+    /// Creates a scene with unknown maintenances and no answers from Ceph.
     pub fn new(cluster: &'a Cluster, now: Now, thresholds: &'a Thresholds, site: &'a Site) -> Self {
         Self {
             cluster,
             now,
             thresholds,
             site,
-            leases: None,
+            maintenances: None,
             ceph_answers: &[],
             health: Arc::new(Health::of(cluster, now, thresholds, site)),
         }
     }
 
-    pub fn with_leases(mut self, leases: Option<&'a Leases>) -> Self {
-        self.leases = leases;
+    pub fn with_maintenances(mut self, maintenances: Option<&'a Maintenances>) -> Self {
+        self.maintenances = maintenances;
 
         let mut in_maintenance = BTreeSet::from_iter(self.cluster.nodes.keys().cloned());
         in_maintenance.retain(|node| self.expects_downtime_of(node));
@@ -92,13 +92,14 @@ impl<'a> Scene<'a> {
         self.health.world.node(name).copied()
     }
 
-    pub(crate) fn lease_of(&self, node: &NodeName) -> Option<&'a Lease> {
-        self.leases?.lease_of(node)
+    pub(crate) fn maintenance_of(&self, node: &NodeName) -> Option<&'a Maintenance> {
+        self.maintenances?.maintenance_of(node)
     }
 
     /// Whether the node is in a maintenance that may take it down.
     pub(crate) fn expects_downtime_of(&self, node: &NodeName) -> bool {
-        self.lease_of(node).is_some_and(Lease::expects_downtime)
+        self.maintenance_of(node)
+            .is_some_and(Maintenance::expects_downtime)
     }
 }
 

@@ -193,9 +193,12 @@ impl NameIndex {
 
         // A maintenance can be ended even if its node or switch is gone.
         let mut nodes = node_names(scene);
-        if let Some(lease) = scene.leases.and_then(|leases| leases.current()) {
-            nodes.extend(lease.grant.nodes.iter().cloned());
-            if let Some(switch) = &lease.grant.switch {
+        if let Some(maintenance) = scene
+            .maintenances
+            .and_then(|maintenances| maintenances.current())
+        {
+            nodes.extend(maintenance.grant.nodes.iter().cloned());
+            if let Some(switch) = &maintenance.grant.switch {
                 index.add_switch(&switch.id, &switch.name);
             }
         }
@@ -439,7 +442,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::lease::testing::take;
+    use crate::maintenance::testing::take;
     use crate::testing::{ClusterFixture, name};
 
     /// A healthy cluster with names that collide.
@@ -572,7 +575,7 @@ mod tests {
     }
 
     #[test]
-    fn silent_and_leased_nodes_are_found() {
+    fn silent_and_reserved_nodes_are_found() {
         let mut fixture = ClusterFixture::with_nodes(3);
         take(&mut fixture, "pve-02");
         fixture.cluster.nodes.remove(&name("pve-02"));

@@ -12,7 +12,7 @@ use crate::check::CephAnswer;
 use crate::finding::Acceptance;
 use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
-use crate::lease::Leases;
+use crate::maintenance::Maintenances;
 use crate::rule::RuleId;
 use crate::scene::Scene;
 use facts::name::NodeName;
@@ -25,7 +25,7 @@ use health::element::Element;
 #[derive(Debug, Clone)]
 pub struct ClusterFixture {
     pub base: Base,
-    pub leases: Option<Leases>,
+    pub maintenances: Option<Maintenances>,
     /// Ceph's answers to `ok-to-stop` queries, which ask whether daemons are safe to stop.
     pub ceph_answers: Vec<CephAnswer>,
     /// The findings that an operator has accepted.
@@ -36,7 +36,7 @@ impl From<Base> for ClusterFixture {
     fn from(base: Base) -> Self {
         Self {
             base,
-            leases: Some(Leases::default()),
+            maintenances: Some(Maintenances::default()),
             ceph_answers: Vec::new(),
             accepted: Vec::new(),
         }
@@ -124,7 +124,7 @@ impl ClusterFixture {
 impl ClusterFixture {
     pub fn scene(&self) -> Scene<'_> {
         Scene::new(&self.cluster, self.now, &self.thresholds, &self.site)
-            .with_leases(self.leases.as_ref())
+            .with_maintenances(self.maintenances.as_ref())
             .with_ceph_answers(&self.ceph_answers)
     }
 

@@ -17,7 +17,7 @@ pub fn basis(recording: &str) -> serde_json::Result<Basis> {
         cluster: field(&entries, "/0/input/start/cluster")?,
         thresholds: field(&entries, "/0/input/start/declared/thresholds")?,
         site: field(&entries, "/0/input/start/declared/site")?,
-        leases: field(&entries, "/0/input/start/leases")?,
+        maintenances: field(&entries, "/0/input/start/maintenances")?,
         now: field(&entries, "/1/at")?,
         request: field(&entries, "/1/input/check/request")?,
         ceph_answers: field(&entries, "/1/input/check/fresh_answers/ceph")?,

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use proto::v1::Lease;
+use proto::v1::Maintenance;
 use serde::Deserialize;
 
 const SWITCH_PREFIX: &str = "switch:";
@@ -18,11 +18,11 @@ pub enum FormTarget {
 }
 
 impl FormTarget {
-    /// Returns the node or switch that identifies this maintenance lease.
-    pub(crate) fn of_lease(lease: &Lease) -> Self {
-        match &lease.switch {
+    /// Returns the node or switch that identifies this maintenance.
+    pub(crate) fn of_maintenance(maintenance: &Maintenance) -> Self {
+        match &maintenance.switch {
             Some(switch) => Self::Switch(switch.clone()),
-            None => Self::Node(lease.nodes.first().cloned().unwrap_or_default()),
+            None => Self::Node(maintenance.nodes.first().cloned().unwrap_or_default()),
         }
     }
 }

@@ -6,7 +6,7 @@ use askama::Template;
 use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
 use proto::v1::{
-    Absent, ClusterStatus, Failure, GuestEffect, Incident, Lease, ListRisksResponse, Rank,
+    Absent, ClusterStatus, Failure, GuestEffect, Incident, ListRisksResponse, Maintenance, Rank,
     WhatIfResponse,
 };
 
@@ -15,7 +15,7 @@ use crate::html::failure;
 use crate::html::parts::{self, Symbol};
 use crate::html::region::{Layout, Page, PageContext, Region, Tab};
 use crate::layout::item::Item;
-use crate::layout::leases;
+use crate::layout::maintenances;
 use crate::layout::matrix::{self, LinkPicture};
 use crate::layout::node_table::{Clicks, NodeTable, Simulation, TableHtml};
 use crate::layout::risks::{self, RiskRow};
@@ -40,7 +40,7 @@ pub struct ClusterPage<'a> {
     pub take_downs: &'a [TakeDown],
     /// The simulated effect of every single failure. `None` if that is not known, or not yet.
     pub risks: Option<&'a ListRisksResponse>,
-    pub leases: &'a [Lease],
+    pub maintenances: &'a [Maintenance],
     pub mode: Mode<'a>,
 }
 
@@ -105,8 +105,11 @@ impl ClusterPage<'_> {
 
     /// Describes the current maintenance.
     fn maintenance_sentence(&self) -> Option<String> {
-        let lease = self.leases.iter().find(|lease| lease.is_held())?;
-        Some(leases::describe_work(lease))
+        let maintenance = self
+            .maintenances
+            .iter()
+            .find(|maintenance| maintenance.is_held())?;
+        Some(maintenances::describe_work(maintenance))
     }
 
     /// Returns the address of the section in Proxmox's manual that an incident's rule is based on.

@@ -1,9 +1,9 @@
-//! The maintenance page: the current lease, the forms to begin and end one, and the rollout.
+//! The maintenance page: the current maintenance, the forms to begin and end one, and the rollout.
 
 use askama::Template;
 use proto::v1::{
-    Action, Lease, LeaseResponse, LeaseState, ListLeasesResponse, Outcome, OutcomeStatus, Reason,
-    Rollout, RolloutNodeState, RolloutState, Verdict,
+    Action, ListMaintenancesResponse, Maintenance, MaintenanceResponse, MaintenanceState, Outcome,
+    OutcomeStatus, Reason, Rollout, RolloutNodeState, RolloutState, Verdict,
 };
 
 use crate::convert::HasText;
@@ -20,7 +20,7 @@ use crate::verdict::VerdictLayout;
 #[template(path = "maintenance.html", blocks = ["answer", "held", "begin", "rollout", "past"])]
 pub struct MaintenancePage<'a> {
     pub context: PageContext<'a>,
-    pub leases: &'a ListLeasesResponse,
+    pub maintenances: &'a ListMaintenancesResponse,
     /// `None` if the collector cannot tell now.
     pub rollout: Option<&'a Rollout>,
     /// The selectable nodes and switches.
@@ -28,7 +28,7 @@ pub struct MaintenancePage<'a> {
     /// The form's values: those of a refused request, or else the defaults.
     pub wanted: &'a BeginForm,
     /// The answer to the form that was just sent.
-    pub answer: Option<&'a LeaseResponse>,
+    pub answer: Option<&'a MaintenanceResponse>,
 }
 
 /// The values in the form that begins a maintenance.
@@ -78,13 +78,18 @@ const ACTIONS: &[(Action, &str)] = &[
 ];
 
 impl MaintenancePage<'_> {
-    fn held_lease(&self) -> Option<&Lease> {
-        self.leases.leases.iter().find(|lease| lease.is_held())
+    fn held_maintenance(&self) -> Option<&Maintenance> {
+        self.maintenances
+            .maintenances
+            .iter()
+            .find(|maintenance| maintenance.is_held())
     }
 
-    fn past_leases(&self) -> Vec<&Lease> {
-        let leases = self.leases.leases.iter();
-        leases.filter(|lease| !lease.is_held()).collect()
+    fn past_maintenances(&self) -> Vec<&Maintenance> {
+        let maintenances = self.maintenances.maintenances.iter();
+        maintenances
+            .filter(|maintenance| !maintenance.is_held())
+            .collect()
     }
 
     fn verdict(&self) -> Option<&Verdict> {
@@ -129,10 +134,10 @@ impl MaintenancePage<'_> {
         rollout.state() == RolloutState::Open
     }
 
-    fn symbol_of_lease(lease: &Lease) -> Symbol {
-        match lease.state() {
-            LeaseState::Withdrawn => Symbol::Bad,
-            _ if lease.is_overdue => Symbol::Doubtful,
+    fn symbol_of_maintenance(maintenance: &Maintenance) -> Symbol {
+        match maintenance.state() {
+            MaintenanceState::Withdrawn => Symbol::Bad,
+            _ if maintenance.is_overdue => Symbol::Doubtful,
             _ => Symbol::Good,
         }
     }

@@ -141,7 +141,7 @@ impl Gallery<'_> {
         let rollout = sample::rollout(sample);
         let maintenance = MaintenancePage {
             context,
-            leases: &sample.leases,
+            maintenances: &sample.maintenances,
             rollout: Some(&rollout),
             targets: &targets,
             wanted: &BeginForm::default(),
@@ -256,7 +256,7 @@ fn first_screen<'a>(
         collector_incidents: &sample.collector_incidents,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
-        leases: &sample.leases.leases,
+        maintenances: &sample.maintenances.maintenances,
         mode,
     }
 }

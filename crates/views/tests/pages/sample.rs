@@ -17,7 +17,7 @@ pub(crate) struct Sample {
     pub(crate) collector_incidents: Vec<v1::Incident>,
     pub(crate) take_downs: Vec<TakeDown>,
     pub(crate) risks: v1::ListRisksResponse,
-    pub(crate) leases: v1::ListLeasesResponse,
+    pub(crate) maintenances: v1::ListMaintenancesResponse,
     pub(crate) history: Vec<v1::HistoryEntry>,
     pub(crate) played: v1::WhatIfResponse,
 }
@@ -275,7 +275,7 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
         },
         take_downs: take_downs(nodes, switches),
         risks: risks(nodes, switches),
-        leases: past_leases(nodes),
+        maintenances: past_maintenances(nodes),
         history: Vec::new(),
         played: v1::WhatIfResponse {
             sentence: format!("Now quorum is there: {count} of {count} votes, {needed} needed."),
@@ -467,31 +467,31 @@ pub(crate) fn rollout(sample: &Sample) -> v1::Rollout {
     }
 }
 
-fn past_leases(nodes: &[String]) -> v1::ListLeasesResponse {
-    let lease = |name: &String, back: i64, owner: &str, reason: &str| v1::Lease {
+fn past_maintenances(nodes: &[String]) -> v1::ListMaintenancesResponse {
+    let maintenance = |name: &String, back: i64, owner: &str, reason: &str| v1::Maintenance {
         number: 7,
         nodes: vec![name.clone()],
         owner: owner.to_owned(),
         reason: reason.to_owned(),
         began_unix_ms: ago(back),
-        state: v1::LeaseState::Ended.into(),
+        state: v1::MaintenanceState::Ended.into(),
         planned_s: 1_800,
         sentence: format!("{owner} works on {name} ({reason})"),
-        ..v1::Lease::default()
+        ..v1::Maintenance::default()
     };
-    v1::ListLeasesResponse {
-        leases: nodes
+    v1::ListMaintenancesResponse {
+        maintenances: nodes
             .iter()
             .skip(1)
             .take(1)
             .flat_map(|name| {
                 [
-                    lease(name, 30_000, "ben", "new kernel"),
-                    lease(name, 700_000, "anna", "more memory"),
+                    maintenance(name, 30_000, "ben", "new kernel"),
+                    maintenance(name, 700_000, "anna", "more memory"),
                 ]
             })
             .collect(),
-        ..v1::ListLeasesResponse::default()
+        ..v1::ListMaintenancesResponse::default()
     }
 }
 
@@ -812,15 +812,15 @@ fn troubled_three() -> Sample {
             vec![reason(v1::Answer::NoGo, why, "")],
         );
     }
-    sample.leases.leases.insert(
+    sample.maintenances.maintenances.insert(
         0,
-        v1::Lease {
+        v1::Maintenance {
             number: 9,
             nodes: vec!["storage".to_owned()],
             owner: "anna".to_owned(),
             reason: "more memory".to_owned(),
             began_unix_ms: ago(5_000),
-            state: v1::LeaseState::Departed.into(),
+            state: v1::MaintenanceState::Departed.into(),
             planned_s: 3_600,
             is_overdue: true,
             sentence: "anna works on storage (more memory)".to_owned(),
@@ -828,7 +828,7 @@ fn troubled_three() -> Sample {
                 node: "storage".to_owned(),
                 sentence: "storage is not in the membership".to_owned(),
             }],
-            ..v1::Lease::default()
+            ..v1::Maintenance::default()
         },
     );
     sample
@@ -866,7 +866,7 @@ fn empty() -> Sample {
         },
         take_downs: Vec::new(),
         risks: v1::ListRisksResponse::default(),
-        leases: v1::ListLeasesResponse::default(),
+        maintenances: v1::ListMaintenancesResponse::default(),
         history: Vec::new(),
         played: v1::WhatIfResponse {
             sentence: "Now nothing is known.".to_owned(),

@@ -10,7 +10,7 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::{Cluster, ConnectionState, HeldFact, NodeFacts, Now};
 use health::trend::{FINE_STEP, Metric, Minutes, Sampler, Trends, unix_ms};
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 use judge::rule::Urgency;
 use judge::scene::{Scene, Thresholds};
 use site::{Node, Simulator, Site};
@@ -86,10 +86,10 @@ impl Episode<'_> {
         }
         self.sampler.sample(&self.cluster, now, &mut self.trends);
 
-        let (thresholds, leases) = (Thresholds::default(), Leases::default());
+        let (thresholds, maintenances) = (Thresholds::default(), Maintenances::default());
         let declared = health::topology::Site::default();
-        let scene =
-            Scene::new(&self.cluster, now, &thresholds, &declared).with_leases(Some(&leases));
+        let scene = Scene::new(&self.cluster, now, &thresholds, &declared)
+            .with_maintenances(Some(&maintenances));
         let mut findings = self.watch.findings(&self.past.incidents, &scene);
         // Weak points never end, so they are left to the real collector.
         findings.retain(|finding| finding.rule.urgency > Urgency::WeakPoint);

@@ -17,7 +17,7 @@ use facts::name::NodeName;
 use health::trend::{DAY, Minutes, Trends, minutes, step_start, unix_ms};
 use jiff::Timestamp;
 use judge::check::Action;
-use judge::lease::{Grant, LeaseStep, LeaseTransition, PLANNED_S};
+use judge::maintenance::{Grant, MaintenanceStep, MaintenanceTransition, PLANNED_S};
 use quorate_collector::store::ledger::decision::{Decision, DecisionId, Revision};
 use quorate_collector::store::ledger::store::LedgerStore;
 use quorate_collector::store::ledger::trends::TrendRow;
@@ -43,7 +43,7 @@ const FAULTS: [(Fault, Minutes, Minutes); 4] = [
 struct Past {
     incidents: Incidents,
     transitions: Vec<IncidentTransition>,
-    leases: Vec<LeaseTransition>,
+    maintenances: Vec<MaintenanceTransition>,
     trends: Vec<Trends>,
 }
 
@@ -65,7 +65,7 @@ pub(crate) fn write(state_dir: &Path, nodes: usize) -> Result<()> {
         },
         events: Vec::new(),
         transitions: past.transitions,
-        leases: past.leases,
+        maintenances: past.maintenances,
         alerts: Vec::new(),
     });
 
@@ -108,7 +108,7 @@ impl Past {
         start: Minutes,
         duration: Minutes,
     ) -> Result<()> {
-        let granted = LeaseStep::Granted(Box::new(Grant {
+        let granted = MaintenanceStep::Granted(Box::new(Grant {
             nodes: BTreeSet::from([NodeName::new(node.to_string())?]),
             switch: None,
             action: Action::Reboot,
@@ -121,14 +121,14 @@ impl Past {
             request_id: String::new(),
             before: BTreeMap::new(),
         }));
-        let ended = LeaseStep::Ended {
+        let ended = MaintenanceStep::Ended {
             by: None,
             words: "everything is healthy again".to_owned(),
         };
 
-        let number = self.leases.last().map_or(1, |last| last.number + 1);
+        let number = self.maintenances.last().map_or(1, |last| last.number + 1);
         for (at, step) in [(start, granted), (start + duration, ended)] {
-            self.leases.push(LeaseTransition {
+            self.maintenances.push(MaintenanceTransition {
                 number,
                 at_unix_ms: unix_ms(at),
                 step,

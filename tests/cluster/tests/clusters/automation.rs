@@ -60,16 +60,16 @@ fn restart(cluster: &mut TestCluster, node: &str) {
     install(&cluster.rack, node);
 }
 
-/// Returns the newest maintenance lease as JSON.
-fn lease(cluster: &TestCluster) -> Value {
+/// Returns the newest maintenance as JSON.
+fn maintenance(cluster: &TestCluster) -> Value {
     let list = ask(cluster, &["maintenance", "list", "--json"]);
     let list: Value = serde_json::from_slice(&list.stdout).unwrap();
-    list["leases"][0].clone()
+    list["maintenances"][0].clone()
 }
 
 fn wait_until_ended(cluster: &TestCluster) -> Value {
-    wait_until("the lease to end by itself", LONGEST, || {
-        Ok(Some(lease(cluster)).filter(|lease| lease["state"] == "ended"))
+    wait_until("the maintenance to end by itself", LONGEST, || {
+        Ok(Some(maintenance(cluster)).filter(|maintenance| maintenance["state"] == "ended"))
     })
     .unwrap()
 }
@@ -196,7 +196,7 @@ fn assert_ansible_stops(cluster: &TestCluster, answer: &str) {
 fn documented_automation_examples_work() {
     let mut cluster = start_cluster();
     exit_codes_and_first_lines_are_a_monitoring_plugins(&mut cluster);
-    nothing_is_restarted_while_somebody_else_has_the_lease(&cluster);
+    nothing_is_restarted_while_somebody_else_has_the_maintenance(&cluster);
     cron_restarts_its_own_node_on_a_go(&mut cluster);
     rollout_resumes_after_an_interruption(&mut cluster);
     ansible_restarts_one_node_after_the_other(&mut cluster);
@@ -207,14 +207,14 @@ fn exit_codes_and_first_lines_are_a_monitoring_plugins(cluster: &mut TestCluster
     cluster.rack.cut_cable("pve-03", 1).unwrap();
     wait_for_state(cluster, "pve-01", 1, "WARN");
     assert_ansible_stops(cluster, "WARN");
-    assert_eq!(lease(cluster)["state"], "ended");
+    assert_eq!(maintenance(cluster)["state"], "ended");
     cluster.rack.plug_cable("pve-03", 1).unwrap();
     cluster.wait_until_seen().unwrap();
     wait_for_state(cluster, "pve-01", 0, "GO");
     wait_for_state(cluster, "pve-09", 3, "UNKNOWN");
 }
 
-fn nothing_is_restarted_while_somebody_else_has_the_lease(cluster: &TestCluster) {
+fn nothing_is_restarted_while_somebody_else_has_the_maintenance(cluster: &TestCluster) {
     let begin = ["maintenance", "begin", "pve-03", "--reason", "a disk"];
     assert_eq!(ask(cluster, &begin).status.code(), Some(0));
     wait_for_state(cluster, "pve-01", 2, "NO-GO");
@@ -235,7 +235,7 @@ fn cron_restarts_its_own_node_on_a_go(cluster: &mut TestCluster) {
     wait_for_state(cluster, "pve-02", 0, "GO");
     let by_cron = cron(cluster, "pve-02");
     wait_for_reboot(cluster, "pve-02");
-    let held = lease(cluster);
+    let held = maintenance(cluster);
     assert_eq!(
         (&held["owner"], &held["reason"]),
         (&"root@pve-02".into(), &"weekly restart".into())
@@ -260,7 +260,7 @@ fn rollout_resumes_after_an_interruption(cluster: &mut TestCluster) {
     let ctrl_c = ["--yes", "--upgrade", "kill -INT $PPID # {node}"];
     let stopped = ask(cluster, &[run.as_slice(), &ctrl_c].concat());
     assert_eq!(stopped.status.code(), Some(70), "{}", text(&stopped));
-    assert_eq!(lease(cluster)["state"], "granted");
+    assert_eq!(maintenance(cluster)["state"], "granted");
     assert!(!marker.exists());
 
     let mut again = cluster.collector.cli_command(&cluster.rack, &run).unwrap();
@@ -270,7 +270,7 @@ fn rollout_resumes_after_an_interruption(cluster: &mut TestCluster) {
     restart(cluster, "pve-03");
     let status = wait_until("the rollout to end", LONGEST, || Ok(again.try_wait()?));
     assert_eq!(status.unwrap().code(), Some(0));
-    assert_eq!(lease(cluster)["state"], "ended");
+    assert_eq!(maintenance(cluster)["state"], "ended");
 }
 
 fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
@@ -289,12 +289,12 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     assert_eq!(ask(cluster, &start).status.code(), Some(0));
     let inventory = Vec::from_iter(cluster.rack.nodes().map(str::to_owned));
     let by_ansible = ansible(dir.path(), &inventory);
-    let mut last = lease(cluster)["number"].as_u64().unwrap();
+    let mut last = maintenance(cluster)["number"].as_u64().unwrap();
     for node in &nodes {
         wait_for_reboot(cluster, node);
         assert!(cluster.rack.path(node, UPGRADED).unwrap().exists());
-        // Upgrade and reboot got a lease each, so the previous one has ended. No other node restarts.
-        let held = lease(cluster);
+        // Upgrade and reboot got a maintenance each, so the previous one has ended. No other node restarts.
+        let held = maintenance(cluster);
         assert_eq!(
             (&held["number"], &held["nodes"][0]),
             (&(last + 2).into(), &node.as_str().into())
@@ -309,7 +309,7 @@ fn ansible_restarts_one_node_after_the_other(cluster: &mut TestCluster) {
     }
     let done = by_ansible.wait_with_output().unwrap();
     assert_eq!(done.status.code(), Some(0), "{}", text(&done));
-    let held = lease(cluster);
+    let held = maintenance(cluster);
     assert_eq!(
         (&held["number"], &held["state"]),
         (&last.into(), &"ended".into())

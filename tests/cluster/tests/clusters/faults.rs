@@ -153,7 +153,7 @@ fn unreadable_maintenance_is_ended_by_hand() {
     };
     let newest = |collector: &Collector| {
         let list = collector.cli_output(&rack, &["maintenance", "list", "--json"]);
-        super::json(&list.unwrap())["leases"][0]["nodes"][0].clone()
+        super::json(&list.unwrap())["maintenances"][0]["nodes"][0].clone()
     };
 
     collector.cli_output(&rack, &begin("pve-01")).unwrap();

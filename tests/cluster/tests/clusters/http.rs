@@ -209,7 +209,7 @@ fn check_values(cluster: &TestCluster) {
         "count(quorate_node_last_heard_age_seconds < 10)",
         "3",
     );
-    let labels = query(cluster, "quorate_cluster_lease_held")[0]["metric"].clone();
+    let labels = query(cluster, "quorate_cluster_maintenance_held")[0]["metric"].clone();
     assert_eq!(labels["cluster"], view["name"], "{labels} {view:#}");
     assert_eq!(labels["cluster_id"], view["id"], "{labels} {view:#}");
 

@@ -60,7 +60,7 @@ fn root_can_check_any_node_but_reserve_only_its_own() {
     let own = ask(&cluster, "pve-02", &begin("pve-02", "new kernel"));
     let answer: Value = serde_json::from_slice(&own.stdout).unwrap();
     assert_eq!(answer["outcome"]["status"], "done", "{answer:#}");
-    assert_eq!(answer["lease"]["owner"], "root@pve-02");
+    assert_eq!(answer["maintenance"]["owner"], "root@pve-02");
     let take = [
         "maintenance",
         "end",

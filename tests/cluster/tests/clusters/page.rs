@@ -308,7 +308,7 @@ fn end_maintenance(cluster: &TestCluster, browser: &Browser) {
         wait_for_form("end-form");
         submit(browser, "end-form", &[("not_rebooted", "yes")]);
         let list = crate::json(&ask(cluster, &["maintenance", "list", "--json"]));
-        Ok((list["leases"][0]["state"] == "ended").then_some(()))
+        Ok((list["maintenances"][0]["state"] == "ended").then_some(()))
     });
     ended.unwrap();
     wait_for_form("begin-form");

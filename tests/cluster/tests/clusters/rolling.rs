@@ -65,7 +65,11 @@ fn assert_others_are_refused(cluster: &TestCluster, node: &str) {
     ];
     let refused = cluster.collector.cli_output(&cluster.rack, &args).unwrap();
     assert_eq!(code(&refused), Some(2), "{}", text(&refused));
-    assert!(text(&refused).contains("lease-held"), "{}", text(&refused));
+    assert!(
+        text(&refused).contains("maintenance-held"),
+        "{}",
+        text(&refused)
+    );
 }
 
 /// Checks that all running nodes except `node` are quorate.
@@ -151,7 +155,7 @@ fn guard_waits_again_if_the_node_is_unhealthy_at_the_end() {
     wait_until("the collector to see the cut cable", TIMEOUT, || {
         let args = ["maintenance", "list", "--json"];
         let list = json(&cluster.collector.cli_output(&cluster.rack, &args)?);
-        Ok(list["leases"][0]["waiting_for"].get(0).map(drop))
+        Ok(list["maintenances"][0]["waiting_for"].get(0).map(drop))
     })
     .unwrap();
     let station = cluster.collector.station();

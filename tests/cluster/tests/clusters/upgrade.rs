@@ -87,7 +87,7 @@ fn problem_and_maintenance_survive_a_migration() {
     ];
     ask(&cluster, &[&["maintenance"], &begin[..]].concat());
     let maintenance = |cluster: &TestCluster| {
-        let held = &json(&ask(cluster, &["maintenance", "list", "--json"]))["leases"][0];
+        let held = &json(&ask(cluster, &["maintenance", "list", "--json"]))["maintenances"][0];
         ["number", "owner", "reason", "state"].map(|key| held[key].clone())
     };
     let before = maintenance(&cluster);

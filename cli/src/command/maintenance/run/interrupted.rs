@@ -1,5 +1,5 @@
-//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The maintenance lease
-//! stays held, because the node could be going down. A note on the lease tells other operators why.
+//! Handles an interruption of `guard`: Ctrl-C, a lost terminal or SIGTERM. The maintenance
+//! stays held, because the node could be going down. A note on the maintenance tells other operators why.
 
 use std::future::poll_fn;
 use std::io;
@@ -19,10 +19,10 @@ use super::{GuardOutcome, NOT_BACK, print_outcome};
 use crate::client::Client;
 use crate::render::terminal;
 
-/// The current phase of `guard`, and the number and node of the lease that it holds.
+/// The current phase of `guard`, and the number and node of the maintenance that it holds.
 #[derive(Debug, Clone, Default)]
 struct GuardStage {
-    lease: Option<u64>,
+    maintenance: Option<u64>,
     node: String,
     activity: &'static str,
     /// The command that runs now.
@@ -35,9 +35,9 @@ struct GuardStage {
 pub(super) struct GuardProgress(Arc<Mutex<GuardStage>>);
 
 impl GuardProgress {
-    pub(super) fn set_lease(&self, lease: &v1::Lease, node: &str) {
+    pub(super) fn set_maintenance(&self, maintenance: &v1::Maintenance, node: &str) {
         let mut stage = self.lock();
-        stage.lease = Some(lease.number);
+        stage.maintenance = Some(maintenance.number);
         node.clone_into(&mut stage.node);
     }
 
@@ -45,7 +45,7 @@ impl GuardProgress {
         *self.lock() = GuardStage::default();
     }
 
-    /// Records what `guard` is doing. After an interruption, the lease's note has `activity` after
+    /// Records what `guard` is doing. After an interruption, the maintenance's note has `activity` after
     /// the word "while".
     pub(super) fn set_activity(&self, activity: &'static str) {
         self.lock().activity = activity;
@@ -176,12 +176,12 @@ fn report_and_exit(
 
     let mut outcome = GuardOutcome {
         code: NOT_BACK,
-        lease: stage.lease,
+        maintenance: stage.maintenance,
         leftovers: leftovers.get(),
         ..GuardOutcome::default()
     };
-    if stage.lease.is_some() {
-        outcome.is_lease_held = Some(true);
+    if stage.maintenance.is_some() {
+        outcome.is_maintenance_held = Some(true);
         outcome.sentence = note_interruption(client, cluster, stage, name);
     } else if stage.activity.is_empty() {
         outcome.sentence = format!(
@@ -195,7 +195,7 @@ fn report_and_exit(
     exit(NOT_BACK.into())
 }
 
-/// Adds a note to the lease that stays held, and returns the sentence for the operator.
+/// Adds a note to the maintenance that stays held, and returns the sentence for the operator.
 fn note_interruption(client: &Client, cluster: String, stage: &GuardStage, name: &str) -> String {
     let (node, activity) = (&stage.node, stage.activity);
     let response = client.add_note(&v1::AddNoteRequest {

@@ -1,5 +1,5 @@
-//! `quorate maintenance run`: reserves a node for maintenance (takes the lease), runs a command, waits until
-//! the node is back and healthy, and ends the lease.
+//! `quorate maintenance run`: reserves a node, runs a command, waits until
+//! the node is back and healthy, and ends the maintenance.
 
 mod interrupted;
 mod session;
@@ -33,7 +33,7 @@ const WARNED: u8 = 66;
 const REFUSED: u8 = 67;
 /// The exit code if the safety check answered UNKNOWN.
 pub(crate) const NOT_KNOWN: u8 = 68;
-/// The exit code if somebody else holds the maintenance lease.
+/// The exit code if somebody else holds the maintenance.
 pub(crate) const HELD: u8 = 69;
 /// The exit code if the command ran, but the node did not come back healthy.
 pub(crate) const NOT_BACK: u8 = 70;
@@ -121,31 +121,31 @@ impl Args {
 
     /// Whether the collector ends the maintenance when the node is back. On the node itself, the
     /// reboot kills `guard`. An interrupted rollout must not leave a healthy node reserved.
-    fn lease_ends_automatically(&self) -> bool {
+    fn maintenance_ends_automatically(&self) -> bool {
         own_node::is_this_node(&self.node) || (self.is_rollout_reboot() && self.verify.is_none())
     }
 }
 
-/// The result of a guarded command: exit code, sentence and lease.
+/// The result of a guarded command: exit code, sentence and maintenance.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct GuardOutcome {
     /// The exit code of `guard` itself.
     pub(crate) code: u8,
     /// A complete sentence for display.
     pub(crate) sentence: String,
-    /// The number of the lease, if it was granted.
-    lease: Option<u64>,
-    /// Whether the maintenance lease is still held. `null` if unknown.
-    is_lease_held: Option<bool>,
+    /// The number of the maintenance, if it was granted.
+    maintenance: Option<u64>,
+    /// Whether the maintenance is still held. `null` if unknown.
+    is_maintenance_held: Option<bool>,
     /// The command's exit code, if it ran.
     pub(crate) command_code: Option<u8>,
     verify_code: Option<u8>,
     /// The answer to the request that began the maintenance.
-    begin: Option<v1::LeaseResponse>,
+    begin: Option<v1::MaintenanceResponse>,
     /// The changes of an evacuation that are not undone, as lines for display.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) leftovers: Vec<String>,
-    /// Whether the node is back and verified, and the lease has ended.
+    /// Whether the node is back and verified, and the maintenance has ended.
     #[serde(skip)]
     pub(crate) is_finished: bool,
 }
@@ -163,7 +163,7 @@ impl GuardOutcome {
     pub(crate) fn is_refusal(&self) -> bool {
         matches!(self.code, WARNED | REFUSED | NOT_KNOWN)
             && self.command_code.is_none()
-            && self.is_lease_held != Some(true)
+            && self.is_maintenance_held != Some(true)
     }
 }
 
@@ -223,10 +223,13 @@ struct Guard<'a> {
 }
 
 impl Guard<'_> {
-    /// Takes the maintenance lease. If it is not granted, returns `None` and writes the reason to
+    /// Takes the maintenance. If it is not granted, returns `None` and writes the reason to
     /// `outcome`.
-    fn acquire_lease(&self, outcome: &mut GuardOutcome) -> Result<Option<v1::Lease>, ClientError> {
-        let answer = self.client.begin_lease(self.begin_request())?;
+    fn acquire_maintenance(
+        &self,
+        outcome: &mut GuardOutcome,
+    ) -> Result<Option<v1::Maintenance>, ClientError> {
+        let answer = self.client.begin_maintenance(self.begin_request())?;
         outcome.begin = Some(answer.clone());
 
         let is_reserved = answer.is_done();
@@ -235,16 +238,16 @@ impl Guard<'_> {
             print_to_stderr(&verdict::render(&verdict, terminal::width()));
         }
 
-        let Some(lease) = answer.lease.filter(|_| is_reserved) else {
+        let Some(maintenance) = answer.maintenance.filter(|_| is_reserved) else {
             outcome.code = refusal_exit_code(&verdict).unwrap_or(NOT_KNOWN);
-            outcome.is_lease_held = (outcome.code != NOT_KNOWN).then_some(false);
+            outcome.is_maintenance_held = (outcome.code != NOT_KNOWN).then_some(false);
             outcome.sentence = format!("the command was not run: {}", verdict.sentence);
             return Ok(None);
         };
 
         self.progress.set_activity("it had not run its command yet");
-        self.record_lease(&lease, outcome);
-        Ok(self.recheck_safety(outcome).then_some(lease))
+        self.record_maintenance(&maintenance, outcome);
+        Ok(self.recheck_safety(outcome).then_some(maintenance))
     }
 
     fn begin_request(&self) -> v1::BeginRequest {
@@ -256,15 +259,15 @@ impl Guard<'_> {
             reason: printable.take(MAX_REASON_CHARS).collect(),
             planned_s: args.planned_s,
             r#override: args.overrides.clone().unwrap_or_default(),
-            waits_for_end: !args.lease_ends_automatically(),
+            waits_for_end: !args.maintenance_ends_automatically(),
             ..v1::BeginRequest::default()
         }
     }
 
-    fn record_lease(&self, lease: &v1::Lease, outcome: &mut GuardOutcome) {
-        self.progress.set_lease(lease, &self.args.node);
-        outcome.lease = Some(lease.number);
-        outcome.is_lease_held = Some(true);
+    fn record_maintenance(&self, maintenance: &v1::Maintenance, outcome: &mut GuardOutcome) {
+        self.progress.set_maintenance(maintenance, &self.args.node);
+        outcome.maintenance = Some(maintenance.number);
+        outcome.is_maintenance_held = Some(true);
     }
 
     /// Repeats the safety check right before the command runs, and returns whether to run it.
@@ -279,9 +282,9 @@ impl Guard<'_> {
         };
 
         outcome.code = code;
-        self.end_lease(true, outcome);
+        self.end_maintenance(true, outcome);
 
-        let stays = match outcome.is_lease_held {
+        let stays = match outcome.is_maintenance_held {
             Some(false) => "",
             _ => "; the maintenance stays open: `quorate maintenance end --not-rebooted`",
         };
@@ -333,8 +336,8 @@ impl Guard<'_> {
         }
     }
 
-    /// Waits for the node, runs `--verify`, and ends the lease.
-    fn verify_and_end_lease(&self, held: &v1::Lease, outcome: &mut GuardOutcome) {
+    /// Waits for the node, runs `--verify`, and ends the maintenance.
+    fn verify_and_end_maintenance(&self, held: &v1::Maintenance, outcome: &mut GuardOutcome) {
         self.progress.set_activity("it waited for the node");
         if !(self.wait_for_node(held, outcome) && self.run_verify_command(outcome)) {
             return;
@@ -342,29 +345,30 @@ impl Guard<'_> {
 
         // A reading can lapse just before the end, for example if Ceph is slow to answer.
         for attempt in 0..END_ATTEMPTS {
-            if outcome.is_lease_held != Some(true) {
+            if outcome.is_maintenance_held != Some(true) {
                 break;
             }
             if attempt > 0 && !self.wait_for_node(held, outcome) {
                 return;
             }
-            self.end_lease(false, outcome);
+            self.end_maintenance(false, outcome);
         }
         self.record_node_back(outcome);
     }
 
     /// Waits until the node is back and healthy, and returns whether it is. Prints the unmet health
     /// conditions whenever they change.
-    fn wait_for_node(&self, held: &v1::Lease, outcome: &mut GuardOutcome) -> bool {
+    fn wait_for_node(&self, held: &v1::Maintenance, outcome: &mut GuardOutcome) -> bool {
         let begun = Instant::now();
         let mut printed = BTreeSet::new();
         loop {
-            match self.client.list_leases(&self.args.cluster.name) {
+            match self.client.list_maintenances(&self.args.cluster.name) {
                 Ok(list) => {
-                    let mut leases = list.leases.into_iter();
-                    let lease = leases.find(|lease| lease.number == held.number);
+                    let mut maintenances = list.maintenances.into_iter();
+                    let maintenance =
+                        maintenances.find(|maintenance| maintenance.number == held.number);
                     if let Some(is_back) =
-                        self.check_node_is_back(lease, begun, &mut printed, outcome)
+                        self.check_node_is_back(maintenance, begun, &mut printed, outcome)
                     {
                         return is_back;
                     }
@@ -396,41 +400,45 @@ impl Guard<'_> {
     /// Returns whether the node is back, or `None` to keep waiting.
     fn check_node_is_back(
         &self,
-        lease: Option<v1::Lease>,
+        maintenance: Option<v1::Maintenance>,
         begun: Instant,
         printed: &mut BTreeSet<String>,
         outcome: &mut GuardOutcome,
     ) -> Option<bool> {
         if self.args.is_rollout_reboot()
-            && let Some(lease) = &lease
-            && lease.state() == v1::LeaseState::Ended
+            && let Some(maintenance) = &maintenance
+            && maintenance.state() == v1::MaintenanceState::Ended
         {
-            for difference in &lease.differences {
+            for difference in &maintenance.differences {
                 print_status(&format!("{}: {}", difference.node, difference.sentence));
             }
-            outcome.is_lease_held = Some(false);
+            outcome.is_maintenance_held = Some(false);
             return Some(true);
         }
 
-        let Some(lease) = lease.filter(v1::Lease::is_held) else {
-            outcome.is_lease_held = Some(false);
+        let Some(maintenance) = maintenance.filter(v1::Maintenance::is_held) else {
+            outcome.is_maintenance_held = Some(false);
             self.record_node_not_back(outcome, "the maintenance has already ended");
             return Some(false);
         };
 
-        self.print_unmet_conditions(&lease, printed);
-        self.has_settled(&lease, begun).then_some(true)
+        self.print_unmet_conditions(&maintenance, printed);
+        self.has_settled(&maintenance, begun).then_some(true)
     }
 
-    /// Prints what the lease waits for, except what is already in `printed`. A rollout gets one line.
-    fn print_unmet_conditions(&self, lease: &v1::Lease, printed: &mut BTreeSet<String>) {
+    /// Prints what the maintenance waits for, except what is already in `printed`. A rollout gets one line.
+    fn print_unmet_conditions(
+        &self,
+        maintenance: &v1::Maintenance,
+        printed: &mut BTreeSet<String>,
+    ) {
         let mut unmet = BTreeSet::new();
-        for condition in &lease.waiting_for {
+        for condition in &maintenance.waiting_for {
             unmet.insert(condition.sentence.clone());
         }
         if !unmet.is_empty() {
             // A loss, such as a renamed card, is often the cause.
-            for difference in &lease.differences {
+            for difference in &maintenance.differences {
                 if difference.is_loss {
                     unmet.insert(difference.sentence.clone());
                 }
@@ -453,7 +461,7 @@ impl Guard<'_> {
             });
         }
         if unmet.is_empty() {
-            let settles_s = lease.settles_ms / 1_000;
+            let settles_s = maintenance.settles_ms / 1_000;
             print_status(&format!(
                 "{} is back; it must stay healthy for {settles_s} s",
                 self.args.node
@@ -463,17 +471,17 @@ impl Guard<'_> {
     }
 
     /// Whether the node has been healthy for long enough. The wait started at `begun`.
-    fn has_settled(&self, lease: &v1::Lease, begun: Instant) -> bool {
-        if !lease.waiting_for.is_empty() {
+    fn has_settled(&self, maintenance: &v1::Maintenance, begun: Instant) -> bool {
+        if !maintenance.waiting_for.is_empty() {
             return false;
         }
         if self.args.is_rollout_reboot() {
-            // A lease that ends by itself is never seen in this state, so `guard` does not race with it.
-            return lease.state() == v1::LeaseState::Settled;
+            // A maintenance that ends by itself is never seen in this state, so `guard` does not race with it.
+            return maintenance.state() == v1::MaintenanceState::Settled;
         }
 
-        let required = Duration::from_millis(lease.settles_ms);
-        let healthy_for = Duration::from_millis(lease.healthy_for_ms.unwrap_or_default());
+        let required = Duration::from_millis(maintenance.settles_ms);
+        let healthy_for = Duration::from_millis(maintenance.healthy_for_ms.unwrap_or_default());
         healthy_for >= required && begun.elapsed() >= required
     }
 
@@ -481,7 +489,7 @@ impl Guard<'_> {
         let node = &self.args.node;
         outcome.code = NOT_BACK;
         outcome.sentence = format!("{node}: {why}");
-        if outcome.is_lease_held == Some(true) {
+        if outcome.is_maintenance_held == Some(true) {
             outcome.sentence.push_str(&format!(
                 "; the maintenance stays open and blocks other maintenance. `quorate maintenance list` shows why {node} is not ready"
             ));
@@ -527,9 +535,9 @@ impl Guard<'_> {
     /// Writes to `outcome` that the node is healthy again, and whether its maintenance has ended.
     fn record_node_back(&self, outcome: &mut GuardOutcome) {
         let node = &self.args.node;
-        outcome.is_finished = outcome.is_lease_held == Some(false);
+        outcome.is_finished = outcome.is_maintenance_held == Some(false);
 
-        if outcome.is_lease_held == Some(true) {
+        if outcome.is_maintenance_held == Some(true) {
             outcome.code = NOT_BACK;
             outcome.sentence = format!(
                 "{node} is back and healthy, but the maintenance is still open: run `{}`",
@@ -541,9 +549,9 @@ impl Guard<'_> {
     }
 
     /// Asks the collector to end the maintenance, prints its answer, and records in `outcome`
-    /// whether the lease is still held.
-    fn end_lease(&self, not_rebooted: bool, outcome: &mut GuardOutcome) {
-        let answer = self.client.end_lease(&v1::EndRequest {
+    /// whether the maintenance is still held.
+    fn end_maintenance(&self, not_rebooted: bool, outcome: &mut GuardOutcome) {
+        let answer = self.client.end_maintenance(&v1::EndRequest {
             cluster: self.args.cluster.name.clone(),
             node: self.args.node.clone(),
             not_rebooted,
@@ -552,7 +560,7 @@ impl Guard<'_> {
 
         match answer {
             Ok(answer) => {
-                outcome.is_lease_held = Some(!answer.is_done());
+                outcome.is_maintenance_held = Some(!answer.is_done());
                 print_to_stderr(&outcome::HasOutcome::details(&answer, terminal::width()));
                 if let Some(refusal) = answer.outcome.filter(|result| !result.is_done()) {
                     print_to_stderr(&outcome::render(&refusal, terminal::width()));
@@ -565,8 +573,8 @@ impl Guard<'_> {
 
 /// Returns the exit code for a verdict that does not allow the command.
 fn refusal_exit_code(verdict: &v1::Verdict) -> Option<u8> {
-    let is_held =
-        verdict.has_reason(ReasonKind::LeaseHeld) || verdict.has_reason(ReasonKind::LeaseWithdrawn);
+    let is_held = verdict.has_reason(ReasonKind::MaintenanceHeld)
+        || verdict.has_reason(ReasonKind::MaintenanceWithdrawn);
     match verdict.answer() {
         v1::Answer::Go | v1::Answer::Warn => None,
         v1::Answer::NoGo if is_held => Some(HELD),

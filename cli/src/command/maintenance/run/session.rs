@@ -58,7 +58,11 @@ impl Session {
         args: &Args,
     ) -> Result<Option<GuardOutcome>, ClientError> {
         let mut outcome = GuardOutcome::default();
-        if self.guard(args).acquire_lease(&mut outcome)?.is_some() {
+        if self
+            .guard(args)
+            .acquire_maintenance(&mut outcome)?
+            .is_some()
+        {
             return Ok(None);
         }
         self.progress.clear();
@@ -68,20 +72,20 @@ impl Session {
     /// Begins a maintenance, runs the command, waits for the node, and ends the maintenance.
     pub(in crate::command) fn run(&self, args: &Args) -> Result<GuardOutcome, ClientError> {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
-        if let Some(held) = guard.acquire_lease(&mut outcome)? {
+        if let Some(held) = guard.acquire_maintenance(&mut outcome)? {
             self.progress.set_activity("its command ran");
             guard.run_command(&mut outcome);
-            guard.verify_and_end_lease(&held, &mut outcome);
+            guard.verify_and_end_maintenance(&held, &mut outcome);
         }
         self.progress.clear();
         Ok(outcome)
     }
 
     /// Continues with a maintenance whose command has already run.
-    pub(in crate::command) fn resume(&self, args: &Args, held: &v1::Lease) -> GuardOutcome {
+    pub(in crate::command) fn resume(&self, args: &Args, held: &v1::Maintenance) -> GuardOutcome {
         let (guard, mut outcome) = (self.guard(args), GuardOutcome::default());
-        guard.record_lease(held, &mut outcome);
-        guard.verify_and_end_lease(held, &mut outcome);
+        guard.record_maintenance(held, &mut outcome);
+        guard.verify_and_end_maintenance(held, &mut outcome);
         self.progress.clear();
         outcome
     }
@@ -89,9 +93,9 @@ impl Session {
     /// Ends a maintenance whose node has not gone down, and returns whether that worked.
     pub(in crate::command) fn abandon(&self, args: &Args) -> bool {
         let mut outcome = GuardOutcome::default();
-        self.guard(args).end_lease(true, &mut outcome);
+        self.guard(args).end_maintenance(true, &mut outcome);
         self.progress.clear();
-        outcome.is_lease_held == Some(false)
+        outcome.is_maintenance_held == Some(false)
     }
 
     fn guard<'a>(&'a self, args: &'a Args) -> Guard<'a> {

@@ -9,7 +9,7 @@ use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 
 use super::{
-    DECLINED, Runner, Stop, evacuation_reason, is_pending, lease_reason, parse_node_name,
+    DECLINED, Runner, Stop, evacuation_reason, is_pending, maintenance_reason, parse_node_name,
     pending_nodes, print_lines,
 };
 use crate::command::action::ActionArg;
@@ -116,7 +116,7 @@ impl Runner<'_> {
             None => ActionArg::Reboot,
         };
         let mut maintenance = self.guard_args(number, node, action);
-        maintenance.reason = evacuation_reason(&lease_reason(number));
+        maintenance.reason = evacuation_reason(&maintenance_reason(number));
         self.once_allowed(number, node, &maintenance, || {
             match self.session.reserve(&maintenance)? {
                 Some(refusal) => Err(Stop(Box::new(refusal))),
@@ -175,12 +175,18 @@ impl Runner<'_> {
         node.ok_or_else(|| Stop::new(NOT_KNOWN, format!("{name} has left the cluster")))
     }
 
-    /// Stops the run if the evacuation's lease is gone. The collector withdraws it if another node
+    /// Stops the run if the evacuation's maintenance is gone. The collector withdraws it if another node
     /// goes down.
     fn ensure_reserved(&self, number: u64, node: &NodeName) -> Result<(), Stop> {
-        let own_reason = evacuation_reason(&lease_reason(number));
-        for lease in self.client.list_leases(&self.args.cluster.name)?.leases {
-            if lease.reason == own_reason && lease.state() == v1::LeaseState::Granted {
+        let own_reason = evacuation_reason(&maintenance_reason(number));
+        for maintenance in self
+            .client
+            .list_maintenances(&self.args.cluster.name)?
+            .maintenances
+        {
+            if maintenance.reason == own_reason
+                && maintenance.state() == v1::MaintenanceState::Granted
+            {
                 return Ok(());
             }
         }
@@ -254,18 +260,26 @@ impl Runner<'_> {
         rollout: &v1::Rollout,
         name: &str,
     ) -> Result<(), Stop> {
-        let leases = self.client.list_leases(&self.args.cluster.name)?.leases;
-        if let Some(lease) = leases.iter().find(|lease| lease.is_held()) {
-            let why = format!("a maintenance is still open: {}", lease.sentence);
+        let maintenances = self
+            .client
+            .list_maintenances(&self.args.cluster.name)?
+            .maintenances;
+        if let Some(maintenance) = maintenances
+            .iter()
+            .find(|maintenance| maintenance.is_held())
+        {
+            let why = format!("a maintenance is still open: {}", maintenance.sentence);
             return Err(Stop::new(HELD, why));
         }
 
         // A maintenance ends in the normal way only when its node is healthy.
         let is_done = node_has_state(rollout, name, State::Done);
-        let last = leases
+        let last = maintenances
             .iter()
-            .find(|lease| lease.nodes.iter().any(|node| node == name));
-        if !is_done && last.is_some_and(|lease| lease.state() == v1::LeaseState::Broken) {
+            .find(|maintenance| maintenance.nodes.iter().any(|node| node == name));
+        if !is_done
+            && last.is_some_and(|maintenance| maintenance.state() == v1::MaintenanceState::Broken)
+        {
             let why = format!(
                 "{name} might not be healthy, because its maintenance was ended by force; restore it by hand"
             );

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use alerts::alert;
 use alerts::incident::IncidentTransition;
 use facts::name::NodeName;
-use judge::lease;
+use judge::maintenance;
 
 pub(super) use steps::StepOutcome;
 
@@ -57,11 +57,11 @@ pub enum LedgerRequest {
     Read { after: Revision },
 }
 
-/// The changes to incidents, leases and alerts that are written in the same batch as the events.
+/// The changes to incidents, maintenances and alerts that are written in the same batch as the events.
 #[derive(Debug, Default)]
 struct DecidedSteps {
     transitions: Vec<IncidentTransition>,
-    leases: Vec<lease::LeaseTransition>,
+    maintenances: Vec<maintenance::MaintenanceTransition>,
     alerts: Vec<alert::AlertTransition>,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Events {
     write_error: Option<String>,
     superseded: Option<u64>,
     steps: PendingSteps,
-    lease_news: Vec<StepOutcome<lease::LeaseTransition>>,
+    maintenance_news: Vec<StepOutcome<maintenance::MaintenanceTransition>>,
     alert_news: Vec<StepOutcome<alert::AlertTransition>>,
     is_unread: bool,
 }
@@ -93,7 +93,7 @@ impl Events {
             epoch,
             revision: snapshot.revision,
             steps: PendingSteps::after(&snapshot.kept),
-            lease_news: Vec::new(),
+            maintenance_news: Vec::new(),
             alert_news: Vec::new(),
             kept: snapshot.kept,
             queues: BTreeMap::new(),
@@ -331,7 +331,7 @@ impl Events {
         self.steps.add_late_lines(&late, now);
         let decided = DecidedSteps {
             transitions: self.steps.take_incidents(),
-            leases: self.steps.take_leases(),
+            maintenances: self.steps.take_maintenances(),
             alerts: self.steps.take_alerts(),
         };
         self.new_decision(events, decided)
@@ -341,10 +341,10 @@ impl Events {
     fn new_decision(&mut self, events: Vec<TakenEvent>, decided: DecidedSteps) -> Option<Decision> {
         let DecidedSteps {
             transitions,
-            leases,
+            maintenances,
             alerts,
         } = decided;
-        let has_no_steps = transitions.is_empty() && leases.is_empty() && alerts.is_empty();
+        let has_no_steps = transitions.is_empty() && maintenances.is_empty() && alerts.is_empty();
         if events.is_empty() && has_no_steps {
             return None;
         }
@@ -358,7 +358,7 @@ impl Events {
             id,
             events,
             transitions,
-            leases,
+            maintenances,
             alerts,
         })
     }
@@ -447,7 +447,7 @@ impl Events {
         }
 
         let is_as_expected = self.kept.incidents == expected.incidents
-            && self.kept.leases == expected.leases
+            && self.kept.maintenances == expected.maintenances
             && self.kept.alerts == expected.alerts;
         if has_moved && !is_as_expected {
             self.discard_steps(written.is_none());
@@ -470,10 +470,10 @@ impl Events {
         Vec::new()
     }
 
-    /// Discards the pending steps after another writer has changed incidents, leases or alerts.
+    /// Discards the pending steps after another writer has changed incidents, maintenances or alerts.
     ///
     /// A batch that is not written yet can no longer succeed, because its revision is outdated. Its
-    /// events are appended again, the rules recompute the incidents, and lease requests fail.
+    /// events are appended again, the rules recompute the incidents, and maintenance requests fail.
     fn discard_steps(&mut self, is_batch_unwritten: bool) {
         self.lose_queued_steps();
         self.steps = PendingSteps::after(&self.kept);
@@ -486,7 +486,7 @@ impl Events {
 
         let mut events = Vec::new();
         if let Some(batch) = pending.decision {
-            self.record_lost_steps(batch.leases.clone(), batch.alerts.clone());
+            self.record_lost_steps(batch.maintenances.clone(), batch.alerts.clone());
             events.clone_from(&batch.events);
         }
         let decision = self.new_decision(events, DecidedSteps::default());
@@ -496,10 +496,10 @@ impl Events {
         });
     }
 
-    /// Drops the queued lease and alert changes, and records that they will never be written.
+    /// Drops the queued maintenance and alert changes, and records that they will never be written.
     fn lose_queued_steps(&mut self) {
-        let (leases, alerts) = (self.steps.take_leases(), self.steps.take_alerts());
-        self.record_lost_steps(leases, alerts);
+        let (maintenances, alerts) = (self.steps.take_maintenances(), self.steps.take_alerts());
+        self.record_lost_steps(maintenances, alerts);
     }
 
     /// Records that a batch is on disk, and returns the sources of its events.
@@ -507,8 +507,8 @@ impl Events {
         self.in_flight = None;
         self.write_error = None;
 
-        for step in &decision.leases {
-            self.lease_news.push(StepOutcome::Kept(step.clone()));
+        for step in &decision.maintenances {
+            self.maintenance_news.push(StepOutcome::Kept(step.clone()));
         }
         for step in &decision.alerts {
             self.alert_news.push(StepOutcome::Kept(step.clone()));
@@ -528,7 +528,7 @@ impl Events {
         if let Some(pending) = self.in_flight.take()
             && let Some(batch) = pending.decision
         {
-            self.record_lost_steps(batch.leases.clone(), batch.alerts.clone());
+            self.record_lost_steps(batch.maintenances.clone(), batch.alerts.clone());
         }
         self.lose_queued_steps();
         for queue in self.queues.values_mut() {

@@ -1,4 +1,4 @@
-//! Access to incidents, leases and alerts, with or without the changes ("steps") that are not on
+//! Access to incidents, maintenances and alerts, with or without the changes ("steps") that are not on
 //! disk yet.
 
 use std::sync::Arc;
@@ -6,12 +6,12 @@ use std::sync::Arc;
 use alerts::alert::{self, Alerts};
 use alerts::incident::late::{self, LateLine};
 use alerts::incident::{IncidentTransition, Incidents};
-use judge::lease::{self, Leases};
+use judge::maintenance::{self, Maintenances};
 
 use super::Events;
 use crate::cluster::keeper::Now;
 
-/// Whether a requested change to a lease or an alert was persisted.
+/// Whether a requested change to a maintenance or an alert was persisted.
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::cluster::keeper) enum StepOutcome<S> {
     /// The change is on disk.
@@ -61,17 +61,17 @@ impl Events {
         self.steps.decide(steps);
     }
 
-    /// Returns the leases including unwritten changes, or `None` if no more changes can be made
+    /// Returns the maintenances including unwritten changes, or `None` if no more changes can be made
     /// now.
-    pub(in crate::cluster::keeper) fn leases(&self) -> Option<&Leases> {
+    pub(in crate::cluster::keeper) fn maintenances(&self) -> Option<&Maintenances> {
         self.is_read_and_not_superseded()
-            .then(|| self.steps.leases_ahead())
+            .then(|| self.steps.maintenances_ahead())
     }
 
-    /// Returns the persisted leases, or `None` if they are unknown.
-    pub(in crate::cluster::keeper) fn persisted_leases(&self) -> Option<Arc<Leases>> {
+    /// Returns the persisted maintenances, or `None` if they are unknown.
+    pub(in crate::cluster::keeper) fn persisted_maintenances(&self) -> Option<Arc<Maintenances>> {
         self.is_read_and_not_superseded()
-            .then(|| Arc::clone(&self.kept.leases))
+            .then(|| Arc::clone(&self.kept.maintenances))
     }
 
     /// Returns the alerts including pending steps, or `None` if another member decides.
@@ -101,28 +101,31 @@ impl Events {
         !self.is_unread && self.superseded.is_none()
     }
 
-    /// Records that these lease and alert changes will never be written.
+    /// Records that these maintenance and alert changes will never be written.
     pub(super) fn record_lost_steps(
         &mut self,
-        leases: impl IntoIterator<Item = lease::LeaseTransition>,
+        maintenances: impl IntoIterator<Item = maintenance::MaintenanceTransition>,
         alerts: impl IntoIterator<Item = alert::AlertTransition>,
     ) {
-        self.lease_news
-            .extend(leases.into_iter().map(StepOutcome::Lost));
+        self.maintenance_news
+            .extend(maintenances.into_iter().map(StepOutcome::Lost));
         self.alert_news
             .extend(alerts.into_iter().map(StepOutcome::Lost));
     }
 
-    /// Applies lease changes in memory, and queues them for the ledger.
-    pub(in crate::cluster::keeper) fn decide_leases(&mut self, steps: Vec<lease::LeaseTransition>) {
-        self.steps.decide_leases(steps);
+    /// Applies maintenance changes in memory, and queues them for the ledger.
+    pub(in crate::cluster::keeper) fn decide_maintenances(
+        &mut self,
+        steps: Vec<maintenance::MaintenanceTransition>,
+    ) {
+        self.steps.decide_maintenances(steps);
     }
 
-    /// Takes the lease changes that were persisted or lost since the last call.
-    pub(in crate::cluster::keeper) fn take_lease_outcomes(
+    /// Takes the maintenance changes that were persisted or lost since the last call.
+    pub(in crate::cluster::keeper) fn take_maintenance_outcomes(
         &mut self,
-    ) -> Vec<StepOutcome<lease::LeaseTransition>> {
-        std::mem::take(&mut self.lease_news)
+    ) -> Vec<StepOutcome<maintenance::MaintenanceTransition>> {
+        std::mem::take(&mut self.maintenance_news)
     }
 
     /// Takes the alert changes that were persisted or lost since the last call.

@@ -52,7 +52,10 @@ impl KeeperState {
                 cluster_name: &name,
                 cluster_id: self.cluster.as_str(),
                 votes: &votes,
-                rollout: self.events.leases().and_then(|leases| leases.rollout()),
+                rollout: self
+                    .events
+                    .maintenances()
+                    .and_then(|maintenances| maintenances.rollout()),
                 unix_ms: now.unix_ms,
             };
             let steps = alert::decide(alerts, &self.policy, &input);

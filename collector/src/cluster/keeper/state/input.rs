@@ -13,10 +13,10 @@ use facts::name::NodeName;
 use health::cluster::{Cluster, IdentityRecords};
 use health::whatif::Failure;
 use judge::check::Request;
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 use serde::{Deserialize, Serialize};
 
-use super::{KeeperState, LeaseRequest};
+use super::{KeeperState, MaintenanceRequest};
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::hello::Greeting;
@@ -62,7 +62,7 @@ pub(crate) enum Input {
         fresh_answers: FreshAnswers,
     },
     WhatIf(Vec<Failure>),
-    Lease(Box<LeaseRequest>),
+    Maintenance(Box<MaintenanceRequest>),
     Mute(Box<MuteRequest>),
     /// The last line of an exported file.
     End,
@@ -80,7 +80,7 @@ pub(crate) struct Start {
     own: CollectorRole,
     pub(crate) declared: Declarations,
     cluster: Cluster,
-    leases: Option<Arc<Leases>>,
+    maintenances: Option<Arc<Maintenances>>,
     last_incident: Number,
     #[serde(default)]
     acceptances: Vec<Mute>,
@@ -105,7 +105,7 @@ impl KeeperState {
             Input::Refresh => self.refresh(now),
             Input::Check { .. }
             | Input::WhatIf(_)
-            | Input::Lease(_)
+            | Input::Maintenance(_)
             | Input::Mute(_)
             | Input::Start(_)
             | Input::End => {}
@@ -131,7 +131,7 @@ impl KeeperState {
             },
             declared: self.rules.declared().clone(),
             cluster: self.rules.cluster.clone(),
-            leases: self.events.leases().cloned().map(Arc::new),
+            maintenances: self.events.maintenances().cloned().map(Arc::new),
             last_incident: self.events.incidents().map_or(0, Incidents::last),
             acceptances: acceptances.unwrap_or_default(),
             spools: self.events.accepted_numbers(),
@@ -143,7 +143,7 @@ impl KeeperState {
     /// alerts of the `earlier` state, like a collector that restarts.
     pub(crate) fn from_recording(start: Start, earlier: Option<&Self>, now: Now) -> Self {
         let mut ledger = Snapshot::default();
-        ledger.kept.leases = start.leases.unwrap_or_default();
+        ledger.kept.maintenances = start.maintenances.unwrap_or_default();
         ledger.kept.incidents = Arc::new(Incidents::after(start.last_incident, Default::default()));
         if let Some(earlier) = earlier {
             ledger.kept.incidents = earlier.events.incidents_for_view(now);

@@ -10,7 +10,7 @@ use crate::store::ledger::{AppendOutcome, Snapshot};
 
 impl KeeperState {
     /// Records that the initial read failed. Until a read succeeds, incidents and alerts start from
-    /// an empty state in memory, leases are unknown, and nothing is written.
+    /// an empty state in memory, maintenances are unknown, and nothing is written.
     pub fn ledger_is_unread(&mut self, why: &str, now: Now) {
         self.events.record_failed_first_read(why, now);
     }
@@ -40,7 +40,7 @@ impl KeeperState {
     /// Answers the requests that waited for the ledger, and acknowledges the new events of `rows`.
     fn after_ledger_response(&mut self, rows: Vec<(NodeName, SpoolId)>, now: Now) {
         self.has_changed = true;
-        self.answer_finished_lease_requests();
+        self.answer_finished_maintenance_requests();
         self.answer_mute_requests();
 
         for (name, spool) in rows {

@@ -3,8 +3,8 @@
 mod agents;
 mod alerts;
 mod input;
-mod lease;
 mod ledger;
+mod maintenance;
 mod messages;
 mod monitoring;
 
@@ -36,8 +36,8 @@ use crate::cluster::rival::Claim;
 use crate::store::ledger::Snapshot;
 pub use alerts::AlertAnswer;
 pub(crate) use input::{Entry, Input, Start};
-use lease::PendingLease;
-pub use lease::{BeginLease, LeaseAnswer, LeaseRequest};
+use maintenance::PendingMaintenance;
+pub use maintenance::{BeginMaintenance, MaintenanceAnswer, MaintenanceRequest};
 
 /// An action for the actor. Outputs must be carried out in order.
 #[derive(Debug, Clone, PartialEq)]
@@ -57,10 +57,10 @@ pub enum Output {
         question: u64,
         answer: Result<String, QuestionError>,
     },
-    /// The answer to a lease request.
-    Leased {
+    /// The answer to a maintenance request.
+    Reserved {
         question: u64,
-        response: Box<LeaseAnswer>,
+        response: Box<MaintenanceAnswer>,
     },
     /// The answer to a request to mute or unmute.
     Alerted { question: u64, answer: AlertAnswer },
@@ -80,7 +80,7 @@ pub struct KeeperState {
     streams: BTreeMap<StreamId, NodeName>,
     events: Events,
     questions: PendingQuestions,
-    leases_asked: Vec<PendingLease>,
+    maintenances_asked: Vec<PendingMaintenance>,
     rules: RuleEngine,
     policy: Arc<Policy>,
     alerts_asked: Vec<(u64, alert::AlertTransition)>,
@@ -116,7 +116,7 @@ impl KeeperState {
             left: BTreeMap::new(),
             streams: BTreeMap::new(),
             questions: PendingQuestions::default(),
-            leases_asked: Vec::new(),
+            maintenances_asked: Vec::new(),
             policy: Arc::default(),
             alerts_asked: Vec::new(),
             clock_offset_ms: None,
@@ -352,7 +352,7 @@ impl KeeperState {
             recovering: self.rules.recovering(&incidents),
             unconfirmed: self.rules.unconfirmed(),
             incidents,
-            leases: self.events.persisted_leases(),
+            maintenances: self.events.persisted_maintenances(),
             alerts: self.alerts_to_deliver(now),
             alerts_kept: self.events.persisted_alerts(),
             are_alerts_kept: self.events.write_error(now).is_none(),
@@ -409,13 +409,13 @@ impl KeeperState {
         }
     }
 
-    /// Runs the rules, and queues the resulting incident, lease and alert changes for the ledger.
+    /// Runs the rules, and queues the resulting incident, maintenance and alert changes for the ledger.
     fn evaluate(&mut self, now: Now) {
-        let (incidents, leases) = (self.events.incidents(), self.events.leases());
+        let (incidents, maintenances) = (self.events.incidents(), self.events.maintenances());
         let decided = self.rules.evaluate(
             incidents,
             self.events.alerts().map(Arc::as_ref),
-            leases,
+            maintenances,
             now,
         );
         if !decided.incidents.is_empty() {
@@ -423,7 +423,7 @@ impl KeeperState {
         }
 
         self.events.queue_incident_steps(decided.incidents);
-        self.events.decide_leases(decided.leases);
+        self.events.decide_maintenances(decided.maintenances);
         self.decide_alerts(now);
         self.has_changed = true;
     }

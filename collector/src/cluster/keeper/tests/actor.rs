@@ -24,13 +24,13 @@ use crate::cluster::keeper::last_heard::LastHeardFiles;
 use crate::cluster::keeper::mailbox::MailboxSender;
 use crate::cluster::keeper::questions::QuestionError;
 use crate::cluster::keeper::refusal::StreamRefusal;
-use crate::cluster::keeper::state::BeginLease;
+use crate::cluster::keeper::state::BeginMaintenance;
 use crate::store::ledger::testing::Memory;
 use crate::store::ledger::{EventsWanted, Ledger as _};
 
-/// Builds Anna's request for a lease to reboot pve-01.
-pub(crate) fn begin(fresh_answers: FreshAnswers) -> BeginLease {
-    BeginLease {
+/// Builds Anna's request for a maintenance to reboot pve-01.
+pub(crate) fn begin(fresh_answers: FreshAnswers) -> BeginMaintenance {
+    BeginMaintenance {
         request: Request::of_nodes([NodeName::new("pve-01").unwrap()], Action::Reboot),
         owner: "anna".to_owned(),
         reason: "new kernel".to_owned(),

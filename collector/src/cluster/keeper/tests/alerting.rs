@@ -341,7 +341,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     let kinds =
         |view: &ClusterView| Vec::from_iter(view.alerts.pending().map(|one| one.message.kind));
     let view = harness.view();
-    assert_eq!(view.leases, None);
+    assert_eq!(view.maintenances, None);
     assert_eq!(open_bonds(&view).len(), 1);
     assert_eq!(kinds(&view), [Opened]);
     let threads = [&stored, &view].map(|view| view.alerts.pending().next().unwrap().thread());
@@ -350,7 +350,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     harness.unstick();
     goes_on(&mut harness, stream, 60_000);
     let view = harness.view();
-    assert!(view.are_alerts_kept && view.leases.is_some());
+    assert!(view.are_alerts_kept && view.maintenances.is_some());
     assert_eq!(open_bonds(&view), open_bonds(&stored));
     assert!(view.incidents.last() < alerts::incident::FIRST_PROVISIONAL);
     assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");

@@ -8,7 +8,7 @@ use judge::finding::Severity;
 
 use super::*;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::state::{BeginLease, LeaseRequest};
+use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceRequest};
 use crate::notify::outbox::Outbox;
 
 fn policy() -> Arc<Policy> {
@@ -33,7 +33,7 @@ fn policy() -> Arc<Policy> {
 }
 
 #[test]
-fn rival_collector_stops_leases_but_not_alerts() {
+fn rival_collector_stops_maintenances_but_not_alerts() {
     let mut harness = KeeperHarness::new();
     harness.state.set_policy(policy());
     let stream = harness.open(hello_with_authority("pve-01", COLLECTOR, own().epoch + 1));
@@ -46,12 +46,15 @@ fn rival_collector_stops_leases_but_not_alerts() {
         harness.advance(2_000);
     }
 
-    let begin = LeaseRequest::Begin(BeginLease {
+    let begin = MaintenanceRequest::Begin(BeginMaintenance {
         overrides: true,
         ..actor::begin(FreshAnswers::default())
     });
-    let refused = harness.state.lease(1, &begin, harness.now).unwrap_err();
-    assert_eq!(refused.lease, None);
+    let refused = harness
+        .state
+        .maintenance(1, &begin, harness.now)
+        .unwrap_err();
+    assert_eq!(refused.maintenance, None);
     let verdict = refused.verdict.unwrap();
     assert_eq!(verdict.answer, Answer::Unknown);
     assert_eq!(verdict.reasons[0].kind, ReasonKind::AuthorityUnsettled);

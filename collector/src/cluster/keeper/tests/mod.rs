@@ -7,8 +7,8 @@ mod contested;
 mod findings;
 mod identities;
 mod late;
-mod leases;
 mod limits;
+mod maintenances;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -133,7 +133,7 @@ struct KeeperHarness {
     sent: Vec<(StreamId, ToAgent)>,
     ended: Vec<(StreamId, StreamRefusal)>,
     answers: Vec<Result<String, super::state::QuestionError>>,
-    leased: Vec<(u64, super::state::LeaseAnswer)>,
+    reserved: Vec<(u64, super::state::MaintenanceAnswer)>,
     alerted: Vec<(u64, super::state::AlertAnswer)>,
     /// While set, the ledger does not answer.
     is_stuck: bool,
@@ -175,7 +175,7 @@ impl KeeperHarness {
             sent: vec![],
             ended: vec![],
             answers: vec![],
-            leased: vec![],
+            reserved: vec![],
             alerted: vec![],
             is_stuck: false,
             stuck: vec![],
@@ -248,7 +248,9 @@ impl KeeperHarness {
                 }
                 Output::End { stream, refusal } => self.ended.push((stream, refusal)),
                 Output::Answered { answer, .. } => self.answers.push(answer),
-                Output::Leased { question, response } => self.leased.push((question, *response)),
+                Output::Reserved { question, response } => {
+                    self.reserved.push((question, *response))
+                }
                 Output::Alerted { question, answer } => self.alerted.push((question, answer)),
                 Output::Ledger(request) if self.is_stuck => self.stuck.push(request),
                 Output::Ledger(request) => self.ask(request),

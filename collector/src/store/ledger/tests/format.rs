@@ -244,14 +244,17 @@ fn stored_formats_are_unchanged() {
 
     let mut named = BTreeMap::new();
     for (table, body) in [
-        ("maintenance", describe::<lease::Lease>(&[], &mut named)),
+        (
+            "maintenance",
+            describe::<maintenance::Maintenance>(&[], &mut named),
+        ),
         (
             "regression",
-            describe::<lease::canary::Regression>(&[], &mut named),
+            describe::<maintenance::canary::Regression>(&[], &mut named),
         ),
         (
             "rollout",
-            describe::<lease::rollout::Rollout>(&[], &mut named),
+            describe::<maintenance::rollout::Rollout>(&[], &mut named),
         ),
         (
             "transition",

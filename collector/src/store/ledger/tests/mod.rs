@@ -21,7 +21,7 @@ use facts::report::Family;
 use health::element::Element;
 use judge::check::Action;
 use judge::finding::Severity;
-use judge::lease::{self, Leases};
+use judge::maintenance::{self, Maintenances};
 use prost::Message as _;
 
 use super::database::SqlLedger;
@@ -62,7 +62,7 @@ fn decision(number: u64, events: Vec<TakenEvent>) -> Arc<Decision> {
         id,
         events,
         transitions: Vec::new(),
-        leases: Vec::new(),
+        maintenances: Vec::new(),
         alerts: Vec::new(),
     })
 }
@@ -455,8 +455,8 @@ fn newer_migrations() -> Vec<&'static str> {
     [MIGRATIONS, &["ALTER TABLE event ADD COLUMN note TEXT;"]].concat()
 }
 
-fn granted() -> lease::LeaseStep {
-    let grant = lease::Grant {
+fn granted() -> maintenance::MaintenanceStep {
+    let grant = maintenance::Grant {
         nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
         switch: None,
         action: Action::Reboot,
@@ -469,12 +469,12 @@ fn granted() -> lease::LeaseStep {
         request_id: String::new(),
         before: BTreeMap::new(),
     };
-    lease::LeaseStep::Granted(Box::new(grant))
+    maintenance::MaintenanceStep::Granted(Box::new(grant))
 }
 
-fn regressed() -> lease::LeaseStep {
-    lease::LeaseStep::Regressed(Box::new(lease::canary::Regression {
-        lease: 1,
+fn regressed() -> maintenance::MaintenanceStep {
+    maintenance::MaintenanceStep::Regressed(Box::new(maintenance::canary::Regression {
+        maintenance: 1,
         node: NodeName::new("pve-01").unwrap(),
         since_unix_ms: 5_000,
         kernel: Some("6.14".to_owned()),
@@ -484,47 +484,49 @@ fn regressed() -> lease::LeaseStep {
     }))
 }
 
-fn rollout_started() -> lease::LeaseStep {
-    let rollout = lease::rollout::Rollout {
+fn rollout_started() -> maintenance::MaintenanceStep {
+    let rollout = maintenance::rollout::Rollout {
         number: 1,
         owner: "anna".to_owned(),
         reason: "updates".to_owned(),
         began_unix_ms: 5_000,
-        first_lease: 1,
+        first_maintenance: 1,
         nodes: Vec::new(),
         cancelled: None,
         news: None,
     };
-    lease::LeaseStep::Rollout(lease::rollout::RolloutStep::Started(Box::new(rollout)))
+    maintenance::MaintenanceStep::Rollout(maintenance::rollout::RolloutStep::Started(Box::new(
+        rollout,
+    )))
 }
 
-fn broken() -> lease::LeaseStep {
+fn broken() -> maintenance::MaintenanceStep {
     let (by, reason) = ("ben".to_owned(), "nobody works".to_owned());
-    lease::LeaseStep::Broken { by, reason }
+    maintenance::MaintenanceStep::Broken { by, reason }
 }
 
 #[tokio::test]
-async fn snapshot_reflects_appended_lease_changes() {
+async fn snapshot_reflects_appended_maintenance_changes() {
     on_each(async |ledger| {
         let steps = [
             rollout_started(),
             granted(),
-            lease::LeaseStep::Departed,
+            maintenance::MaintenanceStep::Departed,
             regressed(),
             broken(),
-            lease::LeaseStep::Compared(Vec::new()),
+            maintenance::MaintenanceStep::Compared(Vec::new()),
         ];
-        let mut leases = Leases::default();
+        let mut maintenances = Maintenances::default();
         for (revision, step) in (0..).zip(steps) {
-            let step = lease::LeaseTransition {
+            let step = maintenance::MaintenanceTransition {
                 number: 1,
                 at_unix_ms: 1_700_000_000_000,
                 step,
             };
-            leases.apply(&step);
+            maintenances.apply(&step);
             let made = decision(revision + 1, vec![]);
             let made = Arc::new(Decision {
-                leases: vec![step],
+                maintenances: vec![step],
                 ..Decision::clone(&made)
             });
             let appended = ledger
@@ -532,10 +534,10 @@ async fn snapshot_reflects_appended_lease_changes() {
                 .await;
             assert_eq!(appended, AppendOutcome::Ok(Revision(revision + 1)));
             let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept;
-            assert_eq!(*kept.leases, leases);
+            assert_eq!(*kept.maintenances, maintenances);
         }
         let other = ledger.snapshot(&cluster(2)).await.unwrap().kept;
-        assert_eq!(*other.leases, Leases::default());
+        assert_eq!(*other.maintenances, Maintenances::default());
     })
     .await;
 }

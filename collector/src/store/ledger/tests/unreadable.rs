@@ -17,13 +17,17 @@ async fn append(ledger: &SqlLedger, change: impl FnOnce(&mut Decision)) {
     assert_eq!(appended, AppendOutcome::Ok(revision.next()));
 }
 
-async fn append_lease(ledger: &SqlLedger, number: u64, steps: &[lease::LeaseStep]) {
-    let transitions = steps.iter().map(|step| lease::LeaseTransition {
+async fn append_maintenance(
+    ledger: &SqlLedger,
+    number: u64,
+    steps: &[maintenance::MaintenanceStep],
+) {
+    let transitions = steps.iter().map(|step| maintenance::MaintenanceTransition {
         number,
         at_unix_ms: 5_000,
         step: step.clone(),
     });
-    append(ledger, |made| made.leases = transitions.collect()).await;
+    append(ledger, |made| made.maintenances = transitions.collect()).await;
 }
 
 async fn spoil(ledger: &SqlLedger, table: &str, condition: &str) {
@@ -31,51 +35,62 @@ async fn spoil(ledger: &SqlLedger, table: &str, condition: &str) {
     ledger.write(move |sql| sql.script(&update)).await.unwrap();
 }
 
-async fn leases(ledger: &SqlLedger) -> Arc<Leases> {
-    ledger.snapshot(&cluster(1)).await.unwrap().kept.leases
+async fn maintenances(ledger: &SqlLedger) -> Arc<Maintenances> {
+    ledger
+        .snapshot(&cluster(1))
+        .await
+        .unwrap()
+        .kept
+        .maintenances
 }
 
 #[tokio::test]
 async fn unreadable_past_maintenance_is_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
-    append_lease(
+    append_maintenance(
         &ledger,
         1,
         &[rollout_started(), granted(), regressed(), broken()],
     )
     .await;
-    append_lease(&ledger, 2, &[granted(), broken()]).await;
+    append_maintenance(&ledger, 2, &[granted(), broken()]).await;
     spoil(&ledger, "maintenance", "number = 2").await;
     spoil(&ledger, "regression", "TRUE").await;
     spoil(&ledger, "rollout", "TRUE").await;
 
-    let leases = leases(&ledger).await;
-    assert_eq!(Vec::from_iter(leases.over().map(|lease| lease.number)), [1]);
-    assert_eq!((leases.current(), leases.next_number()), (None, 3));
+    let maintenances = maintenances(&ledger).await;
+    assert_eq!(
+        Vec::from_iter(maintenances.over().map(|maintenance| maintenance.number)),
+        [1]
+    );
+    assert_eq!(
+        (maintenances.current(), maintenances.next_number()),
+        (None, 3)
+    );
 }
 
 #[tokio::test]
 async fn unreadable_open_maintenance_blocks_until_it_is_ended() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
-    append_lease(&ledger, 1, &[granted()]).await;
+    append_maintenance(&ledger, 1, &[granted()]).await;
     spoil(&ledger, "maintenance", "TRUE").await;
 
-    let held = leases(&ledger).await.current().cloned().unwrap();
+    let held = maintenances(&ledger).await.current().cloned().unwrap();
     assert!(held.holds(&NodeName::new("pve-01").unwrap()) && !held.expects_downtime());
     let other = ledger.snapshot(&cluster(2)).await.unwrap();
-    assert_eq!(other.kept.leases.current(), None);
+    assert_eq!(other.kept.maintenances.current(), None);
 
     let forget = |sql: &dyn crate::store::sql::transaction::Sql| {
         sql.script("UPDATE maintenance SET nodes = ''")
     };
     ledger.write(forget).await.unwrap();
-    let nameless = leases(&ledger).await.current().cloned().unwrap();
+    let nameless = maintenances(&ledger).await.current().cloned().unwrap();
     assert!(nameless.is_of(&Element::Switch("unknown".to_owned())));
 
-    append_lease(&ledger, 1, &[broken()]).await;
-    assert_eq!(leases(&ledger).await.current(), None);
+    append_maintenance(&ledger, 1, &[broken()]).await;
+    assert_eq!(maintenances(&ledger).await.current(), None);
 }
 
 #[tokio::test]

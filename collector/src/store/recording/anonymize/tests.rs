@@ -31,7 +31,7 @@ fn nothing_planted_survives() {
         {"enrolled": "zermatt"},
         {"named": "acmecorp"},
         {"asker": "quorate://0b9d3a52-6a36-4d0a-9f3c-0c6f7f1e2d3c/operator/annabel"},
-        {"lease": {"break": {"by": "bertram", "reason": "ticket 7654321"}}},
+        {"maintenance": {"break": {"by": "bertram", "reason": "ticket 7654321"}}},
         {"event": {"change": {"sentence": "marzipan"}}},
         ["guests", {"known": {"here": [{"config": {"name": "payroll",
             "nets": [{"bridge": "tenantx", "hardware_address": "bc:24:11:5a:03:01"}]}}]}}],

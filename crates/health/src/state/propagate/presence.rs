@@ -98,7 +98,7 @@ impl Health<'_> {
                 }
                 problem.explains = self.lost_with_nodes(&[name.clone()].into());
 
-                // With a lease, the shutdown is a symptom of the maintenance. Otherwise it is a root cause.
+                // During a maintenance, the shutdown is a symptom of that. Otherwise it is a root cause.
                 if !world.in_maintenance.contains(name) {
                     problem.shows_at.clear();
                 }

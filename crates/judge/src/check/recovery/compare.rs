@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::elements::Recovery;
 use super::inventory::{altname_of, inventory, last_versions, match_cards};
 use super::{has_rebooted, is_member};
-use crate::lease::canary::Regression;
-use crate::lease::{CardState, Difference, Inventory, Lease, Leases};
+use crate::maintenance::canary::Regression;
+use crate::maintenance::{CardState, Difference, Inventory, Maintenance, Maintenances};
 use crate::request::Action;
 use crate::scene::Scene;
 use facts::name::NodeName;
@@ -24,11 +24,11 @@ use health::world::knet;
 /// The maximum number of differences per node. Losses come first.
 const MAX_DIFFERENCES: usize = 30;
 
-/// Returns the differences of all nodes of the lease that report.
-pub fn differences(scene: &Scene<'_>, lease: &Lease) -> Vec<Difference> {
+/// Returns the differences of all nodes of the maintenance that report.
+pub fn differences(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Difference> {
     let mut all = Vec::new();
-    for name in lease.grant.before.keys() {
-        if let Some(comparison) = Comparison::new(scene, lease, name) {
+    for name in maintenance.grant.before.keys() {
+        if let Some(comparison) = Comparison::new(scene, maintenance, name) {
             all.append(&mut comparison.differences());
         }
     }
@@ -37,12 +37,16 @@ pub fn differences(scene: &Scene<'_>, lease: &Lease) -> Vec<Difference> {
 }
 
 /// Returns the present damage to a node, if its maintenance has changed the kernel or a package.
-pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> Option<Regression> {
+pub(crate) fn regression(
+    scene: &Scene<'_>,
+    maintenance: &Maintenance,
+    name: &NodeName,
+) -> Option<Regression> {
     if scene.node(name).is_some() {
-        let comparison = Comparison::new(scene, lease, name)?;
+        let comparison = Comparison::new(scene, maintenance, name)?;
         return attribute_to_update(
             scene,
-            lease,
+            maintenance,
             name,
             &comparison.now,
             comparison.has_rebooted,
@@ -51,12 +55,12 @@ pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> O
     }
 
     // After a shutdown the node is meant to stay down.
-    if lease.grant.action == Action::Shutdown || is_member(scene, name) != Some(false) {
+    if maintenance.grant.action == Action::Shutdown || is_member(scene, name) != Some(false) {
         return None;
     }
-    let old = lease.grant.before.get(name)?.inventory.as_ref()?;
+    let old = maintenance.grant.before.get(name)?.inventory.as_ref()?;
     let last = last_versions(scene.cluster.nodes.get(name)?, old);
-    attribute_to_update(scene, lease, name, &last, true, || {
+    attribute_to_update(scene, maintenance, name, &last, true, || {
         Some("it did not come back from its reboot".to_owned())
     })
 }
@@ -64,16 +68,16 @@ pub(crate) fn regression(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> O
 /// Attributes the damages to the update that led to `now`, if there was one.
 fn attribute_to_update(
     scene: &Scene<'_>,
-    lease: &Lease,
+    maintenance: &Maintenance,
     name: &NodeName,
     now: &Inventory,
     has_rebooted: bool,
     damage: impl FnOnce() -> Option<String>,
 ) -> Option<Regression> {
-    let old = lease.grant.before.get(name)?.inventory.as_ref()?;
+    let old = maintenance.grant.before.get(name)?.inventory.as_ref()?;
     let kernel = changed_kernel(old, now).map(|(_, new)| new.clone());
 
-    let versions = old_versions(scene, lease, name, has_rebooted)?;
+    let versions = old_versions(scene, maintenance, name, has_rebooted)?;
     let mut packages = BTreeMap::new();
     for (package, _, new) in upgraded_packages(versions, now) {
         packages.insert(package.clone(), new.clone());
@@ -86,16 +90,16 @@ fn attribute_to_update(
     }
 
     // The files of a network change are the admin's own work.
-    if lease.grant.action == Action::Network || (kernel.is_none() && packages.is_empty()) {
+    if maintenance.grant.action == Action::Network || (kernel.is_none() && packages.is_empty()) {
         return None;
     }
 
     let rollout = scene
-        .leases
-        .and_then(Leases::rollout)
+        .maintenances
+        .and_then(Maintenances::rollout)
         .filter(|rollout| rollout.is_open());
     Some(Regression {
-        lease: lease.number,
+        maintenance: maintenance.number,
         node: name.clone(),
         since_unix_ms: rollout.map_or(scene.now.unix_ms, |rollout| rollout.began_unix_ms),
         kernel,
@@ -105,17 +109,21 @@ fn attribute_to_update(
     })
 }
 
-/// The versions before the lease. After a reboot, the earliest that are known from the last boot.
+/// The versions before the maintenance. After a reboot, the earliest that are known from the last boot.
 fn old_versions<'a>(
     scene: &Scene<'a>,
-    lease: &'a Lease,
+    maintenance: &'a Maintenance,
     name: &NodeName,
     has_rebooted: bool,
 ) -> Option<&'a BTreeMap<String, String>> {
-    let before = lease.grant.before.get(name)?;
+    let before = maintenance.grant.before.get(name)?;
 
     // Upgrade and reboot can be two maintenances.
-    for past in scene.leases.into_iter().flat_map(|leases| leases.over()) {
+    for past in scene
+        .maintenances
+        .into_iter()
+        .flat_map(|maintenances| maintenances.over())
+    {
         if has_rebooted
             && let Some(earlier) = past.grant.before.get(name)
             && earlier.boot_id == before.boot_id
@@ -128,9 +136,9 @@ fn old_versions<'a>(
     Some(&before.inventory.as_ref()?.versions)
 }
 
-/// Whether a package of the node has changed since the lease was taken.
-pub(super) fn has_upgraded(lease: &Lease, node: &FreshNode<'_>) -> bool {
-    let before = lease.grant.before.get(node.name());
+/// Whether a package of the node has changed since the maintenance was taken.
+pub(super) fn has_upgraded(maintenance: &Maintenance, node: &FreshNode<'_>) -> bool {
+    let before = maintenance.grant.before.get(node.name());
     let Some(old) = before.and_then(|before| before.inventory.as_ref()) else {
         return false;
     };
@@ -159,20 +167,20 @@ struct Comparison<'a> {
     scene: &'a Scene<'a>,
     node: FreshNode<'a>,
     old: &'a Inventory,
-    lease: &'a Lease,
+    maintenance: &'a Maintenance,
     now: Inventory,
     has_rebooted: bool,
 }
 
 impl<'a> Comparison<'a> {
-    fn new(scene: &'a Scene<'a>, lease: &'a Lease, name: &NodeName) -> Option<Self> {
-        let (node, before) = (scene.node(name)?, lease.grant.before.get(name)?);
+    fn new(scene: &'a Scene<'a>, maintenance: &'a Maintenance, name: &NodeName) -> Option<Self> {
+        let (node, before) = (scene.node(name)?, maintenance.grant.before.get(name)?);
         let old = before.inventory.as_ref()?;
-        let has_rebooted = has_rebooted(scene, lease, name);
+        let has_rebooted = has_rebooted(scene, maintenance, name);
         Some(Self {
             scene,
             old,
-            lease,
+            maintenance,
             now: inventory(&node)?,
             has_rebooted,
             node,
@@ -183,7 +191,7 @@ impl<'a> Comparison<'a> {
     fn broken_needs(&self) -> BTreeSet<Purpose> {
         let mut broken = BTreeSet::new();
         let name = self.node.name();
-        let Some(before) = self.lease.grant.before.get(name) else {
+        let Some(before) = self.maintenance.grant.before.get(name) else {
             return broken;
         };
 
@@ -222,7 +230,7 @@ impl<'a> Comparison<'a> {
     /// Describes a card in use that works under a new name. Somebody has then repaired the files at the
     /// console, unless an earlier node has shown them what to prepare.
     fn repaired_rename(&self) -> Option<String> {
-        let mut known = self.scene.leases?.regressions();
+        let mut known = self.scene.maintenances?.regressions();
         if known
             .any(|known| known.is_back && known.kernel.is_some() && known.kernel == self.now.kernel)
         {
@@ -299,7 +307,12 @@ impl<'a> Comparison<'a> {
 
     /// Names one upgraded package, if possible `pve-manager`, and counts the others.
     fn upgrade_note(&self) -> Option<String> {
-        let versions = old_versions(self.scene, self.lease, self.node.name(), self.has_rebooted)?;
+        let versions = old_versions(
+            self.scene,
+            self.maintenance,
+            self.node.name(),
+            self.has_rebooted,
+        )?;
         let upgraded = Vec::from_iter(upgraded_packages(versions, &self.now));
         let manager = upgraded
             .iter()

@@ -13,7 +13,7 @@ use health::state::{CephCounts, Health};
 
 use super::inventory::{cards, match_cards};
 use super::{guests, is_member};
-use crate::lease::HealthBefore;
+use crate::maintenance::HealthBefore;
 use crate::request::Action;
 use crate::scene::Scene;
 
@@ -94,7 +94,7 @@ impl<'a> Recovery<'a> {
         }
     }
 
-    /// Whether a network or storage that served the node before must work again before the lease
+    /// Whether a network or storage that served the node before must work again before the maintenance
     /// can end.
     fn must_need_return(&self, need: &Element, purpose: &Purpose) -> bool {
         let name = self.node.name();

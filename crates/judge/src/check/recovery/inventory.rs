@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::lease::canary::{is_installed_since_boot, kernels};
-use crate::lease::{CardState, Inventory};
+use crate::maintenance::canary::{is_installed_since_boot, kernels};
+use crate::maintenance::{CardState, Inventory};
 use facts::kernel::Naming;
 use facts::last_working::own_mac;
 use facts::name::IfaceName;

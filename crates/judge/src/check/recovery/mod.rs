@@ -1,5 +1,5 @@
-//! Checks whether a node has recovered. Everything that was healthy when the lease was taken must
-//! be healthy again. Earlier faults and faults elsewhere do not block the end of the lease.
+//! Checks whether a node has recovered. Everything that was healthy when the maintenance was taken must
+//! be healthy again. Earlier faults and faults elsewhere do not block the end of the maintenance.
 
 mod compare;
 mod elements;
@@ -9,7 +9,7 @@ mod switch;
 
 use serde::{Deserialize, Serialize};
 
-use crate::lease::{HealthBefore, Lease, LeaseState};
+use crate::maintenance::{HealthBefore, Maintenance, MaintenanceState};
 use crate::request::Action;
 use crate::scene::Scene;
 use elements::Recovery;
@@ -26,7 +26,7 @@ use health::world::membership::{agreed_membership, id_of, is_quorate};
 pub use compare::differences;
 pub(crate) use compare::regression;
 
-/// A condition that still prevents a lease from ending.
+/// A condition that still prevents a maintenance from ending.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pending {
     pub node: NodeName,
@@ -67,9 +67,9 @@ pub(crate) fn is_removed(scene: &Scene<'_>, name: &NodeName) -> bool {
     nodelist(&quorate).is_some_and(|(_, conf)| id_of(conf, name).is_none())
 }
 
-/// Whether the node's boot id has changed since the lease was taken. `false` if unknown.
-pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) -> bool {
-    let (Some(before), Some(node)) = (lease.grant.before.get(name), scene.node(name)) else {
+/// Whether the node's boot id has changed since the maintenance was taken. `false` if unknown.
+pub(crate) fn has_rebooted(scene: &Scene<'_>, maintenance: &Maintenance, name: &NodeName) -> bool {
+    let (Some(before), Some(node)) = (maintenance.grant.before.get(name), scene.node(name)) else {
         return false;
     };
 
@@ -77,18 +77,21 @@ pub(crate) fn has_rebooted(scene: &Scene<'_>, lease: &Lease, name: &NodeName) ->
     !old.is_empty() && !new.is_empty() && new != old
 }
 
-/// Whether the nodes are up, and the lease still allows taking them down. An upgrade can restart
-/// corosync, which does not use up the lease: its reboot is still to come.
-pub(crate) fn is_unused(scene: &Scene<'_>, lease: &Lease) -> bool {
-    let mut nodes = lease.grant.nodes.iter();
-    let awaits_reboot = lease.grant.action == Action::Upgrade
-        && matches!(lease.state, LeaseState::Back | LeaseState::Settled)
-        && lease.grant.switch.is_none()
-        && !nodes.any(|node| has_rebooted(scene, lease, node));
-    lease.state == LeaseState::Granted || awaits_reboot
+/// Whether the nodes are up, and the maintenance still allows taking them down. An upgrade can restart
+/// corosync, which does not use up the maintenance: its reboot is still to come.
+pub(crate) fn is_unused(scene: &Scene<'_>, maintenance: &Maintenance) -> bool {
+    let mut nodes = maintenance.grant.nodes.iter();
+    let awaits_reboot = maintenance.grant.action == Action::Upgrade
+        && matches!(
+            maintenance.state,
+            MaintenanceState::Back | MaintenanceState::Settled
+        )
+        && maintenance.grant.switch.is_none()
+        && !nodes.any(|node| has_rebooted(scene, maintenance, node));
+    maintenance.state == MaintenanceState::Granted || awaits_reboot
 }
 
-/// Whether ending the lease requires a reboot.
+/// Whether ending the maintenance requires a reboot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reboot {
@@ -97,18 +100,18 @@ pub enum Reboot {
     NotDone,
 }
 
-/// All conditions that still prevent the lease from ending.
-pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending> {
-    if lease.grant.switch.is_some() {
-        return pending_for_switch(scene, lease, reboot);
+/// All conditions that still prevent the maintenance from ending.
+pub fn missing(scene: &Scene<'_>, maintenance: &Maintenance, reboot: Reboot) -> Vec<Pending> {
+    if maintenance.grant.switch.is_some() {
+        return pending_for_switch(scene, maintenance, reboot);
     }
 
     let mut pending = Vec::new();
-    for name in &lease.grant.nodes {
+    for name in &maintenance.grant.nodes {
         if is_removed(scene, name) {
             continue;
         }
-        for sentence in pending_on_node(scene, lease, name, reboot) {
+        for sentence in pending_on_node(scene, maintenance, name, reboot) {
             let node = name.clone();
             pending.push(Pending { node, sentence });
         }
@@ -120,7 +123,7 @@ pub fn missing(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending>
 /// membership.
 fn pending_on_node(
     scene: &Scene<'_>,
-    lease: &Lease,
+    maintenance: &Maintenance,
     name: &NodeName,
     reboot: Reboot,
 ) -> Vec<String> {
@@ -129,17 +132,17 @@ fn pending_on_node(
     };
 
     let mut sentences = Vec::new();
-    let must_reboot = matches!(lease.grant.action, Action::Reboot | Action::Shutdown);
-    let has_boot_id = lease
+    let must_reboot = matches!(maintenance.grant.action, Action::Reboot | Action::Shutdown);
+    let has_boot_id = maintenance
         .grant
         .before
         .get(name)
         .is_some_and(|before| !before.boot_id.is_empty());
-    // A node that was silent when the lease was taken has no boot id to compare with.
+    // A node that was silent when the maintenance was taken has no boot id to compare with.
     if must_reboot
         && reboot == Reboot::AsPlanned
         && has_boot_id
-        && !has_rebooted(scene, lease, name)
+        && !has_rebooted(scene, maintenance, name)
     {
         sentences.push(format!("{name} has not rebooted yet"));
     }
@@ -166,24 +169,34 @@ fn pending_on_node(
 
     // If the node never left and installed nothing, the work cannot have broken anything.
     let is_untouched = reboot == Reboot::NotDone
-        && matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn)
-        && !compare::has_upgraded(lease, &node);
+        && matches!(
+            maintenance.state,
+            MaintenanceState::Granted | MaintenanceState::Withdrawn
+        )
+        && !compare::has_upgraded(maintenance, &node);
     if !is_untouched {
-        sentences.extend(worse_than_before(scene, lease, &node, reboot));
+        sentences.extend(worse_than_before(scene, maintenance, &node, reboot));
     }
     sentences
 }
 
-/// Returns what prevents a switch lease from ending: the network of all its nodes must be as
+/// Returns what prevents a switch maintenance from ending: the network of all its nodes must be as
 /// healthy as before.
-fn pending_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<Pending> {
-    let has_left = !matches!(lease.state, LeaseState::Granted | LeaseState::Withdrawn);
+fn pending_for_switch(
+    scene: &Scene<'_>,
+    maintenance: &Maintenance,
+    reboot: Reboot,
+) -> Vec<Pending> {
+    let has_left = !matches!(
+        maintenance.state,
+        MaintenanceState::Granted | MaintenanceState::Withdrawn
+    );
     if reboot == Reboot::NotDone && !has_left {
         return Vec::new();
     }
 
     let mut all: Vec<Pending> = Vec::new();
-    for (name, before) in &lease.grant.before {
+    for (name, before) in &maintenance.grant.before {
         if is_removed(scene, name) {
             continue;
         }
@@ -191,7 +204,7 @@ fn pending_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
         let sentences = match scene.node(name) {
             None => vec![format!("the agent on {name} does not report")],
             Some(node) => {
-                let recovery = Recovery::new(scene, &node, before, lease.grant.action);
+                let recovery = Recovery::new(scene, &node, before, maintenance.grant.action);
                 let mut lost = recovery.lost_elements();
                 lost.retain(elements::depends_on_network);
 
@@ -215,7 +228,7 @@ fn pending_for_switch(scene: &Scene<'_>, lease: &Lease, reboot: Reboot) -> Vec<P
 /// Describes what worked on the node before the maintenance, and does not work yet.
 fn worse_than_before(
     scene: &Scene<'_>,
-    lease: &Lease,
+    maintenance: &Maintenance,
     node: &FreshNode<'_>,
     reboot: Reboot,
 ) -> Vec<String> {
@@ -225,15 +238,15 @@ fn worse_than_before(
         sentences.push(format!("{name} is still starting its guests"));
     }
 
-    let Some(before) = lease.grant.before.get(name) else {
+    let Some(before) = maintenance.grant.before.get(name) else {
         return sentences;
     };
-    let recovery = Recovery::new(scene, node, before, lease.grant.action);
+    let recovery = Recovery::new(scene, node, before, maintenance.grant.action);
     sentences.extend(recovery.describe_lost(&recovery.lost_elements()));
     sentences.extend(recovery.describe_cards_outside_bonds());
 
-    // Ceph's counters are cluster-wide. A fault elsewhere withdrew the lease, so do not wait for them.
-    let is_given_up = reboot == Reboot::NotDone && lease.state == LeaseState::Withdrawn;
+    // Ceph's counters are cluster-wide. A fault elsewhere withdrew the maintenance, so do not wait for them.
+    let is_given_up = reboot == Reboot::NotDone && maintenance.state == MaintenanceState::Withdrawn;
     if !is_given_up {
         sentences.extend(recovery.describe_ceph_recovery());
     }
@@ -243,7 +256,7 @@ fn worse_than_before(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::lease::testing::held;
+    use crate::maintenance::testing::held;
     use crate::testing::{ClusterFixture, known, name};
     use expect_test::expect;
     use facts::bond::MiiStatus;
@@ -254,8 +267,8 @@ mod tests {
     use facts::report::Family;
     use std::sync::Arc;
 
-    fn sentences(fixture: &ClusterFixture, lease: &Lease) -> Vec<String> {
-        let missing = missing(&fixture.scene(), lease, Reboot::AsPlanned);
+    fn sentences(fixture: &ClusterFixture, maintenance: &Maintenance) -> Vec<String> {
+        let missing = missing(&fixture.scene(), maintenance, Reboot::AsPlanned);
         missing.into_iter().map(|one| one.sentence).collect()
     }
 
@@ -273,10 +286,11 @@ mod tests {
     #[test]
     fn node_is_not_back_until_rebooted() {
         let mut fixture = fixture();
-        let lease = held(&fixture, "pve-02");
-        expect!["pve-02 has not rebooted yet"].assert_eq(&sentences(&fixture, &lease).join("\n"));
+        let maintenance = held(&fixture, "pve-02");
+        expect!["pve-02 has not rebooted yet"]
+            .assert_eq(&sentences(&fixture, &maintenance).join("\n"));
         fixture.reboot("pve-02");
-        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        assert_eq!(sentences(&fixture, &maintenance), [""; 0]);
     }
 
     #[test]
@@ -286,9 +300,9 @@ mod tests {
             let bonds = crate::testing::value(&mut report.bonds);
             bonds[0].slaves[0].mii_status = Some(MiiStatus::Down);
         });
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         fixture.reboot("pve-02");
-        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        assert_eq!(sentences(&fixture, &maintenance), [""; 0]);
         fixture.edit("pve-02", |report| {
             let bonds = crate::testing::value(&mut report.bonds);
             bonds[0].slaves[1].mii_status = Some(MiiStatus::Down);
@@ -299,13 +313,13 @@ mod tests {
             the management network on pve-02 is not back yet: eno1 is down
             the collector on pve-02 is not back yet: eno1 is down
             corosync link 0 of pve-02 is not reported connected to pve-01, pve-03 yet"#]]
-        .assert_eq(&sentences(&fixture, &lease).join("\n"));
+        .assert_eq(&sentences(&fixture, &maintenance).join("\n"));
     }
 
     #[test]
     fn card_must_return_to_its_bond() {
         let mut fixture = fixture();
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
 
         fixture.reboot("pve-02").edit("pve-02", |report| {
             let port = crate::testing::value(&mut report.bonds)[0].slaves.remove(1);
@@ -316,7 +330,7 @@ mod tests {
             }
         });
         expect!["pve-02/eno2 is not back in bond0 yet"]
-            .assert_eq(&sentences(&fixture, &lease).join("\n"));
+            .assert_eq(&sentences(&fixture, &maintenance).join("\n"));
     }
 
     #[test]
@@ -338,12 +352,12 @@ mod tests {
             })
         };
         fixture.edit_all(|_, report| report.ha = service(ServiceState::Started));
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         fixture.reboot("pve-02");
-        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        assert_eq!(sentences(&fixture, &maintenance), [""; 0]);
         fixture.edit_all(|_, report| report.ha = service(ServiceState::Error));
         expect!["vm:100 is not back yet: HA has given up on vm:100 on pve-02"]
-            .assert_eq(&sentences(&fixture, &lease).join("\n"));
+            .assert_eq(&sentences(&fixture, &maintenance).join("\n"));
     }
 
     #[test]
@@ -367,9 +381,9 @@ mod tests {
             })
         };
         fixture.edit_all(|_, report| report.ceph = ceph(6, 298));
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         assert!(
-            lease
+            maintenance
                 .grant
                 .before
                 .values()
@@ -389,7 +403,7 @@ mod tests {
             (6, 300, expect![""]),
         ] {
             fixture.edit("pve-02", |report| report.ceph = ceph(up, clean));
-            expect.assert_eq(&sentences(&fixture, &lease).join("\n"));
+            expect.assert_eq(&sentences(&fixture, &maintenance).join("\n"));
         }
 
         // Two newer readings outweigh the node's own, but one does not.
@@ -398,16 +412,16 @@ mod tests {
             let node = fixture.cluster.nodes.get_mut(&name(older)).unwrap();
             let facts = Arc::make_mut(&mut Arc::make_mut(node).seen.facts);
             facts.get_mut(&Family::Ceph).unwrap().read_at_ms -= by_ms;
-            assert_eq!(!sentences(&fixture, &lease).is_empty(), is_waiting);
+            assert_eq!(!sentences(&fixture, &maintenance).is_empty(), is_waiting);
         }
     }
 
     #[test]
-    fn unused_lease_ends_despite_faults_elsewhere() {
+    fn unused_maintenance_ends_despite_faults_elsewhere() {
         let mut fixture = fixture();
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         fixture.leave(3);
-        let unused = missing(&fixture.scene(), &lease, Reboot::NotDone);
+        let unused = missing(&fixture.scene(), &maintenance, Reboot::NotDone);
         assert_eq!(unused, []);
     }
 
@@ -432,22 +446,25 @@ mod tests {
             });
         };
         set(&mut fixture, 6, "3.1.8");
-        let mut lease = held(&fixture, "pve-02");
+        let mut maintenance = held(&fixture, "pve-02");
         set(&mut fixture, 4, "3.1.9");
-        assert_eq!(missing(&fixture.scene(), &lease, Reboot::NotDone).len(), 1);
-        lease.state = LeaseState::Withdrawn;
-        assert_eq!(missing(&fixture.scene(), &lease, Reboot::NotDone), []);
+        assert_eq!(
+            missing(&fixture.scene(), &maintenance, Reboot::NotDone).len(),
+            1
+        );
+        maintenance.state = MaintenanceState::Withdrawn;
+        assert_eq!(missing(&fixture.scene(), &maintenance, Reboot::NotDone), []);
     }
 
     #[test]
     fn unknown_reading_does_not_count_as_recovered() {
         let mut fixture = fixture();
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         fixture.reboot("pve-02");
         fixture.edit("pve-02", |report| {
             report.links = facts::reading::Reading::NeverHeard
         });
-        assert!(!sentences(&fixture, &lease).is_empty());
+        assert!(!sentences(&fixture, &maintenance).is_empty());
         assert!(fixture.cluster.nodes.contains_key(&name("pve-02")));
     }
 
@@ -455,13 +472,13 @@ mod tests {
     fn vote_of_the_qdevice_must_return() {
         let mut fixture = fixture();
         crate::testing::with_qdevice(&mut fixture);
-        let lease = held(&fixture, "pve-02");
+        let maintenance = held(&fixture, "pve-02");
         fixture.reboot("pve-02");
-        assert_eq!(sentences(&fixture, &lease), [""; 0]);
+        assert_eq!(sentences(&fixture, &maintenance), [""; 0]);
         fixture.edit("pve-02", |report| {
             crate::testing::value(&mut report.corosync).qdevice = None;
         });
         expect!["pve-02 does not have the qdevice's vote yet"]
-            .assert_eq(&sentences(&fixture, &lease).join("\n"));
+            .assert_eq(&sentences(&fixture, &maintenance).join("\n"));
     }
 }

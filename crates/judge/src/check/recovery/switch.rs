@@ -1,11 +1,11 @@
 //! A switch in maintenance: the node ports that are plugged into it, and their link state.
 
-use crate::lease::LeasedSwitch;
+use crate::maintenance::ReservedSwitch;
 use crate::scene::Scene;
 use facts::report::Facts as _;
 use health::world::port::Signal;
 
-impl LeasedSwitch {
+impl ReservedSwitch {
     /// Finds a switch by name or id. Only switches that a node is plugged into are known.
     pub fn find(scene: &Scene<'_>, called: &str) -> Option<Self> {
         let (id, switch) = scene.world().topology().switches_called(called).next()?;

@@ -104,7 +104,7 @@ fn check_reading(
         tried.push(left);
 
         let scene = Scene::new(&cluster, scene.now, scene.thresholds, scene.site)
-            .with_leases(scene.leases)
+            .with_maintenances(scene.maintenances)
             .with_ceph_answers(scene.ceph_answers);
         let found = rule::findings(&scene);
 

@@ -117,7 +117,7 @@ fn ports_of_insecure_migration_are_not_checked() {
 /// Returns what a rollout plans for a guest of pve-01.
 fn planned(fixture: &ClusterFixture, id: &str) -> rollout::PlannedGuest {
     let scene = fixture.scene();
-    let progress = rollout::Progress::new(&scene, &[], fixture.leases.as_ref().unwrap());
+    let progress = rollout::Progress::new(&scene, &[], fixture.maintenances.as_ref().unwrap());
     let guests = rollout::guests(&scene, &progress, &name("pve-01"));
     guests
         .into_iter()

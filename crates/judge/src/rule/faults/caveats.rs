@@ -15,7 +15,7 @@ use health::world::delay::Delay;
 use super::{CEPH_WARNING, NO_BACKUP_SEEN, UPDATE_FAILED};
 use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
-use crate::lease::Leases;
+use crate::maintenance::Maintenances;
 use crate::request::Action;
 use crate::rule::with_rule_defaults;
 use crate::scene::Scene;
@@ -36,7 +36,11 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns the latest failed update of each node, while some node can still get it.
 fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
     let (world, mut latest) = (scene.world(), BTreeMap::new());
-    for update in scene.leases.into_iter().flat_map(Leases::regressions) {
+    for update in scene
+        .maintenances
+        .into_iter()
+        .flat_map(Maintenances::regressions)
+    {
         let mut nodes = world.enrolled();
         if !nodes.any(|node| update.would_reach(&world.last_report(node), Action::Upgrade)) {
             continue;
@@ -48,7 +52,7 @@ fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
             update.text(),
         )
         .identified_by([
-            u32::try_from(update.lease).unwrap_or(u32::MAX),
+            u32::try_from(update.maintenance).unwrap_or(u32::MAX),
             update.is_back.into(),
         ])
         .delay(Delay::AT_ONCE)

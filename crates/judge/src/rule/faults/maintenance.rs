@@ -1,18 +1,18 @@
-//! Planned work, and what is wrong with it. The collector's record of a lease is the only evidence.
+//! Planned work, and what is wrong with it. The collector's record of a maintenance is the only evidence.
 
 use std::collections::BTreeSet;
 
 use super::names::*;
 use crate::finding::rule_spec::RuleId;
 use crate::finding::{Finding, Severity};
-use crate::lease::{Lease, LeaseState, LeasedSwitch};
+use crate::maintenance::{Maintenance, MaintenanceState, ReservedSwitch};
 use crate::rule::with_rule_defaults;
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
 use health::element::Element;
 use health::world::delay::Delay;
 
-/// How long a lease that was ended by force is reported. The list of leases keeps the record
+/// How long a maintenance that was ended by force is reported. The list of maintenances keeps the record
 /// permanently.
 const BROKEN_FOR_MS: i64 = 600_000;
 
@@ -20,98 +20,98 @@ enum Fault<'a> {
     Overdue,
     /// The work is no longer safe, so its nodes must stay up.
     Withdrawn,
-    /// The lease was taken against this verdict.
+    /// The maintenance was taken against this verdict.
     Forced(&'a str),
-    /// A thief may have taken the lease. It keeps blocking, because the nodes may really be down.
+    /// A thief may have taken the maintenance. It keeps blocking, because the nodes may really be down.
     Revoked(Vec<&'a NodeName>),
-    /// The lease was ended by force, and its holder may still be working.
+    /// The maintenance was ended by force, and its holder may still be working.
     Broken,
 }
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
-    let Some(leases) = scene.leases else {
+    let Some(maintenances) = scene.maintenances else {
         return Vec::new();
     };
 
     let mut found = Vec::new();
-    if let Some(lease) = leases.current() {
-        if lease.expects_downtime() {
-            found.extend(plans(scene, lease));
+    if let Some(maintenance) = maintenances.current() {
+        if maintenance.expects_downtime() {
+            found.extend(plans(scene, maintenance));
         }
-        for fault in faults_of(scene, lease) {
-            found.push(finding(scene, lease, fault));
+        for fault in faults_of(scene, maintenance) {
+            found.push(finding(scene, maintenance, fault));
         }
     }
 
-    if let Some(lease) = leases.over().next_back()
-        && lease.state == LeaseState::Broken
-        && scene.now.unix_ms.saturating_sub(lease.since_unix_ms) < BROKEN_FOR_MS
+    if let Some(maintenance) = maintenances.over().next_back()
+        && maintenance.state == MaintenanceState::Broken
+        && scene.now.unix_ms.saturating_sub(maintenance.since_unix_ms) < BROKEN_FOR_MS
     {
-        found.push(finding(scene, lease, Fault::Broken));
+        found.push(finding(scene, maintenance, Fault::Broken));
     }
     found
 }
 
-fn faults_of<'a>(scene: &Scene<'_>, lease: &'a Lease) -> Vec<Fault<'a>> {
+fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Fault<'a>> {
     let mut faults = Vec::new();
-    if lease.is_overdue && lease.state != LeaseState::Settled {
+    if maintenance.is_overdue && maintenance.state != MaintenanceState::Settled {
         faults.push(Fault::Overdue);
     }
-    if lease.state == LeaseState::Withdrawn {
+    if maintenance.state == MaintenanceState::Withdrawn {
         faults.push(Fault::Withdrawn);
     }
-    if let Some(verdict) = &lease.grant.overrode {
+    if let Some(verdict) = &maintenance.grant.overrode {
         faults.push(Fault::Forced(&verdict.sentence));
     }
 
     let revoked = scene
         .cluster
         .identities
-        .revoked_since(&lease.grant.nodes, lease.began_unix_ms);
+        .revoked_since(&maintenance.grant.nodes, maintenance.began_unix_ms);
     if !revoked.is_empty() {
         faults.push(Fault::Revoked(revoked));
     }
     faults
 }
 
-fn finding(scene: &Scene<'_>, lease: &Lease, fault: Fault<'_>) -> Finding {
-    let names = lease.names();
+fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Fault<'_>) -> Finding {
+    let names = maintenance.names();
     let (rule, headline, detail, fix) = match fault {
         Fault::Overdue => (
-            LEASE_OVERDUE,
+            MAINTENANCE_OVERDUE,
             format!("the maintenance of {names} takes longer than planned"),
             "it blocks other maintenance",
             format!(
                 "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
-                lease.break_command()
+                maintenance.break_command()
             ),
         ),
         Fault::Withdrawn => (
-            LEASE_WITHDRAWN,
+            MAINTENANCE_WITHDRAWN,
             format!("it is no longer safe to take {names} down"),
-            lease.withdrawn_because.as_str(),
+            maintenance.withdrawn_because.as_str(),
             format!(
                 "Tell its owner now. Run `{}`, fix the problem, and begin again.",
-                lease.end_command()
+                maintenance.end_command()
             ),
         ),
         Fault::Forced(verdict) => (
-            LEASE_OVERRIDDEN,
+            MAINTENANCE_OVERRIDDEN,
             format!("maintenance of {names} was forced against the verdict"),
             verdict,
             format!(
                 "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
-                lease.end_command().words("--not-rebooted")
+                maintenance.end_command().words("--not-rebooted")
             ),
         ),
         Fault::Revoked(nodes) => (
-            LEASE_NODE_REVOKED,
+            MAINTENANCE_NODE_REVOKED,
             format!("{} was revoked during its maintenance", enumerated(nodes)),
             "other maintenance stays blocked",
-            lease.break_advice(),
+            maintenance.break_advice(),
         ),
         Fault::Broken => (
-            LEASE_BROKEN,
+            MAINTENANCE_BROKEN,
             format!("the maintenance of {names} was ended by force"),
             "",
             format!(
@@ -123,23 +123,23 @@ fn finding(scene: &Scene<'_>, lease: &Lease, fault: Fault<'_>) -> Finding {
     let mut found = Finding::new(
         Severity::Warning,
         Element::Cluster,
-        lease.describe(headline, detail),
+        maintenance.describe(headline, detail),
     )
-    .affects(&lease.grant.nodes)
-    .identified_by(u32::try_from(lease.number))
+    .affects(&maintenance.grant.nodes)
+    .identified_by(u32::try_from(maintenance.number))
     .remedy(fix);
     // Work that is late still explains why its nodes are away.
-    if rule == LEASE_OVERDUE {
-        found.effects = scene.health().lost_with_nodes(&lease.grant.nodes);
+    if rule == MAINTENANCE_OVERDUE {
+        found.effects = scene.health().lost_with_nodes(&maintenance.grant.nodes);
     }
     of_record(rule, found)
 }
 
 /// Announces the work, with everything that it is expected to take down.
-fn plans(scene: &Scene<'_>, lease: &Lease) -> Vec<Finding> {
+fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
     let mut found = Vec::new();
-    for node in &lease.grant.nodes {
-        let text = lease.describe(format!("{node} is in maintenance"), "");
+    for node in &maintenance.grant.nodes {
+        let text = maintenance.describe(format!("{node} is in maintenance"), "");
         let plan = Finding::new(Severity::Info, Element::Node(node.clone()), text).remedy(
             "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
         );
@@ -147,9 +147,9 @@ fn plans(scene: &Scene<'_>, lease: &Lease) -> Vec<Finding> {
         found.push(of_record(NODE_IN_MAINTENANCE, Finding { effects, ..plan }));
     }
 
-    if let Some(switch) = &lease.grant.switch {
-        let text = lease.describe(format!("{} is in maintenance", lease.names()), "");
-        let plan = Finding::new(Severity::Info, lease.subject(), text)
+    if let Some(switch) = &maintenance.grant.switch {
+        let text = maintenance.describe(format!("{} is in maintenance", maintenance.names()), "");
+        let plan = Finding::new(Severity::Info, maintenance.subject(), text)
 
             .remedy("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
         found.push(of_record(
@@ -176,7 +176,7 @@ fn of_record(rule: RuleId, found: Finding) -> Finding {
 
 /// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
 /// a silent node is never part of the plan.
-fn lost_with_switch(scene: &Scene<'_>, switch: &LeasedSwitch) -> BTreeSet<Element> {
+fn lost_with_switch(scene: &Scene<'_>, switch: &ReservedSwitch) -> BTreeSet<Element> {
     let mut lost = BTreeSet::from([Element::Switch(switch.name.clone())]);
     for name in switch.nodes() {
         let Some(node) = scene.node(name) else {

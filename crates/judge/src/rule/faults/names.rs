@@ -72,11 +72,11 @@ rules! {
 
     NODE_IN_MAINTENANCE: "node-in-maintenance", Maintenance, IfItLasts, Plan, BINDING, "the maintenance ended";
     SWITCH_IN_MAINTENANCE: "switch-in-maintenance", Maintenance, IfItLasts, Plan, BINDING, "the maintenance ended";
-    LEASE_OVERDUE: "lease-overdue", Maintenance, IfItLasts, Plan, BINDING, "the overdue maintenance ended";
-    LEASE_WITHDRAWN: "lease-withdrawn", Maintenance, IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
-    LEASE_OVERRIDDEN: "lease-overridden", Maintenance, IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
-    LEASE_NODE_REVOKED: "lease-node-revoked", Maintenance, IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
-    LEASE_BROKEN: "lease-broken", Maintenance, IfItLasts, NeverExpected, BINDING, "the warning about `maintenance end --force` expired";
+    MAINTENANCE_OVERDUE: "maintenance-overdue", Maintenance, IfItLasts, Plan, BINDING, "the overdue maintenance ended";
+    MAINTENANCE_WITHDRAWN: "maintenance-withdrawn", Maintenance, IfItLasts, NeverExpected, BINDING, "the withdrawn maintenance ended";
+    MAINTENANCE_OVERRIDDEN: "maintenance-overridden", Maintenance, IfItLasts, NeverExpected, BINDING, "the forced maintenance ended";
+    MAINTENANCE_NODE_REVOKED: "maintenance-node-revoked", Maintenance, IfItLasts, NeverExpected, BINDING, "the maintenance of the revoked node ended";
+    MAINTENANCE_BROKEN: "maintenance-broken", Maintenance, IfItLasts, NeverExpected, BINDING, "the warning about `maintenance end --force` expired";
 
     NEED_UNEXPLAINED: "cause-unknown", GuestNetwork, IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
 

@@ -1,4 +1,4 @@
-//! Adds to the findings about absent nodes what only the leases and the forecast know.
+//! Adds to the findings about absent nodes what only the maintenances and the forecast know.
 
 use std::collections::BTreeSet;
 
@@ -16,15 +16,15 @@ use crate::forecast::words::clauses;
 use crate::forecast::{Crash, Effect, Forecaster, GuestForecast, Hindrance};
 use crate::scene::Scene;
 
-/// Returns the headline of an ordinary shutdown that no lease covers. If the leases cannot be read,
+/// Returns the headline of an ordinary shutdown that no maintenance covers. If the maintenances cannot be read,
 /// nobody can tell.
 pub(super) fn unplanned_shutdown(scene: &Scene<'_>, fault: &Fault) -> Option<String> {
     let Kind::Presence(PresenceFault::ShuttingDown(shutdown)) = &fault.kind else {
         return None;
     };
     let name = fault.at.node()?;
-    let lease = scene.leases?.lease_of(name);
-    if lease.is_some_and(|lease| lease.covers(name, shutdown.kind))
+    let maintenance = scene.maintenances?.maintenance_of(name);
+    if maintenance.is_some_and(|maintenance| maintenance.covers(name, shutdown.kind))
         || !shutdown.already_down.is_empty()
     {
         return None;

@@ -9,7 +9,7 @@ use crate::finding::Finding;
 use crate::forecast::placement::{
     Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer,
 };
-use crate::lease::canary::kernels;
+use crate::maintenance::canary::kernels;
 use crate::request::{Action, Request};
 use crate::scene::Scene;
 use facts::ceph::DaemonKind;

@@ -1,7 +1,7 @@
 //! Rollouts: updates of a whole cluster, one node at a time.
 //!
 //! A rollout is only a list. It reserves nothing and changes no verdict: each node needs its own
-//! lease, and its progress follows from its facts. [`crate::lease::rollout`] has the stored part.
+//! maintenance, and its progress follows from its facts. [`crate::maintenance::rollout`] has the stored part.
 
 mod commands;
 mod progress;

@@ -6,8 +6,8 @@ use super::work::Work;
 use crate::check::recovery::{Reboot, is_member, missing};
 use crate::check::{Answer, ReasonKind, Verdict};
 use crate::finding::{Finding, Severity};
-use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode};
-use crate::lease::{LeaseState, Leases};
+use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode};
+use crate::maintenance::{MaintenanceState, Maintenances};
 use crate::scene::{Scene, is_running};
 use facts::ha::Ha;
 use facts::identity::short_name;
@@ -51,8 +51,8 @@ pub struct Progress<'a> {
 }
 
 impl<'a> Progress<'a> {
-    pub fn new(scene: &Scene<'_>, found: &[Finding], leases: &'a Leases) -> Self {
-        let rollout = leases.rollout().filter(|rollout| rollout.is_open());
+    pub fn new(scene: &Scene<'_>, found: &[Finding], maintenances: &'a Maintenances) -> Self {
+        let rollout = maintenances.rollout().filter(|rollout| rollout.is_open());
         let members = rollout
             .map(|rollout| rollout.nodes.as_slice())
             .unwrap_or_default();
@@ -70,11 +70,11 @@ impl<'a> Progress<'a> {
             let work = node.as_ref().map(Work::of).unwrap_or_default();
             let member = members.iter().find(|member| member.name == name);
             let (status, detail) = match member {
-                Some(member) => node_status(scene, found, leases, member),
+                Some(member) => node_status(scene, found, maintenances, member),
                 None if work.is_known() && !work.is_left() => (Status::UpToDate, String::new()),
                 None if rollout.is_some() => (Status::UpToDate, "not in this rollout".to_owned()),
                 None if node.is_none() => (Status::Waiting, SILENT.to_owned()),
-                None if leases.lease_of(&name).is_some() => {
+                None if maintenances.maintenance_of(&name).is_some() => {
                     (Status::InMaintenance, work.sentence.clone())
                 }
                 None => (Status::Waiting, work.sentence.clone()),
@@ -213,7 +213,7 @@ fn count_running_guests(node: &FreshNode<'_>) -> usize {
 fn node_status(
     scene: &Scene<'_>,
     found: &[Finding],
-    leases: &Leases,
+    maintenances: &Maintenances,
     member: &RolloutNode,
 ) -> (Status, String) {
     match &member.finish {
@@ -224,8 +224,8 @@ fn node_status(
         None => {}
     }
 
-    let unfinished = why_unfinished(scene, found, leases, member);
-    if leases.lease_of(&member.name).is_some() {
+    let unfinished = why_unfinished(scene, found, maintenances, member);
+    if maintenances.maintenance_of(&member.name).is_some() {
         let detail = unfinished.map(|(_, detail)| detail);
         return (Status::InMaintenance, detail.unwrap_or_default());
     }
@@ -237,7 +237,7 @@ fn node_status(
 pub(super) fn why_unfinished(
     scene: &Scene<'_>,
     found: &[Finding],
-    leases: &Leases,
+    maintenances: &Maintenances,
     member: &RolloutNode,
 ) -> Option<(Status, String)> {
     let recovering = |detail: &str| Some((Status::Recovering, detail.to_owned()));
@@ -269,7 +269,7 @@ pub(super) fn why_unfinished(
     if node.packages().is_none() || node.boot().is_none() || lacks_updates {
         return recovering("it does not report its versions");
     }
-    recovering(&health_problem(scene, found, leases, &node)?)
+    recovering(&health_problem(scene, found, maintenances, &node)?)
 }
 
 /// Whether the finding says that the node would not come back, or names a boot risk that neither a
@@ -286,7 +286,7 @@ fn endangers_boot(scene: &Scene<'_>, finding: &Finding, has_rebooted: bool) -> b
 fn health_problem(
     scene: &Scene<'_>,
     found: &[Finding],
-    leases: &Leases,
+    maintenances: &Maintenances,
     node: &FreshNode<'_>,
 ) -> Option<String> {
     let name = node.name();
@@ -297,10 +297,12 @@ fn health_problem(
         return Some("it has not rejoined the cluster".to_owned());
     }
 
-    // A lease ends in the normal way only when its nodes are healthy. An end by force proves nothing.
-    for lease in leases.in_rollout(name) {
-        if lease.state == LeaseState::Broken
-            && let Some(pending) = missing(scene, lease, Reboot::NotDone).into_iter().next()
+    // A maintenance ends in the normal way only when its nodes are healthy. An end by force proves nothing.
+    for maintenance in maintenances.in_rollout(name) {
+        if maintenance.state == MaintenanceState::Broken
+            && let Some(pending) = missing(scene, maintenance, Reboot::NotDone)
+                .into_iter()
+                .next()
         {
             return Some(pending.sentence);
         }

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::progress::{Progress, Status};
 use crate::check::RequestOutcome;
 use crate::finding::Finding;
-use crate::lease::rollout::{Decision, Finish, Rollout, RolloutNode, RolloutStep};
-use crate::lease::{Leases, clock};
+use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode, RolloutStep};
+use crate::maintenance::{Maintenances, clock};
 use crate::scene::Scene;
 use facts::identity::short_name;
 use facts::name::NodeName;
@@ -35,12 +35,12 @@ pub struct RolloutRequest {
 pub fn decide(
     scene: &Scene<'_>,
     found: &[Finding],
-    leases: &Leases,
+    maintenances: &Maintenances,
     request: &RolloutRequest,
 ) -> (RequestOutcome, Option<RolloutStep>) {
-    let progress = Progress::new(scene, found, leases);
+    let progress = Progress::new(scene, found, maintenances);
     let decided = match (request.change, progress.rollout) {
-        (RolloutChange::Start, None) => decide_start(scene, leases, &progress, request),
+        (RolloutChange::Start, None) => decide_start(scene, maintenances, &progress, request),
         (RolloutChange::Start, Some(_)) if request.must_reboot && request.nodes.is_empty() => Ok((
             "the open rollout now waits for a reboot of each remaining node".to_owned(),
             RolloutStep::RebootsRequired,
@@ -67,7 +67,7 @@ pub fn decide(
 /// summary and step, or a refusal.
 fn decide_start(
     scene: &Scene<'_>,
-    leases: &Leases,
+    maintenances: &Maintenances,
     plan: &Progress<'_>,
     request: &RolloutRequest,
 ) -> Result<(String, RolloutStep), String> {
@@ -97,16 +97,16 @@ fn decide_start(
 
     let order = listed(nodes.iter().map(|node| &node.name));
     let rollout = Rollout {
-        number: leases
+        number: maintenances
             .rollout()
             .map_or(0, |rollout| rollout.number)
             .saturating_add(1),
         owner: request.decision.by.clone(),
         reason: request.decision.reason.clone(),
         began_unix_ms: scene.now.unix_ms,
-        first_lease: leases
+        first_maintenance: maintenances
             .current()
-            .map_or(leases.next_number(), |lease| lease.number),
+            .map_or(maintenances.next_number(), |maintenance| maintenance.number),
         nodes,
         cancelled: None,
         news: None,

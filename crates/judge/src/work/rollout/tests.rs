@@ -7,13 +7,13 @@ use super::*;
 use crate::check::recovery::{Reboot, missing};
 use crate::check::tests::ordinary;
 use crate::check::{self, Action, Answer, Reason, ReasonKind, Request, RequestOutcome};
-use crate::lease::rollout::Decision;
-use crate::lease::testing::{granted, step, take};
-use crate::lease::{LeaseStep, LeaseTransition, Leases};
+use crate::maintenance::rollout::Decision;
+use crate::maintenance::testing::{granted, step, take};
+use crate::maintenance::{MaintenanceStep, MaintenanceTransition, Maintenances};
 use crate::rule;
 use crate::testing::boot::{healthy_kernels, install, kernels, next};
 use crate::testing::{ClusterFixture, iface, known, name, value};
-use crate::work::watch::LeaseWatch;
+use crate::work::watch::MaintenanceWatch;
 use facts::bond::MiiStatus;
 use facts::boot::RequiredMount;
 use facts::guests::Passthrough;
@@ -30,7 +30,7 @@ const NEW: &str = "6.8.12-10-pve";
 
 struct Site {
     fixture: ClusterFixture,
-    watch: LeaseWatch,
+    watch: MaintenanceWatch,
 }
 
 impl Site {
@@ -47,23 +47,23 @@ impl Site {
             });
             install(report, "grub-efi-amd64", "2.06-13+pmx7");
         });
-        let watch = LeaseWatch::default();
+        let watch = MaintenanceWatch::default();
         Self { fixture, watch }
     }
 
-    fn leases(&self) -> &Leases {
-        self.fixture.leases.as_ref().unwrap()
+    fn maintenances(&self) -> &Maintenances {
+        self.fixture.maintenances.as_ref().unwrap()
     }
 
     /// Applies a transition in the form in which the ledger would return it.
-    fn store(&mut self, transition: &LeaseTransition) {
+    fn store(&mut self, transition: &MaintenanceTransition) {
         let stored = serde_json::to_string(transition).unwrap();
-        let leases = self.fixture.leases.as_mut().unwrap();
-        leases.apply(&serde_json::from_str(&stored).unwrap());
+        let maintenances = self.fixture.maintenances.as_mut().unwrap();
+        maintenances.apply(&serde_json::from_str(&stored).unwrap());
     }
 
-    fn store_step(&mut self, step: LeaseStep) {
-        self.store(&LeaseTransition {
+    fn store_step(&mut self, step: MaintenanceStep) {
+        self.store(&MaintenanceTransition {
             number: 0,
             at_unix_ms: self.fixture.now.unix_ms,
             step,
@@ -76,7 +76,9 @@ impl Site {
             self.fixture.advance_s(seconds);
             let scene = self.fixture.scene();
             let found = self.fixture.incidents();
-            let steps = self.watch.update(scene.leases.unwrap(), &found, &scene);
+            let steps = self
+                .watch
+                .update(scene.maintenances.unwrap(), &found, &scene);
             steps.iter().for_each(|step| self.store(step));
         }
     }
@@ -100,9 +102,9 @@ impl Site {
                 reason: "a reason".to_owned(),
             },
         };
-        let (outcome, step) = decide(&self.fixture.scene(), &[], self.leases(), &request);
+        let (outcome, step) = decide(&self.fixture.scene(), &[], self.maintenances(), &request);
         if let Some(step) = step {
-            self.store_step(LeaseStep::Rollout(step));
+            self.store_step(MaintenanceStep::Rollout(step));
         }
         self.wait(0);
         outcome
@@ -115,7 +117,7 @@ impl Site {
         });
     }
 
-    /// Takes the node's lease, and boots it into the new kernel, which does `damage`.
+    /// Takes the node's maintenance, and boots it into the new kernel, which does `damage`.
     fn update(&mut self, node: &str, damage: impl FnOnce(&mut NodeReport)) {
         take(&mut self.fixture, node);
         self.install(node);
@@ -129,7 +131,7 @@ impl Site {
 
     fn progress(&self) -> Progress<'_> {
         let scene = self.fixture.scene();
-        Progress::new(&scene, &self.fixture.incidents(), self.leases())
+        Progress::new(&scene, &self.fixture.incidents(), self.maintenances())
     }
 
     fn status(&self, node: &str) -> Status {
@@ -138,7 +140,7 @@ impl Site {
     }
 
     fn news(&self) -> String {
-        let news = self.leases().rollout().unwrap().news.as_ref();
+        let news = self.maintenances().rollout().unwrap().news.as_ref();
         news.unwrap().text.to_string()
     }
 
@@ -153,7 +155,7 @@ impl Site {
 
     fn end_by_force(&mut self) {
         let (by, reason) = ("anna".to_owned(), "no time".to_owned());
-        step(&mut self.fixture, LeaseStep::Broken { by, reason });
+        step(&mut self.fixture, MaintenanceStep::Broken { by, reason });
     }
 
     fn accept_canary(&mut self, node: &str) {
@@ -163,8 +165,11 @@ impl Site {
     }
 
     fn differences(&self) -> String {
-        let lease = self.leases().over().last().unwrap();
-        let sentences = lease.differences.iter().map(|it| it.sentence.as_str());
+        let maintenance = self.maintenances().over().last().unwrap();
+        let sentences = maintenance
+            .differences
+            .iter()
+            .map(|it| it.sentence.as_str());
         Vec::from_iter(sentences).join("\n")
     }
 }
@@ -232,7 +237,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
         let node = format!("pve-{number:02}");
         site.update(&node, |_| ());
         assert_eq!(site.status(&node), Status::InMaintenance);
-        site.watch = LeaseWatch::default();
+        site.watch = MaintenanceWatch::default();
         site.wait(30);
         if number == 3 {
             expect!["3 of 8 done, next pve-04: WARN: no recent backup of one guest on pve-04: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
@@ -240,7 +245,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
     }
     expect!["finished, 8 of 8 done"].assert_eq(&site.news());
     expect!["kernel 6.8.12-9-pve is now 6.8.12-10-pve"].assert_eq(&site.differences());
-    assert_eq!(site.leases().regressions().count(), 0);
+    assert_eq!(site.maintenances().regressions().count(), 0);
 }
 
 #[test]
@@ -276,10 +281,10 @@ fn node_with_unknown_versions_needs_a_reboot() {
 }
 
 #[test]
-fn restart_of_corosync_does_not_use_up_the_lease_of_an_upgrade() {
+fn restart_of_corosync_does_not_use_up_the_maintenance_of_an_upgrade() {
     let mut site = Site::new();
     let mut begin = granted(&site.fixture, 1, "pve-01");
-    if let LeaseStep::Granted(grant) = &mut begin.step {
+    if let MaintenanceStep::Granted(grant) = &mut begin.step {
         grant.action = Action::Upgrade;
     }
     site.store(&begin);
@@ -287,11 +292,11 @@ fn restart_of_corosync_does_not_use_up_the_lease_of_an_upgrade() {
         let request = Request::of_nodes([name("pve-01")], Action::Upgrade);
         let verdict = check::check_as_holder(&site.fixture.scene(), &[], &request);
         let mut reasons = verdict.reasons.iter();
-        reasons.any(|it| it.kind == ReasonKind::LeaseHeld)
+        reasons.any(|it| it.kind == ReasonKind::MaintenanceHeld)
     };
-    step(&mut site.fixture, LeaseStep::Departed);
+    step(&mut site.fixture, MaintenanceStep::Departed);
     assert!(is_held(&site));
-    step(&mut site.fixture, LeaseStep::Back);
+    step(&mut site.fixture, MaintenanceStep::Back);
     assert!(!is_held(&site));
     site.fixture.reboot("pve-01");
     assert!(is_held(&site));
@@ -320,7 +325,7 @@ fn rename_blocks_the_others_even_if_it_was_repaired_unseen() {
     });
     site.update("pve-01", rename);
     site.wait(30);
-    assert!(site.leases().current().is_none());
+    assert!(site.maintenances().current().is_none());
     expect!["pve-01 did not recover after this update: eno2 is now called eno2np1; it got kernel 6.8.12-10-pve"]
         .assert_eq(&site.canary("pve-02").unwrap().text.to_string());
     assert_eq!(site.canary("pve-01"), None);
@@ -409,7 +414,7 @@ fn lost_port_counts_only_if_it_lasts_and_then_outlives_the_repair() {
         site.wait(seconds);
         site.fixture.edit("pve-01", |report| set_eno2(report, true));
         site.wait(30);
-        assert!(site.leases().current().is_none());
+        assert!(site.maintenances().current().is_none());
         assert_eq!(site.canary("pve-02").is_some(), blocks);
     }
 }
@@ -422,7 +427,7 @@ fn node_that_returns_after_an_end_by_force_is_still_compared() {
         .connection("pve-01", ConnectionState::NeverHeard);
     site.end_by_force();
     site.wait(3_600);
-    site.watch = LeaseWatch::default();
+    site.watch = MaintenanceWatch::default();
     site.wait(60);
     site.fixture
         .connection("pve-01", ConnectionState::Connected)
@@ -444,7 +449,7 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
     site.fixture
         .edit("pve-01", |report| install(report, "udev", "257.7-1"));
     let (by, words) = (None, String::new());
-    step(&mut site.fixture, LeaseStep::Ended { by, words });
+    step(&mut site.fixture, MaintenanceStep::Ended { by, words });
     take(&mut site.fixture, "pve-01");
     site.wait(0);
     site.fixture.reboot("pve-01").edit("pve-01", rename);
@@ -492,7 +497,7 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
         site.wait(30);
         let found = site.canary("pve-02").map(|it| it.text.detail());
         assert_eq!(found.as_deref(), detail);
-        assert!(site.leases().regressions().count() <= 1);
+        assert!(site.maintenances().regressions().count() <= 1);
     }
 }
 
@@ -680,7 +685,7 @@ fn failed_update_is_refused_on_any_hardware() {
 }
 
 #[test]
-fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
+fn maintenance_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
     for restarts in [false, true] {
         let mut site = Site::new();
         site.ask(RolloutChange::Start, &[]);
@@ -691,7 +696,7 @@ fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
         take(&mut site.fixture, "pve-01");
         site.wait(60);
         if restarts {
-            site.watch = LeaseWatch::default();
+            site.watch = MaintenanceWatch::default();
         }
         site.fixture
             .connection("pve-01", ConnectionState::Connected)
@@ -707,7 +712,7 @@ fn lease_for_the_repair_does_not_end_the_watch_on_a_node_that_is_down() {
 }
 
 #[test]
-fn later_lease_does_not_hide_a_loss_from_one_that_was_ended_by_force() {
+fn later_maintenance_does_not_hide_a_loss_from_one_that_was_ended_by_force() {
     let mut site = Site::new();
     site.ask(RolloutChange::Start, &[]);
     take(&mut site.fixture, "pve-01");
@@ -716,7 +721,7 @@ fn later_lease_does_not_hide_a_loss_from_one_that_was_ended_by_force() {
     site.update("pve-01", |_| ());
     site.wait(60);
     site.wait(60);
-    assert!(site.leases().current().is_none());
+    assert!(site.maintenances().current().is_none());
     assert_eq!(site.status("pve-01"), Status::Recovering);
     site.fixture.edit("pve-01", |it| set_eno2(it, true));
     site.wait(30);
@@ -728,8 +733,8 @@ fn end_without_a_reboot_checks_a_node_that_has_installed_something() {
     let mut site = Site::new();
     take(&mut site.fixture, "pve-01");
     let can_end = |site: &Site| {
-        let lease = site.leases().current().unwrap();
-        missing(&site.fixture.scene(), lease, Reboot::NotDone).is_empty()
+        let maintenance = site.maintenances().current().unwrap();
+        missing(&site.fixture.scene(), maintenance, Reboot::NotDone).is_empty()
     };
     site.fixture.edit("pve-01", |it| set_eno2(it, false));
     assert!(can_end(&site));

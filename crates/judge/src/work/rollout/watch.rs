@@ -7,8 +7,8 @@ use crate::check::recovery::has_rebooted;
 use crate::check::{self, Action, Answer, Request};
 use crate::finding::Finding;
 use crate::finding::text::Text;
-use crate::lease::Leases;
-use crate::lease::rollout::{Finish, Rollout, RolloutStep};
+use crate::maintenance::Maintenances;
+use crate::maintenance::rollout::{Finish, Rollout, RolloutStep};
 use crate::scene::Scene;
 use facts::name::NodeName;
 
@@ -27,21 +27,22 @@ impl RolloutWatch {
     /// pending message is written.
     pub(crate) fn update(
         &mut self,
-        leases: &Leases,
+        maintenances: &Maintenances,
         found: &[Finding],
         scene: &Scene<'_>,
     ) -> Option<RolloutStep> {
         let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.ready_since_ms));
-        let rollout = leases.rollout()?;
+        let rollout = maintenances.rollout()?;
 
         let mut nodes = Vec::new();
         for member in rollout.nodes.iter().filter(|_| rollout.is_open()) {
             // After a maintenance without a reboot, one with a reboot can follow.
-            let lease = leases.lease_of(&member.name);
-            let is_early = lease.is_some_and(|lease| !has_rebooted(scene, lease, &member.name));
+            let maintenance = maintenances.maintenance_of(&member.name);
+            let is_early = maintenance
+                .is_some_and(|maintenance| !has_rebooted(scene, maintenance, &member.name));
             if member.finish.is_some()
                 || is_early
-                || why_unfinished(scene, found, leases, member).is_some()
+                || why_unfinished(scene, found, maintenances, member).is_some()
             {
                 continue;
             }
@@ -49,7 +50,7 @@ impl RolloutWatch {
             let since = earlier.get(&member.name).copied().unwrap_or(now_ms);
             self.ready_since_ms.insert(member.name.clone(), since);
             let has_settled = now_ms.saturating_sub(since) >= SETTLES_MS;
-            if has_settled && lease.is_none() {
+            if has_settled && maintenance.is_none() {
                 nodes.push(member.name.clone());
             }
         }
@@ -62,7 +63,10 @@ impl RolloutWatch {
             return None;
         }
         Some(RolloutStep::Announced(progress_message(
-            scene, found, leases, rollout,
+            scene,
+            found,
+            maintenances,
+            rollout,
         )))
     }
 }
@@ -71,19 +75,19 @@ impl RolloutWatch {
 fn progress_message(
     scene: &Scene<'_>,
     found: &[Finding],
-    leases: &Leases,
+    maintenances: &Maintenances,
     rollout: &Rollout,
 ) -> Text {
     if !rollout.is_open() {
         return ending(rollout).into();
     }
 
-    let progress = Progress::new(scene, found, leases);
+    let progress = Progress::new(scene, found, maintenances);
     let Some(next) = progress.next() else {
         return Text::new(progress.summary(None), "");
     };
     if next.status != Status::Waiting {
-        let damage = latest_damage(leases, rollout, &next.name);
+        let damage = latest_damage(maintenances, rollout, &next.name);
         return Text::new(progress.summary(None), damage.unwrap_or_default());
     }
 
@@ -102,10 +106,16 @@ fn progress_message(
 }
 
 /// Describes  the node's latest regression in this rollout.
-fn latest_damage(leases: &Leases, rollout: &Rollout, name: &NodeName) -> Option<String> {
-    let regression = leases
+fn latest_damage(
+    maintenances: &Maintenances,
+    rollout: &Rollout,
+    name: &NodeName,
+) -> Option<String> {
+    let regression = maintenances
         .regressions()
-        .filter(|regression| regression.lease >= rollout.first_lease && regression.node == *name)
+        .filter(|regression| {
+            regression.maintenance >= rollout.first_maintenance && regression.node == *name
+        })
         .last()?;
     Some(regression.text().to_string())
 }

@@ -1,9 +1,11 @@
-//! Watches the nodes of a lease for damage by an update, and saves the comparison at the lease's end.
+//! Watches the nodes of a maintenance for damage by an update, and saves the comparison at the maintenance's end.
 
 use std::collections::BTreeMap;
 
 use crate::check::recovery::{differences, regression};
-use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
+use crate::maintenance::{
+    Maintenance, MaintenanceState, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
+};
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
 
@@ -17,53 +19,58 @@ const RESUMES_MS: i64 = 7 * 86_400_000;
 #[derive(Debug, Clone, Default)]
 pub(super) struct CanaryWatch {
     has_started: bool,
-    /// The leases whose comparison is not saved yet. The node of an earlier one can still be down.
-    leases: BTreeMap<Number, Timers>,
+    /// The maintenances whose comparison is not saved yet. The node of an earlier one can still be down.
+    maintenances: BTreeMap<Number, Timers>,
 }
 
 #[derive(Debug, Clone, Default)]
 struct Timers {
     /// The time since which each node has been damaged, while it runs or while it is away.
     seen_since_ms: BTreeMap<(NodeName, bool), u64>,
-    /// The time since which all nodes of the lease have been running.
+    /// The time since which all nodes of the maintenance have been running.
     running_since_ms: Option<u64>,
 }
 
 impl CanaryWatch {
     /// Returns the transitions that record new damage by updates, and the final comparison of
-    /// leases that are over.
-    pub(super) fn update(&mut self, leases: &Leases, scene: &Scene<'_>) -> Vec<LeaseTransition> {
+    /// maintenances that are over.
+    pub(super) fn update(
+        &mut self,
+        maintenances: &Maintenances,
+        scene: &Scene<'_>,
+    ) -> Vec<MaintenanceTransition> {
         if !self.has_started {
-            for lease in leases.over() {
-                if awaits_comparison(leases, lease, scene) {
-                    self.leases.entry(lease.number).or_default();
+            for maintenance in maintenances.over() {
+                if awaits_comparison(maintenances, maintenance, scene) {
+                    self.maintenances.entry(maintenance.number).or_default();
                 }
             }
             self.has_started = true;
         }
-        if let Some(lease) = leases.current() {
-            self.leases.entry(lease.number).or_default();
+        if let Some(maintenance) = maintenances.current() {
+            self.maintenances.entry(maintenance.number).or_default();
         }
 
         let mut transitions = Vec::new();
-        self.leases.retain(|number, timers| {
-            let Some(lease) = leases.numbered(*number) else {
+        self.maintenances.retain(|number, timers| {
+            let Some(maintenance) = maintenances.numbered(*number) else {
                 return false;
             };
 
-            let mut steps = timers.confirm_regressions(leases, lease, scene);
-            let is_final = lease.state.is_over()
-                && (is_superseded(leases, lease) || timers.is_ready_to_compare(lease, scene));
+            let mut steps = timers.confirm_regressions(maintenances, maintenance, scene);
+            let is_final = maintenance.state.is_over()
+                && (is_superseded(maintenances, maintenance)
+                    || timers.is_ready_to_compare(maintenance, scene));
             if is_final {
-                let found = differences(scene, lease);
+                let found = differences(scene, maintenance);
                 if !found.is_empty() {
-                    steps.push(LeaseStep::Compared(found));
+                    steps.push(MaintenanceStep::Compared(found));
                 }
             }
 
             for step in steps {
-                transitions.push(LeaseTransition {
-                    number: lease.number,
+                transitions.push(MaintenanceTransition {
+                    number: maintenance.number,
                     at_unix_ms: scene.now.unix_ms,
                     step,
                 });
@@ -75,11 +82,11 @@ impl CanaryWatch {
 }
 
 impl Timers {
-    /// Whether a lease that is over can be compared. After an end by force its nodes can still be
+    /// Whether a maintenance that is over can be compared. After an end by force its nodes can still be
     /// down, and what they come back with matters most.
-    fn is_ready_to_compare(&mut self, lease: &Lease, scene: &Scene<'_>) -> bool {
-        let has_ended = lease.state == LeaseState::Ended;
-        let nodes = &lease.grant.nodes;
+    fn is_ready_to_compare(&mut self, maintenance: &Maintenance, scene: &Scene<'_>) -> bool {
+        let has_ended = maintenance.state == MaintenanceState::Ended;
+        let nodes = &maintenance.grant.nodes;
         if !nodes.iter().all(|name| reports_running(scene, name)) {
             self.running_since_ms = None;
             return has_ended;
@@ -90,26 +97,27 @@ impl Timers {
         has_ended || now_ms.saturating_sub(since) >= LASTS_MS
     }
 
-    /// Updates the timers of the damages on the leased nodes. Returns a step for each node with a
+    /// Updates the timers of the damages on the reserved nodes. Returns a step for each node with a
     /// damage that has lasted.
     fn confirm_regressions(
         &mut self,
-        leases: &Leases,
-        lease: &Lease,
+        maintenances: &Maintenances,
+        maintenance: &Maintenance,
         scene: &Scene<'_>,
-    ) -> Vec<LeaseStep> {
+    ) -> Vec<MaintenanceStep> {
         let (now_ms, earlier) = (scene.now.mono_ms, std::mem::take(&mut self.seen_since_ms));
 
         let mut steps = Vec::new();
-        for name in &lease.grant.nodes {
-            let mut known = leases.regressions();
+        for name in &maintenance.grant.nodes {
+            let mut known = maintenances.regressions();
             let is_up = reports_running(scene, name);
             let is_booting = !is_up && scene.node(name).is_some();
-            let known = known.find(|known| known.lease == lease.number && known.node == *name);
+            let known =
+                known.find(|known| known.maintenance == maintenance.number && known.node == *name);
             if is_booting || known.is_some_and(|known| known.is_back || !is_up) {
                 continue;
             }
-            let Some(found) = regression(scene, lease, name) else {
+            let Some(found) = regression(scene, maintenance, name) else {
                 continue;
             };
 
@@ -117,14 +125,14 @@ impl Timers {
             let since_ms = earlier.get(&key).copied().unwrap_or(now_ms);
             self.seen_since_ms.insert(key, since_ms);
 
-            // A lease that has ended in the normal way is compared only this once.
-            let lasts_ms = match (is_up, lease.state) {
-                (true, LeaseState::Ended) => 0,
+            // A maintenance that has ended in the normal way is compared only this once.
+            let lasts_ms = match (is_up, maintenance.state) {
+                (true, MaintenanceState::Ended) => 0,
                 (true, _) => LASTS_MS,
-                (false, _) => longest_absence_ms(lease),
+                (false, _) => longest_absence_ms(maintenance),
             };
             if now_ms.saturating_sub(since_ms) >= lasts_ms {
-                steps.push(LeaseStep::Regressed(Box::new(found)));
+                steps.push(MaintenanceStep::Regressed(Box::new(found)));
             }
         }
         steps
@@ -132,30 +140,35 @@ impl Timers {
 }
 
 /// The absence that counts as a failed boot. A long maintenance can include work on the hardware.
-fn longest_absence_ms(lease: &Lease) -> u64 {
-    let planned_s = lease.grant.planned_s;
+fn longest_absence_ms(maintenance: &Maintenance) -> u64 {
+    let planned_s = maintenance.grant.planned_s;
     u64::from(planned_s.min(REBOOT_S).max(planned_s / 3)) * 1_000
 }
 
-/// Whether the lease was ended by force, and its nodes may not have returned since.
-fn awaits_comparison(leases: &Leases, lease: &Lease, scene: &Scene<'_>) -> bool {
-    let is_recent = scene.now.unix_ms.saturating_sub(lease.since_unix_ms) < RESUMES_MS;
-    let is_open = lease.state == LeaseState::Broken && lease.differences.is_empty();
-    is_open && is_recent && !is_superseded(leases, lease)
+/// Whether the maintenance was ended by force, and its nodes may not have returned since.
+fn awaits_comparison(
+    maintenances: &Maintenances,
+    maintenance: &Maintenance,
+    scene: &Scene<'_>,
+) -> bool {
+    let is_recent = scene.now.unix_ms.saturating_sub(maintenance.since_unix_ms) < RESUMES_MS;
+    let is_open =
+        maintenance.state == MaintenanceState::Broken && maintenance.differences.is_empty();
+    is_open && is_recent && !is_superseded(maintenances, maintenance)
 }
 
-/// Whether a later lease has found all the lease's nodes reporting. Changes since then belong to it.
-fn is_superseded(leases: &Leases, lease: &Lease) -> bool {
-    let nodes = &lease.grant.nodes;
-    leases
+/// Whether a later maintenance has found all the maintenance's nodes reporting. Changes since then belong to it.
+fn is_superseded(maintenances: &Maintenances, maintenance: &Maintenance) -> bool {
+    let nodes = &maintenance.grant.nodes;
+    maintenances
         .over()
-        .chain(leases.current())
-        .filter(|later| later.number > lease.number)
+        .chain(maintenances.current())
+        .filter(|later| later.number > maintenance.number)
         .any(|later| nodes.iter().all(|name| has_inventory(later, name)))
 }
 
-fn has_inventory(lease: &Lease, name: &NodeName) -> bool {
-    let before = lease.grant.before.get(name);
+fn has_inventory(maintenance: &Maintenance, name: &NodeName) -> bool {
+    let before = maintenance.grant.before.get(name);
     before.is_some_and(|before| before.inventory.is_some())
 }
 

@@ -1,8 +1,8 @@
-//! Compares the maintenance lease with the observed cluster, to advance the lease's state.
+//! Compares the maintenance with the observed cluster, to advance the maintenance's state.
 
 mod canary;
 #[cfg(test)]
 mod tests;
 mod watch;
 
-pub use watch::LeaseWatch;
+pub use watch::MaintenanceWatch;

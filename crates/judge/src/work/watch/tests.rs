@@ -1,12 +1,12 @@
-//! Tests how observations move a lease through its states.
+//! Tests how observations move a maintenance through its states.
 
 use std::collections::BTreeSet;
 
 use expect_test::expect;
 
 use super::*;
-use crate::lease::testing::{granted, step, take, take_switch};
-use crate::lease::*;
+use crate::maintenance::testing::{granted, step, take, take_switch};
+use crate::maintenance::*;
 use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::rule;
@@ -25,22 +25,22 @@ fn fixture() -> ClusterFixture {
     fixture
 }
 
-/// Runs `LeaseWatch::update`, applies the resulting transitions, and returns their names.
-fn look(fixture: &mut ClusterFixture, watch: &mut LeaseWatch) -> Vec<&'static str> {
-    let leases = fixture.leases.clone().unwrap();
+/// Runs `MaintenanceWatch::update`, applies the resulting transitions, and returns their names.
+fn look(fixture: &mut ClusterFixture, watch: &mut MaintenanceWatch) -> Vec<&'static str> {
+    let maintenances = fixture.maintenances.clone().unwrap();
     let scene = fixture.scene();
     let found = rule::findings(&scene);
-    let steps = watch.update(&leases, &found, &scene);
+    let steps = watch.update(&maintenances, &found, &scene);
     let names = steps.iter().map(|one| one.step.name()).collect();
-    let leases = fixture.leases.as_mut().unwrap();
-    steps.iter().for_each(|step| leases.apply(step));
+    let maintenances = fixture.maintenances.as_mut().unwrap();
+    steps.iter().for_each(|step| maintenances.apply(step));
     names
 }
 
 #[test]
-fn reboot_lease_ends_by_itself() {
+fn reboot_maintenance_ends_by_itself() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     take(&mut fixture, "pve-02");
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
     fixture.leave(2);
@@ -53,15 +53,15 @@ fn reboot_lease_ends_by_itself() {
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
     fixture.advance_s(1);
     assert_eq!(look(&mut fixture, &mut watch), ["settled", "ended"]);
-    let leases = fixture.leases.unwrap();
-    assert!(leases.current().is_none());
-    expect!["pve-02 is back and healthy"].assert_eq(&leases.over().next().unwrap().words);
+    let maintenances = fixture.maintenances.unwrap();
+    assert!(maintenances.current().is_none());
+    expect!["pve-02 is back and healthy"].assert_eq(&maintenances.over().next().unwrap().words);
 }
 
 #[test]
-fn unused_lease_becomes_overdue_and_stays_held() {
+fn unused_maintenance_becomes_overdue_and_stays_held() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     take(&mut fixture, "pve-02");
     fixture.advance_s(599);
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
@@ -69,22 +69,22 @@ fn unused_lease_becomes_overdue_and_stays_held() {
     assert_eq!(look(&mut fixture, &mut watch), ["overdue"]);
     fixture.advance_s(3_600);
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
-    assert!(fixture.leases.unwrap().current().unwrap().is_overdue);
+    assert!(fixture.maintenances.unwrap().current().unwrap().is_overdue);
 }
 
 #[test]
-fn new_blocker_withdraws_an_unused_lease() {
+fn new_blocker_withdraws_an_unused_maintenance() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     take(&mut fixture, "pve-02");
     fixture.leave(4);
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
     fixture.advance_s(6);
     assert_eq!(look(&mut fixture, &mut watch), ["withdrawn"]);
-    let lease = fixture.leases.as_ref().unwrap().current().unwrap();
+    let maintenance = fixture.maintenances.as_ref().unwrap().current().unwrap();
     expect!["pve-04 is already down or cut off: this would be the second node down"]
-        .assert_eq(&lease.words);
-    // If the node leaves anyway, the lease waits for it.
+        .assert_eq(&maintenance.words);
+    // If the node leaves anyway, the maintenance waits for it.
     fixture.leave(2);
     assert_eq!(look(&mut fixture, &mut watch), ["departed"]);
 }
@@ -92,13 +92,13 @@ fn new_blocker_withdraws_an_unused_lease() {
 #[test]
 fn upgrade_that_restarted_corosync_is_withdrawn_until_its_reboot() {
     for (has_rebooted, wait_s) in [(false, 0), (false, 30), (true, 0)] {
-        let (mut fixture, mut watch) = (fixture(), LeaseWatch::default());
+        let (mut fixture, mut watch) = (fixture(), MaintenanceWatch::default());
         let mut begin = granted(&fixture, 1, "pve-02");
-        if let LeaseStep::Granted(grant) = &mut begin.step {
+        if let MaintenanceStep::Granted(grant) = &mut begin.step {
             grant.action = Action::Upgrade;
         }
-        fixture.leases.as_mut().unwrap().apply(&begin);
-        step(&mut fixture, LeaseStep::Departed);
+        fixture.maintenances.as_mut().unwrap().apply(&begin);
+        step(&mut fixture, MaintenanceStep::Departed);
         if has_rebooted {
             fixture.reboot("pve-02");
         }
@@ -106,24 +106,24 @@ fn upgrade_that_restarted_corosync_is_withdrawn_until_its_reboot() {
         look(fixture.advance_s(wait_s), &mut watch);
         look(fixture.leave(4).advance_s(1), &mut watch);
         look(fixture.advance_s(6), &mut watch);
-        let state = fixture.leases.unwrap().current().unwrap().state;
-        assert_eq!(state == LeaseState::Withdrawn, !has_rebooted);
+        let state = fixture.maintenances.unwrap().current().unwrap().state;
+        assert_eq!(state == MaintenanceState::Withdrawn, !has_rebooted);
     }
 }
 
 #[test]
-fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
+fn only_blockers_that_appear_after_the_grant_withdraw_the_maintenance() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     fixture.leave(4);
     let mut step = granted(&fixture, 1, "pve-02");
-    let LeaseStep::Granted(grant) = &mut step.step else {
+    let MaintenanceStep::Granted(grant) = &mut step.step else {
         panic!("it is a grant");
     };
-    grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02");
+    grant.overrode = crate::maintenance::testing::no_go("NO-GO - do not reboot pve-02");
     grant.known_objections =
         BTreeSet::from([(ReasonKind::NodeDown, Element::Node(name("pve-04")))]);
-    fixture.leases.as_mut().unwrap().apply(&step);
+    fixture.maintenances.as_mut().unwrap().apply(&step);
     for _ in 0..3 {
         assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
         fixture.advance_s(6);
@@ -135,25 +135,26 @@ fn only_blockers_that_appear_after_the_grant_withdraw_the_lease() {
 }
 
 #[test]
-fn lease_ends_by_itself_only_after_all_nodes_rebooted() {
+fn maintenance_ends_by_itself_only_after_all_nodes_rebooted() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     let (first, second) = (
         granted(&fixture, 1, "pve-02"),
         granted(&fixture, 1, "pve-03"),
     );
-    let (LeaseStep::Granted(mut grant), LeaseStep::Granted(other)) = (first.step, second.step)
+    let (MaintenanceStep::Granted(mut grant), MaintenanceStep::Granted(other)) =
+        (first.step, second.step)
     else {
         panic!("they are grants");
     };
     grant.action = Action::Upgrade;
     grant.nodes.extend(other.nodes);
     grant.before.extend(other.before);
-    let step = LeaseTransition {
-        step: LeaseStep::Granted(grant),
+    let step = MaintenanceTransition {
+        step: MaintenanceStep::Granted(grant),
         ..granted(&fixture, 1, "pve-02")
     };
-    fixture.leases.as_mut().unwrap().apply(&step);
+    fixture.maintenances.as_mut().unwrap().apply(&step);
     fixture.reboot("pve-02");
     assert_eq!(look(&mut fixture, &mut watch), ["departed"]);
     assert_eq!(look(&mut fixture, &mut watch), ["back"]);
@@ -164,9 +165,9 @@ fn lease_ends_by_itself_only_after_all_nodes_rebooted() {
 }
 
 #[test]
-fn switch_lease_ends_after_a_healthy_minute() {
+fn switch_maintenance_ends_after_a_healthy_minute() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     take_switch(&mut fixture, "sw-b");
     let link = |fixture: &mut ClusterFixture, place: usize, is_up: bool| {
         fixture.edit_all(|_, report| {
@@ -186,15 +187,15 @@ fn switch_lease_ends_after_a_healthy_minute() {
     assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
     fixture.advance_s(1);
     assert_eq!(look(&mut fixture, &mut watch), ["settled", "ended"]);
-    let leases = fixture.leases.unwrap();
-    let words = &leases.over().next().unwrap().words;
+    let maintenances = fixture.maintenances.unwrap();
+    let words = &maintenances.over().next().unwrap().words;
     expect!["switch sw-b is back and healthy"].assert_eq(words);
 }
 
 #[test]
-fn switch_lease_waits_for_every_previous_link() {
+fn switch_maintenance_waits_for_every_previous_link() {
     let mut fixture = fixture();
-    let mut watch = LeaseWatch::default();
+    let mut watch = MaintenanceWatch::default();
     take_switch(&mut fixture, "sw-b");
     let connected = |fixture: &mut ClusterFixture, is_connected| {
         fixture.edit("pve-03", |report| {
@@ -203,8 +204,8 @@ fn switch_lease_waits_for_every_previous_link() {
         });
     };
     connected(&mut fixture, false);
-    step(&mut fixture, LeaseStep::Departed);
-    step(&mut fixture, LeaseStep::Back);
+    step(&mut fixture, MaintenanceStep::Departed);
+    step(&mut fixture, MaintenanceStep::Back);
     for _ in 0..3 {
         assert_eq!(look(&mut fixture, &mut watch), [""; 0]);
         fixture.advance_s(60);
@@ -216,37 +217,37 @@ fn switch_lease_waits_for_every_previous_link() {
 }
 
 #[test]
-fn second_lease_is_ignored() {
+fn second_maintenance_is_ignored() {
     let mut fixture = fixture();
     take(&mut fixture, "pve-02");
-    let before = fixture.leases.clone();
+    let before = fixture.maintenances.clone();
     let second = granted(&fixture, 2, "pve-03");
-    fixture.leases.as_mut().unwrap().apply(&second);
-    assert_eq!(fixture.leases, before);
-    let broken = LeaseTransition {
+    fixture.maintenances.as_mut().unwrap().apply(&second);
+    assert_eq!(fixture.maintenances, before);
+    let broken = MaintenanceTransition {
         number: 1,
         at_unix_ms: 0,
-        step: LeaseStep::Broken {
+        step: MaintenanceStep::Broken {
             by: "operator anna".to_owned(),
             reason: "power supply died".to_owned(),
         },
     };
-    let leases = fixture.leases.as_mut().unwrap();
-    leases.apply(&broken);
-    // A lease number is never reused.
-    leases.apply(&granted(&ClusterFixture::with_nodes(5), 1, "pve-03"));
-    assert!(leases.current().is_none());
-    leases.apply(&second);
-    assert_eq!(leases.current().unwrap().number, 2);
+    let maintenances = fixture.maintenances.as_mut().unwrap();
+    maintenances.apply(&broken);
+    // A maintenance number is never reused.
+    maintenances.apply(&granted(&ClusterFixture::with_nodes(5), 1, "pve-03"));
+    assert!(maintenances.current().is_none());
+    maintenances.apply(&second);
+    assert_eq!(maintenances.current().unwrap().number, 2);
 }
 
 #[test]
-fn repeated_request_matches_only_an_unused_lease() {
+fn repeated_request_matches_only_an_unused_maintenance() {
     let mut fixture = fixture();
     take(&mut fixture, "pve-02");
     let awaits = |fixture: &ClusterFixture, owner: &str, node: &str, action| {
-        let lease = fixture.leases.as_ref().unwrap().current().unwrap();
-        lease.awaits(owner, &Request::of_nodes([name(node)], action))
+        let maintenance = fixture.maintenances.as_ref().unwrap().current().unwrap();
+        maintenance.awaits(owner, &Request::of_nodes([name(node)], action))
     };
     let (owner, reboot) = ("root@pve-02", Action::Reboot);
     assert!(awaits(&fixture, owner, "pve-02", reboot));
@@ -254,17 +255,17 @@ fn repeated_request_matches_only_an_unused_lease() {
     assert!(!awaits(&fixture, owner, "pve-01", reboot));
     assert!(!awaits(&fixture, owner, "pve-02", Action::Upgrade));
     let why = "pve-03 is not in the membership".to_owned();
-    step(&mut fixture, LeaseStep::Withdrawn { why });
+    step(&mut fixture, MaintenanceStep::Withdrawn { why });
     assert!(!awaits(&fixture, owner, "pve-02", reboot));
 }
 
 #[test]
-fn lease_round_trips_through_json() {
+fn maintenance_round_trips_through_json() {
     let transition = granted(&fixture(), 1, "pve-02");
     let text = serde_json::to_string(&transition).unwrap();
-    let again: LeaseTransition = serde_json::from_str(&text).unwrap();
+    let again: MaintenanceTransition = serde_json::from_str(&text).unwrap();
     assert_eq!(again, transition);
-    let LeaseStep::Granted(grant) = again.step else {
+    let MaintenanceStep::Granted(grant) = again.step else {
         panic!("not a grant");
     };
     assert_ne!(grant.before[&name("pve-02")], HealthBefore::default());

@@ -1,28 +1,30 @@
-//! Decides the next state changes of the maintenance lease from the observed cluster. A collector
-//! restart resets the timers here, which can end a lease later but never sooner.
+//! Decides the next state changes of the maintenance from the observed cluster. A collector
+//! restart resets the timers here, which can end a maintenance later but never sooner.
 
 use super::canary::CanaryWatch;
 use crate::check;
 use crate::check::recovery::{Reboot, has_rebooted, is_member, is_removed, is_unused, missing};
 use crate::finding::Finding;
-use crate::lease::{Lease, LeaseState, LeaseStep, LeaseTransition, Leases, Number};
+use crate::maintenance::{
+    Maintenance, MaintenanceState, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
+};
 use crate::scene::Scene;
 use crate::work::rollout::RolloutWatch;
 
-/// The time for which a blocking reason must last before the lease is withdrawn. Nodes report one
+/// The time for which a blocking reason must last before the maintenance is withdrawn. Nodes report one
 /// event at different moments.
 const RECHECK_MS: u64 = 6_000;
-/// The interval between checks whether the lease must be withdrawn. Judging the request again on
+/// The interval between checks whether the maintenance must be withdrawn. Judging the request again on
 /// every report would cost too much.
 const RECHECK_EVERY_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Default)]
-pub struct LeaseWatch {
-    /// The lease that the timers below belong to.
-    lease: Number,
-    /// The time since which everything has been as healthy as before the lease.
+pub struct MaintenanceWatch {
+    /// The maintenance that the timers below belong to.
+    maintenance: Number,
+    /// The time since which everything has been as healthy as before the maintenance.
     healthy_since_ms: Option<u64>,
-    /// The time since which a reason has blocked the lease, while its nodes are still up.
+    /// The time since which a reason has blocked the maintenance, while its nodes are still up.
     blocked_since_ms: Option<u64>,
     /// The time of the last check for blocking reasons.
     checked_at_ms: Option<u64>,
@@ -30,44 +32,44 @@ pub struct LeaseWatch {
     rollout: RolloutWatch,
 }
 
-impl LeaseWatch {
-    /// Returns the next lease transitions, in order. The caller stores them and then applies them.
+impl MaintenanceWatch {
+    /// Returns the next maintenance transitions, in order. The caller stores them and then applies them.
     pub fn update(
         &mut self,
-        leases: &Leases,
+        maintenances: &Maintenances,
         found: &[Finding],
         scene: &Scene<'_>,
-    ) -> Vec<LeaseTransition> {
+    ) -> Vec<MaintenanceTransition> {
         let mut others = Vec::new();
-        if let Some(step) = self.rollout.update(leases, found, scene) {
-            others.push(LeaseTransition {
+        if let Some(step) = self.rollout.update(maintenances, found, scene) {
+            others.push(MaintenanceTransition {
                 number: 0,
                 at_unix_ms: scene.now.unix_ms,
-                step: LeaseStep::Rollout(step),
+                step: MaintenanceStep::Rollout(step),
             });
         }
         // A regression comes last, because it outdates the rollout's news.
-        others.extend(self.canary.update(leases, scene));
+        others.extend(self.canary.update(maintenances, scene));
 
-        let Some(lease) = leases.current() else {
+        let Some(maintenance) = maintenances.current() else {
             self.reset_timers();
             return others;
         };
-        if self.lease != lease.number {
+        if self.maintenance != maintenance.number {
             self.reset_timers();
-            self.lease = lease.number;
+            self.maintenance = maintenance.number;
         }
 
         let mut steps = Vec::new();
-        if scene.now.unix_ms >= lease.until_unix_ms() && !lease.is_overdue {
-            steps.push(LeaseStep::Overdue);
+        if scene.now.unix_ms >= maintenance.until_unix_ms() && !maintenance.is_overdue {
+            steps.push(MaintenanceStep::Overdue);
         }
-        steps.extend(self.next_steps(lease, found, scene));
+        steps.extend(self.next_steps(maintenance, found, scene));
 
         let mut transitions = Vec::new();
         for step in steps {
-            transitions.push(LeaseTransition {
-                number: lease.number,
+            transitions.push(MaintenanceTransition {
+                number: maintenance.number,
                 at_unix_ms: scene.now.unix_ms,
                 step,
             });
@@ -76,9 +78,9 @@ impl LeaseWatch {
         transitions
     }
 
-    /// Resets the timers of the current lease.
+    /// Resets the timers of the current maintenance.
     fn reset_timers(&mut self) {
-        self.lease = 0;
+        self.maintenance = 0;
         (
             self.healthy_since_ms,
             self.blocked_since_ms,
@@ -86,27 +88,30 @@ impl LeaseWatch {
         ) = (None, None, None);
     }
 
-    /// Returns how long everything has been as healthy as before the lease.
+    /// Returns how long everything has been as healthy as before the maintenance.
     pub fn well_for_ms(&self, now_ms: u64) -> Option<u64> {
         self.healthy_since_ms
             .map(|since| now_ms.saturating_sub(since))
     }
 
-    /// Returns the lease's next state changes, from whether its targets have left, are back and
+    /// Returns the maintenance's next state changes, from whether its targets have left, are back and
     /// have stayed healthy.
     fn next_steps(
         &mut self,
-        lease: &Lease,
+        maintenance: &Maintenance,
         found: &[Finding],
         scene: &Scene<'_>,
-    ) -> Vec<LeaseStep> {
-        let nodes = &lease.grant.nodes;
+    ) -> Vec<MaintenanceStep> {
+        let nodes = &maintenance.grant.nodes;
         if !nodes.is_empty() && nodes.iter().all(|node| is_removed(scene, node)) {
-            let words = format!("{} is not part of the cluster any more", lease.names());
-            return vec![LeaseStep::Ended { by: None, words }];
+            let words = format!(
+                "{} is not part of the cluster any more",
+                maintenance.names()
+            );
+            return vec![MaintenanceStep::Ended { by: None, words }];
         }
 
-        let is_well = missing(scene, lease, Reboot::AsPlanned).is_empty();
+        let is_well = missing(scene, maintenance, Reboot::AsPlanned).is_empty();
         let now_ms = scene.now.mono_ms;
         if is_well {
             self.healthy_since_ms.get_or_insert(now_ms);
@@ -115,44 +120,49 @@ impl LeaseWatch {
         }
         let has_settled = self
             .well_for_ms(now_ms)
-            .is_some_and(|ms| ms >= lease.settles_ms());
+            .is_some_and(|ms| ms >= maintenance.settles_ms());
 
         let TargetState {
             is_away,
             has_left,
             is_back,
             is_done,
-        } = TargetState::from_lease(lease, scene);
-        if has_left || !is_unused(scene, lease) {
+        } = TargetState::from_maintenance(maintenance, scene);
+        if has_left || !is_unused(scene, maintenance) {
             self.blocked_since_ms = None;
-        } else if let Some(withdrawn) = self.withdraw_if_objection_lasts(lease, found, scene) {
+        } else if let Some(withdrawn) = self.withdraw_if_objection_lasts(maintenance, found, scene)
+        {
             return vec![withdrawn];
         }
 
-        match lease.state {
-            LeaseState::Granted | LeaseState::Withdrawn if has_left => vec![LeaseStep::Departed],
-            LeaseState::Departed if is_back => vec![LeaseStep::Back],
-            LeaseState::Back | LeaseState::Settled if is_away => vec![LeaseStep::Departed],
-            LeaseState::Back if has_settled => settling_steps(lease, is_done),
-            LeaseState::Settled if !is_well => vec![LeaseStep::Back],
-            LeaseState::Granted
-            | LeaseState::Withdrawn
-            | LeaseState::Departed
-            | LeaseState::Back
-            | LeaseState::Settled
-            | LeaseState::Ended
-            | LeaseState::Broken => Vec::new(),
+        match maintenance.state {
+            MaintenanceState::Granted | MaintenanceState::Withdrawn if has_left => {
+                vec![MaintenanceStep::Departed]
+            }
+            MaintenanceState::Departed if is_back => vec![MaintenanceStep::Back],
+            MaintenanceState::Back | MaintenanceState::Settled if is_away => {
+                vec![MaintenanceStep::Departed]
+            }
+            MaintenanceState::Back if has_settled => settling_steps(maintenance, is_done),
+            MaintenanceState::Settled if !is_well => vec![MaintenanceStep::Back],
+            MaintenanceState::Granted
+            | MaintenanceState::Withdrawn
+            | MaintenanceState::Departed
+            | MaintenanceState::Back
+            | MaintenanceState::Settled
+            | MaintenanceState::Ended
+            | MaintenanceState::Broken => Vec::new(),
         }
     }
 
-    /// Withdraws the lease once a new objection about other nodes has lasted `RECHECK_MS`. Ignores
-    /// objections about the leased nodes and their guests, and those already known at the grant.
+    /// Withdraws the maintenance once a new objection about other nodes has lasted `RECHECK_MS`. Ignores
+    /// objections about the reserved nodes and their guests, and those already known at the grant.
     fn withdraw_if_objection_lasts(
         &mut self,
-        lease: &Lease,
+        maintenance: &Maintenance,
         found: &[Finding],
         scene: &Scene<'_>,
-    ) -> Option<LeaseStep> {
+    ) -> Option<MaintenanceStep> {
         let now_ms = scene.now.mono_ms;
         if let Some(checked_at_ms) = self.checked_at_ms
             && now_ms < checked_at_ms.saturating_add(RECHECK_EVERY_MS)
@@ -161,11 +171,11 @@ impl LeaseWatch {
         }
         self.checked_at_ms = Some(now_ms);
 
-        let request = lease.request();
+        let request = maintenance.request();
         let verdict = check::check_as_holder(scene, found, &request);
         let objection = verdict.reasons.iter().find(|reason| {
             reason.is_about_others(&request)
-                && !lease.grant.known_objections.contains(&reason.key())
+                && !maintenance.grant.known_objections.contains(&reason.key())
         });
         let Some(why) = objection.map(|reason| reason.text.to_string()) else {
             self.blocked_since_ms = None;
@@ -174,24 +184,24 @@ impl LeaseWatch {
 
         let since = *self.blocked_since_ms.get_or_insert(now_ms);
         let has_lasted = now_ms.saturating_sub(since) >= RECHECK_MS;
-        has_lasted.then_some(LeaseStep::Withdrawn { why })
+        has_lasted.then_some(MaintenanceStep::Withdrawn { why })
     }
 }
 
-/// The observed state of the leased nodes or switch.
+/// The observed state of the reserved nodes or switch.
 struct TargetState {
     is_away: bool,
-    /// Whether a leased node or the leased switch is down, or a node has rebooted.
+    /// Whether a reserved node or the reserved switch is down, or a node has rebooted.
     has_left: bool,
     is_back: bool,
-    /// Whether all leased nodes have rebooted; always `true` for a switch. A reboot cannot be
-    /// detected for a node that was silent when the lease was taken.
+    /// Whether all reserved nodes have rebooted; always `true` for a switch. A reboot cannot be
+    /// detected for a node that was silent when the maintenance was taken.
     is_done: bool,
 }
 
 impl TargetState {
-    fn from_lease(lease: &Lease, scene: &Scene<'_>) -> Self {
-        if let Some(switch) = &lease.grant.switch {
+    fn from_maintenance(maintenance: &Maintenance, scene: &Scene<'_>) -> Self {
+        if let Some(switch) = &maintenance.grant.switch {
             let (up, down) = switch.count_links_up_and_down(scene);
             let is_away = up == 0 && down > 0;
             return Self {
@@ -208,11 +218,11 @@ impl TargetState {
             is_back: true,
             is_done: true,
         };
-        for node in &lease.grant.nodes {
+        for node in &maintenance.grant.nodes {
             let membership = is_member(scene, node);
             let is_away = membership == Some(false);
             let is_back = membership == Some(true) && scene.node(node).is_some();
-            let has_rebooted = has_rebooted(scene, lease, node);
+            let has_rebooted = has_rebooted(scene, maintenance, node);
 
             state.is_away |= is_away;
             state.has_left |= is_away || has_rebooted;
@@ -223,13 +233,13 @@ impl TargetState {
     }
 }
 
-/// Returns the step that marks the lease as healthy again. Adds a step that ends it if the work is
+/// Returns the step that marks the maintenance as healthy again. Adds a step that ends it if the work is
 /// done and no explicit end is required.
-fn settling_steps(lease: &Lease, is_done: bool) -> Vec<LeaseStep> {
-    let mut steps = vec![LeaseStep::Settled];
-    if is_done && !lease.grant.waits_for_end {
-        let words = format!("{} is back and healthy", lease.names());
-        steps.push(LeaseStep::Ended { by: None, words });
+fn settling_steps(maintenance: &Maintenance, is_done: bool) -> Vec<MaintenanceStep> {
+    let mut steps = vec![MaintenanceStep::Settled];
+    if is_done && !maintenance.grant.waits_for_end {
+        let words = format!("{} is back and healthy", maintenance.names());
+        steps.push(MaintenanceStep::Ended { by: None, words });
     }
     steps
 }

@@ -7,7 +7,7 @@ use health::cluster::ConnectionState;
 use health::cluster::{self, Cluster, HeldFact, Now};
 use judge::check::{self, Action, Answer, Request, Verdict};
 use judge::finding::{Finding, Severity};
-use judge::lease::Leases;
+use judge::maintenance::Maintenances;
 use judge::rule::{self, Urgency};
 use judge::scene::{Scene, Thresholds};
 
@@ -64,8 +64,13 @@ fn demo(fault: Option<Fault>) -> Cluster {
 
 /// Returns the findings, and the verdict on a reboot of `node`.
 fn judge(cluster: &Cluster, node: &str) -> (Vec<Finding>, Verdict) {
-    let (thresholds, site, leases) = (Thresholds::default(), Default::default(), Leases::default());
-    let scene = Scene::new(cluster, now(), &thresholds, &site).with_leases(Some(&leases));
+    let (thresholds, site, maintenances) = (
+        Thresholds::default(),
+        Default::default(),
+        Maintenances::default(),
+    );
+    let scene =
+        Scene::new(cluster, now(), &thresholds, &site).with_maintenances(Some(&maintenances));
     let found = rule::findings(&scene);
     let request = Request::of_nodes([NodeName::new(node).unwrap()], Action::Reboot);
     let verdict = check::check(&scene, &found, &request);

@@ -71,7 +71,7 @@ impl MemberFault {
     }
 }
 
-/// Requests leases for three nodes from three members at once. Returns the granted ones.
+/// Requests maintenances for three nodes from three members at once. Returns the granted ones.
 fn race(site: &MemberSite, members: [usize; 3]) -> Vec<&'static str> {
     let asking = members
         .into_iter()
@@ -125,7 +125,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     }
     site.wait_for_agents(site.owner());
     let heard = struck.elapsed();
-    wait("a lease", || {
+    wait("a maintenance", || {
         holders.extend(race(site, others));
         !holders.is_empty()
     });
@@ -135,7 +135,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     if fault != MemberFault::CutFromDatabase {
         fault.set(site, victim, false);
     }
-    // The failed member did not see the lease being granted, but must not allow work on another
+    // The failed member did not see the maintenance being granted, but must not allow work on another
     // node.
     let other_node = NODES.into_iter().find(|node| *node != holders[0]).unwrap();
     let check = site.ask(victim, &["check", other_node]);
@@ -143,7 +143,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
     holders.extend(race(site, [victim; 3]));
     holders.dedup();
     assert_eq!(holders.len(), 1, "{fault:?}: {holders:?}");
-    wait("the lease to end", || {
+    wait("the maintenance to end", || {
         site.ask(
             others[0],
             &[
@@ -176,7 +176,7 @@ fn round(site: &mut MemberSite, fault: MemberFault, begins_before: bool) -> (Dur
 
 #[test]
 #[ignore = "long: needs root"]
-fn failover_preserves_leases_events_and_alerts() {
+fn failover_preserves_maintenances_events_and_alerts() {
     let (rounds, seed) = (
         wanted("QUORATE_ROUNDS").unwrap_or(5),
         wanted("QUORATE_SEED").unwrap_or(1),
@@ -203,6 +203,6 @@ fn failover_preserves_leases_events_and_alerts() {
     }
     let (events, alerts) = site.check_events_and_alerts(&fleet);
     println!(
-        "{rounds} rounds: never two leases, {events} events once, {alerts} alerts arrived; at most {decided:.1?} without a decider, {heard:.1?} without agents"
+        "{rounds} rounds: never two maintenances, {events} events once, {alerts} alerts arrived; at most {decided:.1?} without a decider, {heard:.1?} without agents"
     );
 }

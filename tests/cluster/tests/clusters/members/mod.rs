@@ -19,7 +19,7 @@ use site::{MemberSite, TAKEOVER_WITHIN, wait};
 
 #[test]
 #[ignore = "long: needs root"]
-fn database_outage_allows_alerts_but_no_leases() {
+fn database_outage_allows_alerts_but_no_maintenances() {
     let mut site = MemberSite::build(2);
     let fleet = site.start_fleet();
     let visitor = page::Visitor::log_in(&site);

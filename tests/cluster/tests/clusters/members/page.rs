@@ -212,10 +212,10 @@ fn check_forms(site: &MemberSite) {
     site.wait_for_go(0);
     // Of two requests in a row, at least one goes to a member that does not decide.
     assert_eq!(curl(site, &["-d", &good, &begin]).0, "303");
-    let leases = json(&site.ask(0, &["maintenance", "list", "--json"])).to_string();
+    let maintenances = json(&site.ask(0, &["maintenance", "list", "--json"])).to_string();
     assert!(
-        leases.contains("anna") && leases.contains("forwarded"),
-        "{leases}"
+        maintenances.contains("anna") && maintenances.contains("forwarded"),
+        "{maintenances}"
     );
     assert_eq!(curl(site, &["-d", &good, &end]).0, "303");
 }

@@ -272,7 +272,7 @@ impl MemberSite {
         assert!(go.is_ok(), "no GO: {last}");
     }
 
-    /// Builds a `quorate maintenance begin` command. It exits with 0 or 1 if the lease is granted.
+    /// Builds a `quorate maintenance begin` command. It exits with 0 or 1 if the maintenance is granted.
     pub(super) fn asking_to_begin(&self, member: usize, node: &str) -> Command {
         self.cli_command(
             member,

@@ -141,7 +141,7 @@ fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
         recovering: [].into(),
         unconfirmed: [].into(),
         incidents: Arc::default(),
-        leases: None,
+        maintenances: None,
         alerts: Arc::default(),
         alerts_kept: Arc::default(),
         are_alerts_kept: true,

@@ -5,8 +5,8 @@ use super::super::guests::{
 };
 use super::super::*;
 use crate::check::recovery::{Reboot, missing};
-use crate::lease::Lease;
-use crate::lease::testing::held;
+use crate::maintenance::Maintenance;
+use crate::maintenance::testing::held;
 use crate::testing::network::{self as network, STOCK, layout, link, stock};
 use expect_test::expect;
 
@@ -215,8 +215,8 @@ fn updater_migrates_to_a_node_that_is_shutting_down() {
     );
 }
 
-fn not_back(fixture: &ClusterFixture, lease: &Lease) -> String {
-    let missing = missing(&fixture.scene(), lease, Reboot::AsPlanned);
+fn not_back(fixture: &ClusterFixture, maintenance: &Maintenance) -> String {
+    let missing = missing(&fixture.scene(), maintenance, Reboot::AsPlanned);
     Vec::from_iter(missing.into_iter().map(|it| it.sentence)).join("; ")
 }
 
@@ -233,12 +233,12 @@ fn vm_does_not_start_after_the_reboot() {
     let mut fixture = migrating(stock(3));
     plain_guest(&mut fixture, "pve-01", "vm:110", "onboot: 1");
     plain_guest(&mut fixture, "pve-01", "vm:111", "onboot: 0");
-    let lease = held(&fixture, "pve-01");
+    let maintenance = held(&fixture, "pve-01");
     stop_guests(fixture.reboot("pve-01"));
-    expect![[r#"VM 101 "web-1" of pve-01 is not reported running yet; VM 110 of pve-01 is not reported running yet"#]].assert_eq(&not_back(&fixture, &lease));
+    expect![[r#"VM 101 "web-1" of pve-01 is not reported running yet; VM 110 of pve-01 is not reported running yet"#]].assert_eq(&not_back(&fixture, &maintenance));
     ha_guest(&mut fixture, "pve-02", "vm:101", VM);
     plain_guest(&mut fixture, "pve-01", "vm:110", "onboot: 1");
-    assert_eq!(not_back(&fixture, &lease), "");
+    assert_eq!(not_back(&fixture, &maintenance), "");
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn guests_that_were_switched_off_on_purpose_are_not_expected_back() {
     let mut fixture = migrating(stock(3));
     plain_guest(&mut fixture, "pve-01", "vm:110", "onboot: 1");
     plain_guest(&mut fixture, "pve-01", "vm:111", "onboot: 1");
-    let lease = held(&fixture, "pve-01");
+    let maintenance = held(&fixture, "pve-01");
     plain_guest(&mut fixture, "pve-01", "vm:110", "onboot: 0");
     fixture.edit("pve-01", |report| {
         value(&mut report.guests).here.retain(|it| it.id != 111)
@@ -256,9 +256,9 @@ fn guests_that_were_switched_off_on_purpose_are_not_expected_back() {
         services.unwrap().get_mut("vm:101").unwrap().state = Some(ServiceState::Stopped);
     });
     stop_guests(fixture.reboot("pve-01"));
-    assert_eq!(not_back(&fixture, &lease), "");
+    assert_eq!(not_back(&fixture, &maintenance), "");
     fixture.edit("pve-01", |report| report.guests = Reading::NeverHeard);
-    assert_ne!(not_back(&fixture, &lease), "");
+    assert_ne!(not_back(&fixture, &maintenance), "");
 }
 
 #[test]
@@ -270,13 +270,13 @@ fn storage_stays_inactive_after_the_reboot() {
         "vm:110",
         "onboot: 1\nscsi0: lvm:vm-110-disk-0",
     );
-    let lease = held(&fixture, "pve-01");
+    let maintenance = held(&fixture, "pve-01");
     fixture.reboot("pve-01");
     network::set_inactive(&mut fixture, "pve-01", "pbs");
-    assert_eq!(not_back(&fixture, &lease), "");
+    assert_eq!(not_back(&fixture, &maintenance), "");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
     expect!["storage lvm on pve-01 is not back yet: storage lvm is down"]
-        .assert_eq(&not_back(&fixture, &lease));
+        .assert_eq(&not_back(&fixture, &maintenance));
 }
 
 #[test]
@@ -284,11 +284,11 @@ fn node_is_not_back_without_a_storage_that_only_guests_elsewhere_use() {
     let mut fixture = migrating(stock(3));
     fixture.edit("pve-01", |report| value(&mut report.guests).here.clear());
     plain_guest(&mut fixture, "pve-02", "vm:110", "scsi0: lvm:vm-110-disk-0");
-    let lease = held(&fixture, "pve-01");
+    let maintenance = held(&fixture, "pve-01");
     fixture.reboot("pve-01");
     network::set_inactive(&mut fixture, "pve-01", "lvm");
     expect!["storage lvm on pve-01 is not back yet: storage lvm is down"]
-        .assert_eq(&not_back(&fixture, &lease));
+        .assert_eq(&not_back(&fixture, &maintenance));
 }
 
 #[test]
@@ -296,13 +296,13 @@ fn evacuated_node_is_not_back_without_the_storage_of_the_ha_guests() {
     let mut fixture = migrating(stock(3));
     fixture.edit("pve-01", |report| value(&mut report.guests).here.clear());
     ha_guest(&mut fixture, "pve-02", "vm:101", VM);
-    let lease = held(&fixture, "pve-01");
+    let maintenance = held(&fixture, "pve-01");
     let mut seen = None;
     fixture.reboot("pve-01").edit("pve-01", |report| {
         let storage = value(&mut report.storage);
         (storage.inactive, seen) = (None, storage.seen.take());
     });
-    expect!["storage nas on pve-01 is not back yet"].assert_eq(&not_back(&fixture, &lease));
+    expect!["storage nas on pve-01 is not back yet"].assert_eq(&not_back(&fixture, &maintenance));
     fixture.edit("pve-01", |report| value(&mut report.storage).seen = seen);
-    assert_eq!(not_back(&fixture, &lease), "");
+    assert_eq!(not_back(&fixture, &maintenance), "");
 }

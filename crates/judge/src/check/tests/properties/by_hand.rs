@@ -135,7 +135,7 @@ pub(super) fn harm(situation: &Situation, question: &Question) -> Option<&'stati
     {
         return Some("the collector goes");
     }
-    if situation.lease.is_some() {
+    if situation.maintenance.is_some() {
         return Some("somebody else is at it");
     }
     if situation.ceph == Ceph::Listed && question.ceph == CephSays::No {

@@ -8,7 +8,7 @@ use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use super::situation::{Collector, Device, Question, Rules, Situation};
 use crate::check::Action;
-use crate::lease::LeaseState;
+use crate::maintenance::MaintenanceState;
 use facts::ha::ServiceState;
 use facts::ha_config::ShutdownPolicy;
 use facts::power::PowerState;
@@ -80,11 +80,14 @@ pub(super) fn action(random: &mut Rng) -> Action {
     one(random, &all)
 }
 
-/// Returns a random request for one to three nodes, from the lease holder or anybody else. With a
+/// Returns a random request for one to three nodes, from the maintenance holder or anybody else. With a
 /// tie-breaker, it can also be for half of the cluster.
 pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
-    let of_lease = situation.lease.as_ref().map(|(nodes, _)| nodes.clone());
-    let own = of_lease.filter(|_| random.bool());
+    let of_maintenance = situation
+        .maintenance
+        .as_ref()
+        .map(|(nodes, _)| nodes.clone());
+    let own = of_maintenance.filter(|_| random.bool());
     let nodes = situation.nodes;
     let half = (nodes / 2 + 1..=nodes).collect();
     let half = Some(half).filter(|_| situation.rules == Rules::TieBreaker && random.bool());
@@ -127,12 +130,12 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
         let state = one(
             random,
             &[
-                LeaseState::Granted,
-                LeaseState::Withdrawn,
-                LeaseState::Departed,
+                MaintenanceState::Granted,
+                MaintenanceState::Withdrawn,
+                MaintenanceState::Departed,
             ],
         );
-        situation.lease = Some((some_nodes(random, nodes, 2), state));
+        situation.maintenance = Some((some_nodes(random, nodes, 2), state));
     }
     situation.policy = policy(random);
     situation.ceph = ceph(random);
@@ -172,7 +175,7 @@ pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
         situation.silent = some_nodes(random, nodes, 1);
     }
     if one_in(random, 12) {
-        situation.lease = Some((some_nodes(random, nodes, 2), LeaseState::Granted));
+        situation.maintenance = Some((some_nodes(random, nodes, 2), MaintenanceState::Granted));
     }
     situation.policy = policy(random);
     situation.ceph = ceph(random);

@@ -156,8 +156,8 @@ impl Trial {
             true => draw::anything(random),
             false => Situation::nothing_wrong(random.u32(3..=5)),
         };
-        // A lease refuses whatever the nodes report.
-        situation.lease = None;
+        // A maintenance refuses whatever the nodes report.
+        situation.maintenance = None;
         if random.u32(..4) == 0 {
             situation.ceph = Ceph::Listed;
         }

@@ -373,7 +373,7 @@ fn stored_inputs_reproduce_the_verdict() {
             now: fixture.now,
             thresholds: Arc::new(fixture.thresholds.clone()),
             site: Arc::new(fixture.site.clone()),
-            leases: fixture.leases.clone().map(Arc::new),
+            maintenances: fixture.maintenances.clone().map(Arc::new),
             ceph_answers: question.ceph.answers(&fixture.scene(), &request),
             found: Arc::new(found),
             request,
@@ -385,7 +385,7 @@ fn stored_inputs_reproduce_the_verdict() {
             &basis.cluster,
             &basis.thresholds,
             &basis.site,
-            &basis.leases,
+            &basis.maintenances,
             &basis.ceph_answers,
         );
         let json = serde_json::to_value(inputs).unwrap();
@@ -394,7 +394,7 @@ fn stored_inputs_reproduce_the_verdict() {
             again.cluster,
             again.thresholds,
             again.site,
-            again.leases,
+            again.maintenances,
             again.ceph_answers,
         ) = serde_json::from_value(json).unwrap();
         let mut found = rule::findings(&again.scene());

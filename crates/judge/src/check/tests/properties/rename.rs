@@ -82,9 +82,9 @@ impl Names {
                 .iter()
                 .map(|(rule, subject)| (*rule, self.of_any(subject))),
         );
-        let leases = other.leases.as_mut().unwrap();
+        let maintenances = other.maintenances.as_mut().unwrap();
         for transition in situation.transitions(fixture) {
-            leases.apply(&self.of_any(&transition));
+            maintenances.apply(&self.of_any(&transition));
         }
         other
     }

@@ -9,8 +9,8 @@ use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use crate::check::Action;
-use crate::lease::testing::granted;
-use crate::lease::{LeaseState, LeaseStep, LeaseTransition};
+use crate::maintenance::testing::granted;
+use crate::maintenance::{MaintenanceState, MaintenanceStep, MaintenanceTransition};
 use crate::rule::faults::NODE_LEFT;
 use crate::testing::set_token;
 use crate::testing::{ClusterFixture, node_name, value};
@@ -79,7 +79,7 @@ pub(super) struct Situation {
     pub(super) is_split: bool,
     /// The nodes whose agents are silent.
     pub(super) silent: BTreeSet<u32>,
-    pub(super) lease: Option<(BTreeSet<u32>, LeaseState)>,
+    pub(super) maintenance: Option<(BTreeSet<u32>, MaintenanceState)>,
     pub(super) policy: Option<ShutdownPolicy>,
     pub(super) ceph: Ceph,
     pub(super) faults: Vec<Fault>,
@@ -114,7 +114,7 @@ impl Situation {
             accepted: BTreeSet::new(),
             is_split: false,
             silent: BTreeSet::new(),
-            lease: None,
+            maintenance: None,
             policy: None,
             ceph: Ceph::None,
             faults: Vec::new(),
@@ -157,7 +157,7 @@ impl Situation {
                 .push((NODE_LEFT, Element::Node(node_name(*id))));
         }
         for transition in self.transitions(&fixture) {
-            fixture.leases.as_mut().unwrap().apply(&transition);
+            fixture.maintenances.as_mut().unwrap().apply(&transition);
         }
         fixture
     }
@@ -311,23 +311,23 @@ impl Situation {
         site
     }
 
-    pub(super) fn transitions(&self, fixture: &ClusterFixture) -> Vec<LeaseTransition> {
-        let Some((nodes, state)) = &self.lease else {
+    pub(super) fn transitions(&self, fixture: &ClusterFixture) -> Vec<MaintenanceTransition> {
+        let Some((nodes, state)) = &self.maintenance else {
             return Vec::new();
         };
         let first = node_name(*nodes.first().unwrap());
         let mut begin = granted(fixture, 1, first.as_str());
-        if let LeaseStep::Granted(grant) = &mut begin.step {
+        if let MaintenanceStep::Granted(grant) = &mut begin.step {
             grant.nodes = nodes.iter().copied().map(node_name).collect();
         }
         let then = match state {
-            LeaseState::Withdrawn => Some(LeaseStep::Withdrawn {
+            MaintenanceState::Withdrawn => Some(MaintenanceStep::Withdrawn {
                 why: "a node was lost".to_owned(),
             }),
-            LeaseState::Departed => Some(LeaseStep::Departed),
+            MaintenanceState::Departed => Some(MaintenanceStep::Departed),
             _ => None,
         };
-        let then = then.map(|step| LeaseTransition {
+        let then = then.map(|step| MaintenanceTransition {
             step,
             ..begin.clone()
         });

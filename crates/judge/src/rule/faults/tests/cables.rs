@@ -10,7 +10,7 @@ use facts::link::Link;
 use health::cluster::ConnectionState;
 use health::element::Element;
 
-use crate::lease::testing::take;
+use crate::maintenance::testing::take;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
 use crate::testing::ceph::causes;

@@ -8,7 +8,7 @@ use facts::reading::Reading;
 use facts::storage::StorageKind;
 use health::cluster::ConnectionState;
 
-use crate::lease::testing::take;
+use crate::maintenance::testing::take;
 use crate::rule::faults::*;
 use crate::testing::ceph::{causes, edit_ceph, stop, with_ceph};
 use crate::testing::network::{ClusterFixture, alarms, link, pull, storage_config, value};

@@ -42,8 +42,8 @@ fn answer(fixture: &ClusterFixture) -> Answer {
         fixture.scene(),
         Request::of_nodes([name("pve-01")], Action::Reboot),
     );
-    let leases = Default::default();
-    let scene = scene.with_leases(Some(&leases));
+    let maintenances = Default::default();
+    let scene = scene.with_maintenances(Some(&maintenances));
     crate::check::check(&scene, &crate::rule::findings(&scene), &request).answer
 }
 

@@ -3,7 +3,7 @@
 use expect_test::expect;
 use facts::ceph::SlowHeartbeat;
 
-use crate::lease::testing::take;
+use crate::maintenance::testing::take;
 use crate::rule::faults::*;
 use crate::testing::ceph::{causes, edit_ceph, with_ceph};
 use crate::testing::network::{ClusterFixture, alarms, link};

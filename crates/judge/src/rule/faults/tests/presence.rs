@@ -11,7 +11,7 @@ use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
 use health::cluster::ConnectionState;
 use jiff::Timestamp;
 
-use crate::lease::testing::take;
+use crate::maintenance::testing::take;
 use crate::rule::faults::*;
 use crate::rule::findings_of;
 use crate::testing::{ClusterFixture, known, value};
@@ -210,7 +210,7 @@ fn reports_shutdown_but_not_a_running_node() {
 }
 
 #[test]
-fn reports_announced_shutdown_without_a_lease() {
+fn reports_announced_shutdown_without_a_maintenance() {
     let mut fixture = ClusterFixture::with_nodes(3);
     announce(&mut fixture, ShutdownMode::Reboot);
     expect!["info pve-02: pve-02 is going down outside maintenance (reboot, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(NODE_SHUTTING_DOWN));
@@ -219,13 +219,13 @@ fn reports_announced_shutdown_without_a_lease() {
 }
 
 #[test]
-fn shutdown_covered_by_a_lease_is_planned() {
+fn shutdown_covered_by_a_maintenance_is_planned() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
     announce(&mut fixture, ShutdownMode::Reboot);
     expect!["info pve-02: pve-02 is shutting down: its vote still counts"]
         .assert_eq(&fixture.sentences(NODE_SHUTTING_DOWN));
-    // A lease for a reboot does not cover a power-off.
+    // A maintenance for a reboot does not cover a power-off.
     announce(&mut fixture, ShutdownMode::PowerOff);
     expect!["info pve-02: pve-02 is going down outside maintenance (shutdown, announced at 2027-01-15 08:00 UTC): its vote still counts"].assert_eq(&fixture.sentences(NODE_SHUTTING_DOWN));
 }

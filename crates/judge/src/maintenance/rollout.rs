@@ -1,5 +1,5 @@
 //! The stored part of a rollout: its nodes, and which of them are finished. It is saved with the
-//! leases. [`crate::work::rollout`] derives everything else from the facts.
+//! maintenances. [`crate::work::rollout`] derives everything else from the facts.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,8 +15,8 @@ pub struct Rollout {
     pub owner: String,
     pub reason: String,
     pub began_unix_ms: i64,
-    /// Leases from this one on belong to the rollout.
-    pub first_lease: Number,
+    /// Maintenances from this one on belong to the rollout.
+    pub first_maintenance: Number,
     /// The nodes, in the order of work.
     pub nodes: Vec<RolloutNode>,
     pub cancelled: Option<Decision>,

@@ -1,6 +1,6 @@
-//! A cluster's single maintenance lease: the exclusive right to take down some nodes or a switch.
+//! A cluster's single maintenance: the exclusive right to take down some nodes or a switch.
 //!
-//! Only a [`LeaseTransition`] changes [`Leases`].
+//! Only a [`MaintenanceTransition`] changes [`Maintenances`].
 //! `crate::work::watch` derives transitions from observations, and `crate::check` judges requests.
 
 mod before;
@@ -26,26 +26,26 @@ use health::element::Element;
 use rollout::{Rollout, RolloutStep};
 
 pub use crate::request::answer::OverriddenVerdict;
-pub use before::{CardState, Difference, HealthBefore, Inventory, LeasedSwitch};
+pub use before::{CardState, Difference, HealthBefore, Inventory, ReservedSwitch};
 pub use health::words::clock;
 
-/// A lease's sequence number within its cluster.
+/// A maintenance's sequence number within its cluster.
 pub type Number = u64;
 
-/// The number of finished leases kept in memory for display. The database has them all.
+/// The number of finished maintenances kept in memory for display. The database has them all.
 pub const MAX_OVER: usize = 50;
 /// The default planned duration of a maintenance.
 pub const PLANNED_S: u32 = 3_600;
 /// The longest planned duration: one week.
 pub const MAX_PLANNED_S: u32 = 604_800;
-/// The maximum number of notes on one lease.
+/// The maximum number of notes on one maintenance.
 pub const MAX_NOTES: u32 = 8;
 /// The maximum length, in characters, of the reason that an operator gives.
 pub const MAX_REASON: usize = 500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum LeaseState {
+pub enum MaintenanceState {
     /// The nodes are cleared to go down.
     Granted,
     /// The conditions of the grant no longer hold. The nodes must stay up.
@@ -54,60 +54,60 @@ pub enum LeaseState {
     Departed,
     /// All nodes report and are in the membership again.
     Back,
-    /// Everything has been as healthy as before the lease for [`Lease::settles_ms`].
+    /// Everything has been as healthy as before the maintenance for [`Maintenance::settles_ms`].
     Settled,
     Ended,
     Broken,
 }
 
-impl LeaseState {
-    /// Whether the lease is no longer held.
+impl MaintenanceState {
+    /// Whether the maintenance is no longer held.
     pub fn is_over(self) -> bool {
         matches!(self, Self::Ended | Self::Broken)
     }
 }
 
-/// The request that a lease was granted for, and the state of its nodes at that time.
+/// The request that a maintenance was granted for, and the state of its nodes at that time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grant {
-    /// The nodes that can be taken down. Empty if the lease covers a switch.
+    /// The nodes that can be taken down. Empty if the maintenance covers a switch.
     pub nodes: BTreeSet<NodeName>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub switch: Option<LeasedSwitch>,
+    pub switch: Option<ReservedSwitch>,
     pub action: Action,
-    /// The holder of the lease: an operator, or root on a node.
+    /// The holder of the maintenance: an operator, or root on a node.
     pub owner: String,
     pub reason: String,
     pub planned_s: u32,
-    /// The NO-GO or UNKNOWN verdict that the owner overrode to get the lease.
+    /// The NO-GO or UNKNOWN verdict that the owner overrode to get the maintenance.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overrode: Option<OverriddenVerdict>,
-    /// The objections about other nodes that were already known when the lease was granted. They do
+    /// The objections about other nodes that were already known when the maintenance was granted. They do
     /// not cause it to be withdrawn later.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub known_objections: BTreeSet<(ReasonKind, Element)>,
-    /// Whether the lease must be ended explicitly, even when all is healthy again.
+    /// Whether the maintenance must be ended explicitly, even when all is healthy again.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub waits_for_end: bool,
-    /// The client's id for its request, so that it can recognise its lease if the reply was lost.
+    /// The client's id for its request, so that it can recognise its maintenance if the reply was lost.
     /// Can be empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request_id: String,
-    /// The health of the leased nodes, or of the nodes plugged into the leased switch.
+    /// The health of the reserved nodes, or of the nodes plugged into the reserved switch.
     pub before: BTreeMap<NodeName, HealthBefore>,
 }
 
-/// One timestamped change to one lease. Times are the collector's wall clock.
+/// One timestamped change to one maintenance. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeaseTransition {
+pub struct MaintenanceTransition {
     pub number: Number,
     pub at_unix_ms: i64,
-    pub step: LeaseStep,
+    pub step: MaintenanceStep,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum LeaseStep {
+pub enum MaintenanceStep {
     Granted(Box<Grant>),
     Withdrawn {
         why: String,
@@ -115,9 +115,9 @@ pub enum LeaseStep {
     Departed,
     Back,
     Settled,
-    /// The planned time is over. The lease still blocks others.
+    /// The planned time is over. The maintenance still blocks others.
     Overdue,
-    /// The lease has ended. `by` is `None` if it ended by itself: all was healthy again, or the
+    /// The maintenance has ended. `by` is `None` if it ended by itself: all was healthy again, or the
     /// nodes were removed from the cluster.
     Ended {
         by: Option<String>,
@@ -127,43 +127,91 @@ pub enum LeaseStep {
         by: String,
         reason: String,
     },
-    /// A note from the owner, for example that the script behind the lease was interrupted.
+    /// A note from the owner, for example that the script behind the maintenance was interrupted.
     NoteAdded {
         text: String,
     },
-    /// The comparison before and after a lease that is over.
+    /// The comparison before and after a maintenance that is over.
     Compared(Vec<Difference>),
-    /// An update has damaged a node of the lease. Replaces an earlier record of the same.
+    /// An update has damaged a node of the maintenance. Replaces an earlier record of the same.
     Regressed(Box<Regression>),
-    /// This belongs to no lease, so the transition's number is 0.
+    /// This belongs to no maintenance, so the transition's number is 0.
     Rollout(RolloutStep),
 }
 
 /// The state machine, as (state, step, next state). Other steps do not change the state.
-const TABLE: &[(LeaseState, &str, LeaseState)] = &[
-    (LeaseState::Granted, "withdrawn", LeaseState::Withdrawn),
-    (LeaseState::Granted, "departed", LeaseState::Departed),
-    (LeaseState::Granted, "ended", LeaseState::Ended),
-    (LeaseState::Granted, "broken", LeaseState::Broken),
-    (LeaseState::Withdrawn, "departed", LeaseState::Departed),
-    (LeaseState::Withdrawn, "ended", LeaseState::Ended),
-    (LeaseState::Withdrawn, "broken", LeaseState::Broken),
-    (LeaseState::Departed, "back", LeaseState::Back),
-    (LeaseState::Departed, "ended", LeaseState::Ended),
-    (LeaseState::Departed, "broken", LeaseState::Broken),
-    (LeaseState::Back, "withdrawn", LeaseState::Withdrawn),
-    (LeaseState::Back, "departed", LeaseState::Departed),
-    (LeaseState::Back, "settled", LeaseState::Settled),
-    (LeaseState::Back, "ended", LeaseState::Ended),
-    (LeaseState::Back, "broken", LeaseState::Broken),
-    (LeaseState::Settled, "withdrawn", LeaseState::Withdrawn),
-    (LeaseState::Settled, "departed", LeaseState::Departed),
-    (LeaseState::Settled, "back", LeaseState::Back),
-    (LeaseState::Settled, "ended", LeaseState::Ended),
-    (LeaseState::Settled, "broken", LeaseState::Broken),
+const TABLE: &[(MaintenanceState, &str, MaintenanceState)] = &[
+    (
+        MaintenanceState::Granted,
+        "withdrawn",
+        MaintenanceState::Withdrawn,
+    ),
+    (
+        MaintenanceState::Granted,
+        "departed",
+        MaintenanceState::Departed,
+    ),
+    (MaintenanceState::Granted, "ended", MaintenanceState::Ended),
+    (
+        MaintenanceState::Granted,
+        "broken",
+        MaintenanceState::Broken,
+    ),
+    (
+        MaintenanceState::Withdrawn,
+        "departed",
+        MaintenanceState::Departed,
+    ),
+    (
+        MaintenanceState::Withdrawn,
+        "ended",
+        MaintenanceState::Ended,
+    ),
+    (
+        MaintenanceState::Withdrawn,
+        "broken",
+        MaintenanceState::Broken,
+    ),
+    (MaintenanceState::Departed, "back", MaintenanceState::Back),
+    (MaintenanceState::Departed, "ended", MaintenanceState::Ended),
+    (
+        MaintenanceState::Departed,
+        "broken",
+        MaintenanceState::Broken,
+    ),
+    (
+        MaintenanceState::Back,
+        "withdrawn",
+        MaintenanceState::Withdrawn,
+    ),
+    (
+        MaintenanceState::Back,
+        "departed",
+        MaintenanceState::Departed,
+    ),
+    (MaintenanceState::Back, "settled", MaintenanceState::Settled),
+    (MaintenanceState::Back, "ended", MaintenanceState::Ended),
+    (MaintenanceState::Back, "broken", MaintenanceState::Broken),
+    (
+        MaintenanceState::Settled,
+        "withdrawn",
+        MaintenanceState::Withdrawn,
+    ),
+    (
+        MaintenanceState::Settled,
+        "departed",
+        MaintenanceState::Departed,
+    ),
+    (MaintenanceState::Settled, "back", MaintenanceState::Back),
+    (MaintenanceState::Settled, "ended", MaintenanceState::Ended),
+    (
+        MaintenanceState::Settled,
+        "broken",
+        MaintenanceState::Broken,
+    ),
 ];
 
-impl LeaseStep {
+impl MaintenanceStep {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Granted(_) => "granted",
@@ -183,7 +231,7 @@ impl LeaseStep {
 }
 
 /// The state after `step`, or `None` if the step does not apply to `from`.
-fn next_state(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
+fn next_state(from: MaintenanceState, step: &MaintenanceStep) -> Option<MaintenanceState> {
     let row = TABLE
         .iter()
         .find(|(state, name, _)| *state == from && *name == step.name());
@@ -191,34 +239,34 @@ fn next_state(from: LeaseState, step: &LeaseStep) -> Option<LeaseState> {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease {
+pub struct Maintenance {
     pub number: Number,
     pub grant: Grant,
     pub began_unix_ms: i64,
-    pub state: LeaseState,
-    /// The time at which the lease entered `state`.
+    pub state: MaintenanceState,
+    /// The time at which the maintenance entered `state`.
     pub since_unix_ms: i64,
     pub is_overdue: bool,
-    /// The latest remark, for the list of leases: the owner's note, or why the lease was withdrawn,
+    /// The latest remark, for the list of maintenances: the owner's note, or why the maintenance was withdrawn,
     /// ended or ended by force. It can name people, so it must not become part of a [`Text`].
     pub words: String,
-    /// Why the lease was withdrawn. Empty if it never was.
+    /// Why the maintenance was withdrawn. Empty if it never was.
     pub withdrawn_because: String,
     pub broken_by: Option<Attribution>,
     /// The number of notes that its owner added.
     pub notes: u32,
-    /// What the maintenance has changed. Filled in when the lease is over.
+    /// What the maintenance has changed. Filled in when the maintenance is over.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
 }
 
-impl Lease {
+impl Maintenance {
     pub fn granted(number: Number, grant: Grant, at_unix_ms: i64) -> Self {
         Self {
             number,
             grant,
             began_unix_ms: at_unix_ms,
-            state: LeaseState::Granted,
+            state: MaintenanceState::Granted,
             since_unix_ms: at_unix_ms,
             is_overdue: false,
             words: String::new(),
@@ -235,12 +283,12 @@ impl Lease {
         self.began_unix_ms.saturating_add(planned_ms)
     }
 
-    /// Whether the node is one of the leased nodes.
+    /// Whether the node is one of the reserved nodes.
     pub fn holds(&self, node: &NodeName) -> bool {
         self.grant.nodes.contains(node)
     }
 
-    /// Whether the lease allows this kind of shutdown of `node`. A reboot lease does not allow a
+    /// Whether the maintenance allows this kind of shutdown of `node`. A reboot maintenance does not allow a
     /// power-off.
     pub fn covers(&self, node: &NodeName, kind: ShutdownKind) -> bool {
         let is_allowed = match self.grant.action {
@@ -251,7 +299,7 @@ impl Lease {
         is_allowed && self.holds(node)
     }
 
-    /// Whether the lease covers this node, or this switch by any of its names.
+    /// Whether the maintenance covers this node, or this switch by any of its names.
     pub fn is_of(&self, part: &Element) -> bool {
         match part {
             Element::Node(node) => self.holds(node),
@@ -263,23 +311,23 @@ impl Lease {
         }
     }
 
-    /// Whether the lease covers every target of `request`.
+    /// Whether the maintenance covers every target of `request`.
     pub fn is_of_all(&self, request: &Request) -> bool {
         let mut parts = request.parts().peekable();
         parts.peek().is_some() && parts.all(|part| self.is_of(&part))
     }
 
-    /// Whether this lease was granted for the same owner and request and is still unused. A
+    /// Whether this maintenance was granted for the same owner and request and is still unused. A
     /// repeated request can then get the same answer.
     pub fn awaits(&self, owner: &str, request: &Request) -> bool {
-        self.state == LeaseState::Granted
+        self.state == MaintenanceState::Granted
             && self.grant.owner == owner
             && self.grant.action == request.action
             && self.grant.nodes == request.nodes
             && self.is_of_all(request)
     }
 
-    /// The request that this lease allows.
+    /// The request that this maintenance allows.
     pub fn request(&self) -> Request {
         let nodes = self.grant.nodes.iter().cloned();
         let mut request = Request::of_nodes(nodes, self.grant.action);
@@ -289,7 +337,7 @@ impl Lease {
         request
     }
 
-    /// Whether the nodes are expected to be down or degraded. This ends when the lease is overdue
+    /// Whether the nodes are expected to be down or degraded. This ends when the maintenance is overdue
     /// or has settled.
     pub fn expects_downtime(&self) -> bool {
         // A network change of several nodes should interrupt none, and must not silence a cluster.
@@ -299,16 +347,16 @@ impl Lease {
 
         let is_at_work = matches!(
             self.state,
-            LeaseState::Granted | LeaseState::Departed | LeaseState::Back
+            MaintenanceState::Granted | MaintenanceState::Departed | MaintenanceState::Back
         );
         is_at_work && !self.is_overdue
     }
 
     /// Applies a step. A step that is invalid in the current state changes nothing.
-    fn apply(&mut self, step: &LeaseStep, at_unix_ms: i64) {
+    fn apply(&mut self, step: &MaintenanceStep, at_unix_ms: i64) {
         match step {
-            LeaseStep::Overdue => self.is_overdue = true,
-            LeaseStep::NoteAdded { text } => {
+            MaintenanceStep::Overdue => self.is_overdue = true,
+            MaintenanceStep::NoteAdded { text } => {
                 self.words = format!("{text}, {}", clock(at_unix_ms));
                 self.notes = self.notes.saturating_add(1);
             }
@@ -320,12 +368,12 @@ impl Lease {
         };
         (self.state, self.since_unix_ms) = (state, at_unix_ms);
         match step {
-            LeaseStep::Withdrawn { why } => {
+            MaintenanceStep::Withdrawn { why } => {
                 self.words.clone_from(why);
                 self.withdrawn_because.clone_from(why);
             }
-            LeaseStep::Ended { words, .. } => self.words.clone_from(words),
-            LeaseStep::Broken { by, reason } => {
+            MaintenanceStep::Ended { words, .. } => self.words.clone_from(words),
+            MaintenanceStep::Broken { by, reason } => {
                 self.words = format!("ended by force by {}: {reason}", short_name(by));
                 self.broken_by = Some(Attribution {
                     action: PersonAction::Broke,
@@ -346,7 +394,7 @@ impl Lease {
             .words("--reason TEXT")
     }
 
-    /// Appends the leased switch, or the first leased node, to a command.
+    /// Appends the reserved switch, or the first reserved node, to a command.
     fn with_target(&self, command: ShellCommand) -> ShellCommand {
         match &self.grant.switch {
             Some(switch) => command.arg(&switch.name),
@@ -354,7 +402,7 @@ impl Lease {
         }
     }
 
-    /// The advice for a lease whose node was revoked.
+    /// The advice for a maintenance whose node was revoked.
     pub fn break_advice(&self) -> String {
         format!(
             "If nobody works on {}, run `{}`.",
@@ -363,7 +411,7 @@ impl Lease {
         )
     }
 
-    /// Names the leased nodes or switch: `pve-02 and pve-03`, `switch sw-b`.
+    /// Names the reserved nodes or switch: `pve-02 and pve-03`, `switch sw-b`.
     pub fn names(&self) -> String {
         match &self.grant.switch {
             Some(switch) => Element::Switch(switch.name.clone()).to_string(),
@@ -371,7 +419,7 @@ impl Lease {
         }
     }
 
-    /// Returns the leased node or switch as the subject of a finding. For several nodes, the
+    /// Returns the reserved node or switch as the subject of a finding. For several nodes, the
     /// subject is the cluster.
     pub fn subject(&self) -> Element {
         let mut nodes = self.grant.nodes.iter();
@@ -382,7 +430,7 @@ impl Lease {
         }
     }
 
-    /// The time for which everything must stay healthy before the lease ends. A switch gets longer,
+    /// The time for which everything must stay healthy before the maintenance ends. A switch gets longer,
     /// because it can restart several times in one maintenance.
     pub fn settles_ms(&self) -> u64 {
         if self.grant.switch.is_some() {
@@ -392,13 +440,13 @@ impl Lease {
         }
     }
 
-    /// Describes the lease: `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC;
+    /// Describes the maintenance: `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC;
     /// begun by anna (new kernel)`.
     pub fn sentence(&self) -> String {
         self.describe(self.names(), "").attributed()
     }
 
-    /// Builds a text about this lease. Its detail is `cause`, which can be empty, followed by the
+    /// Builds a text about this maintenance. Its detail is `cause`, which can be empty, followed by the
     /// planned action and period.
     pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
         let text = Text::new(headline, cause).and(&self.describe_plan());
@@ -432,26 +480,26 @@ impl Lease {
     }
 }
 
-/// All maintenance leases, failed updates and rollouts of a cluster, built by applying
-/// [`LeaseTransition`]s in order. At most one lease is held at a time.
+/// All maintenances, failed updates and rollouts of a cluster, built by applying
+/// [`MaintenanceTransition`]s in order. At most one maintenance is held at a time.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Leases {
+pub struct Maintenances {
     last: Number,
-    current: Option<Lease>,
-    over: VecDeque<Lease>,
+    current: Option<Maintenance>,
+    over: VecDeque<Maintenance>,
     #[serde(default, skip_serializing_if = "VecDeque::is_empty")]
     regressions: VecDeque<Regression>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rollout: Option<Rollout>,
 }
 
-impl Leases {
+impl Maintenances {
     /// Puts stored records together. `last` is the highest number given out, and both lists have the
     /// newest last.
     pub fn from_records(
         last: Number,
-        current: Option<Lease>,
-        over: VecDeque<Lease>,
+        current: Option<Maintenance>,
+        over: VecDeque<Maintenance>,
         regressions: VecDeque<Regression>,
         rollout: Option<Rollout>,
     ) -> Self {
@@ -464,30 +512,30 @@ impl Leases {
         }
     }
 
-    /// The lease that is held now.
-    pub fn current(&self) -> Option<&Lease> {
+    /// The maintenance that is held now.
+    pub fn current(&self) -> Option<&Maintenance> {
         self.current.as_ref()
     }
 
-    /// The current lease, if it covers this node or switch.
-    pub fn of_part(&self, part: &Element) -> Option<&Lease> {
-        self.current().filter(|lease| lease.is_of(part))
+    /// The current maintenance, if it covers this node or switch.
+    pub fn of_part(&self, part: &Element) -> Option<&Maintenance> {
+        self.current().filter(|maintenance| maintenance.is_of(part))
     }
 
-    /// The current lease, if it covers this node.
-    pub fn lease_of(&self, node: &NodeName) -> Option<&Lease> {
-        self.current().filter(|lease| lease.holds(node))
+    /// The current maintenance, if it covers this node.
+    pub fn maintenance_of(&self, node: &NodeName) -> Option<&Maintenance> {
+        self.current().filter(|maintenance| maintenance.holds(node))
     }
 
-    /// The finished leases, newest last.
-    pub fn over(&self) -> impl DoubleEndedIterator<Item = &Lease> {
+    /// The finished maintenances, newest last.
+    pub fn over(&self) -> impl DoubleEndedIterator<Item = &Maintenance> {
         self.over.iter()
     }
 
-    /// Returns the current or a finished lease with this number.
-    pub fn numbered(&self, number: Number) -> Option<&Lease> {
+    /// Returns the current or a finished maintenance with this number.
+    pub fn numbered(&self, number: Number) -> Option<&Maintenance> {
         let mut all = self.current.iter().chain(self.over.iter().rev());
-        all.find(|lease| lease.number == number)
+        all.find(|maintenance| maintenance.number == number)
     }
 
     /// The updates that have damaged a node, newest last.
@@ -500,12 +548,15 @@ impl Leases {
         self.rollout.as_ref()
     }
 
-    /// The node's leases since the latest rollout began, newest first.
-    pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Lease> {
-        let first = self.rollout.as_ref().map(|rollout| rollout.first_lease);
+    /// The node's maintenances since the latest rollout began, newest first.
+    pub fn in_rollout(&self, node: &NodeName) -> impl Iterator<Item = &Maintenance> {
+        let first = self
+            .rollout
+            .as_ref()
+            .map(|rollout| rollout.first_maintenance);
         let all = self.current.iter().chain(self.over.iter().rev());
-        all.filter(move |lease| {
-            first.is_some_and(|first| lease.number >= first) && lease.holds(node)
+        all.filter(move |maintenance| {
+            first.is_some_and(|first| maintenance.number >= first) && maintenance.holds(node)
         })
     }
 
@@ -513,19 +564,23 @@ impl Leases {
         self.last.saturating_add(1)
     }
 
-    /// Applies one transition. An invalid one, such as a second lease while one is held, changes
+    /// Applies one transition. An invalid one, such as a second maintenance while one is held, changes
     /// nothing.
-    pub fn apply(&mut self, transition: &LeaseTransition) {
+    pub fn apply(&mut self, transition: &MaintenanceTransition) {
         let (number, at) = (transition.number, transition.at_unix_ms);
         match &transition.step {
-            LeaseStep::Granted(grant) => self.begin(number, grant, at),
-            LeaseStep::Compared(differences) => {
-                if let Some(lease) = self.over.iter_mut().find(|lease| lease.number == number) {
-                    lease.differences.clone_from(differences);
+            MaintenanceStep::Granted(grant) => self.begin(number, grant, at),
+            MaintenanceStep::Compared(differences) => {
+                if let Some(maintenance) = self
+                    .over
+                    .iter_mut()
+                    .find(|maintenance| maintenance.number == number)
+                {
+                    maintenance.differences.clone_from(differences);
                 }
             }
-            LeaseStep::Regressed(regression) => self.add_regression(regression),
-            LeaseStep::Rollout(step) => Rollout::apply(&mut self.rollout, step, at),
+            MaintenanceStep::Regressed(regression) => self.add_regression(regression),
+            MaintenanceStep::Rollout(step) => Rollout::apply(&mut self.rollout, step, at),
             _ => self.apply_to_current(transition),
         }
     }
@@ -536,12 +591,12 @@ impl Leases {
         }
 
         self.last = number;
-        self.current = Some(Lease::granted(number, grant.clone(), at_unix_ms));
+        self.current = Some(Maintenance::granted(number, grant.clone(), at_unix_ms));
     }
 
     fn add_regression(&mut self, new: &Regression) {
         self.regressions
-            .retain(|known| (known.lease, &known.node) != (new.lease, &new.node));
+            .retain(|known| (known.maintenance, &known.node) != (new.maintenance, &new.node));
         self.regressions.push_back(new.clone());
         if self.regressions.len() > MAX_REGRESSIONS {
             self.regressions.pop_front();
@@ -552,16 +607,16 @@ impl Leases {
         }
     }
 
-    fn apply_to_current(&mut self, transition: &LeaseTransition) {
-        let Some(lease) = &mut self.current else {
+    fn apply_to_current(&mut self, transition: &MaintenanceTransition) {
+        let Some(maintenance) = &mut self.current else {
             return;
         };
-        if lease.number != transition.number {
+        if maintenance.number != transition.number {
             return;
         }
 
-        lease.apply(&transition.step, transition.at_unix_ms);
-        if lease.state.is_over() {
+        maintenance.apply(&transition.step, transition.at_unix_ms);
+        if maintenance.state.is_over() {
             self.over.extend(self.current.take());
             while self.over.len() > MAX_OVER {
                 self.over.pop_front();

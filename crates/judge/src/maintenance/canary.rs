@@ -1,4 +1,4 @@
-//! The record of an update that damaged a node. It outlasts the lease and the repair, because the
+//! The record of an update that damaged a node. It outlasts the maintenance and the repair, because the
 //! update would do the same to the other nodes.
 
 use std::collections::BTreeMap;
@@ -33,7 +33,7 @@ fn is_kernel(package: &str) -> bool {
 /// The damage that an update did to one node, its canary, during one maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Regression {
-    pub lease: Number,
+    pub maintenance: Number,
     pub node: NodeName,
     /// When the rollout began, or else when the damage was seen. An earlier boot is not known to
     /// have used the update.

@@ -1,5 +1,5 @@
-//! The health of nodes when a maintenance lease was taken. The leased nodes, or the ports on the
-//! leased switch, must return to this state.
+//! The health of nodes when a maintenance was taken. The reserved nodes, or the ports on the
+//! reserved switch, must return to this state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +12,7 @@ use health::element::Element;
 use health::state::CephCounts;
 use health::topology::PortId;
 
-/// The health of a node when its lease was taken.
+/// The health of a node when its maintenance was taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HealthBefore {
     /// The boot id of the running kernel. Empty if the node was not reporting.
@@ -70,10 +70,10 @@ pub struct Difference {
     pub is_loss: bool,
 }
 
-/// A switch as it was when the lease was taken. It is stored because the switch behind a port
+/// A switch as it was when the maintenance was taken. It is stored because the switch behind a port
 /// cannot be detected while the port is down.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LeasedSwitch {
+pub struct ReservedSwitch {
     /// The display name.
     pub name: String,
     /// The unique id. For a declared switch, this is its name.
@@ -81,7 +81,7 @@ pub struct LeasedSwitch {
     pub ports: BTreeSet<PortId>,
 }
 
-impl LeasedSwitch {
+impl ReservedSwitch {
     pub fn is_called(&self, name: &str) -> bool {
         self.name == name || self.id == name
     }

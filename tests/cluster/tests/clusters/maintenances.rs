@@ -1,7 +1,7 @@
-//! Leases on a real cluster, through the CLI. One of many requests wins, the lease survives a
+//! Maintenances on a real cluster, through the CLI. One of many requests wins, the maintenance survives a
 //! collector restart, its node's incidents are attributed to it, and `maintenance run` reports how it ended.
-//! Rack nodes have no systemd and never reboot, so every lease here overrides UNKNOWN and is broken
-//! at the end. The model's tests cover a complete lease.
+//! Rack nodes have no systemd and never reboot, so every maintenance here overrides UNKNOWN and is broken
+//! at the end. The model's tests cover a complete maintenance.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::process::{Child, Output, Stdio};
@@ -37,13 +37,14 @@ fn begin<'a>(node: &'a str, reason: &'a str) -> [&'a str; 8] {
 
 fn held(cluster: &TestCluster) -> Option<Value> {
     let list = json(&ask(cluster, &["maintenance", "list", "--json"]));
-    let leases = list["leases"].as_array().unwrap();
-    let held = |lease: &&Value| lease["state"] != "ended" && lease["state"] != "broken";
-    assert!(leases.iter().filter(held).count() <= 1, "{list:#}");
-    leases.iter().find(held).cloned()
+    let maintenances = list["maintenances"].as_array().unwrap();
+    let held =
+        |maintenance: &&Value| maintenance["state"] != "ended" && maintenance["state"] != "broken";
+    assert!(maintenances.iter().filter(held).count() <= 1, "{list:#}");
+    maintenances.iter().find(held).cloned()
 }
 
-/// A running request for the maintenance lease, with the reason that it gave.
+/// A running request for the maintenance, with the reason that it gave.
 struct Asker {
     reason: String,
     process: Child,
@@ -63,21 +64,21 @@ fn all_ask(rack: &Rack, collector: &Collector) -> Vec<Asker> {
     (0..askers).map(ask).collect()
 }
 
-/// The numbers of the leases that were reported as granted.
-fn granted_leases(askers: Vec<Asker>) -> Vec<u64> {
+/// The numbers of the maintenances that were reported as granted.
+fn granted_maintenances(askers: Vec<Asker>) -> Vec<u64> {
     let mut granted = Vec::new();
     for asker in askers {
         let answer = json(&asker.process.wait_with_output().unwrap());
         if answer["outcome"]["status"] == "done" {
-            assert_eq!(answer["lease"]["reason"], asker.reason.as_str());
-            granted.push(answer["lease"]["number"].as_u64().unwrap());
+            assert_eq!(answer["maintenance"]["reason"], asker.reason.as_str());
+            granted.push(answer["maintenance"]["number"].as_u64().unwrap());
         }
     }
     granted
 }
 
-fn give_up(cluster: &TestCluster, lease: &Value) {
-    let node = lease["nodes"][0].as_str().unwrap();
+fn give_up(cluster: &TestCluster, maintenance: &Value) {
+    let node = maintenance["nodes"][0].as_str().unwrap();
     let args = [
         "maintenance",
         "end",
@@ -89,11 +90,11 @@ fn give_up(cluster: &TestCluster, lease: &Value) {
     assert_eq!(ask(cluster, &args).status.code(), Some(0));
 }
 
-/// The collector is killed at a random moment during the requests. A lease reported as granted must
-/// exist, but a granted lease may go unreported.
+/// The collector is killed at a random moment during the requests. A maintenance reported as granted must
+/// exist, but a granted maintenance may go unreported.
 #[test]
 #[ignore = "needs root"]
-fn lease_stays_exclusive_across_collector_kills() {
+fn maintenance_stays_exclusive_across_collector_kills() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     fastrand::seed(wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..)));
     let (mut given, mut silently) = (0, 0);
@@ -103,28 +104,28 @@ fn lease_stays_exclusive_across_collector_kills() {
         sleep(Duration::from_millis(fastrand::u64(0..400)));
         cluster.collector.kill().unwrap();
         cluster.collector.run(&cluster.rack).unwrap();
-        let granted = granted_leases(askers);
+        let granted = granted_maintenances(askers);
         assert!(granted.len() <= 1, "{granted:?}");
         cluster.wait_until_seen().unwrap();
         let held = held(&cluster);
         if let Some(number) = granted.first() {
-            let lease = held.as_ref().unwrap();
-            assert_eq!(lease["number"], *number);
+            let maintenance = held.as_ref().unwrap();
+            assert_eq!(maintenance["number"], *number);
         }
-        if let Some(lease) = held {
+        if let Some(maintenance) = held {
             given += 1;
             silently += usize::from(granted.is_empty());
-            give_up(&cluster, &lease);
+            give_up(&cluster, &maintenance);
         }
     }
     eprintln!(
-        "{rounds} rounds: the lease was given {given} times, {silently} times to somebody who did not hear of it"
+        "{rounds} rounds: the maintenance was given {given} times, {silently} times to somebody who did not hear of it"
     );
 }
 
 #[test]
 #[ignore = "needs root"]
-fn lease_is_exclusive_durable_and_explains_downtime() {
+fn maintenance_is_exclusive_durable_and_explains_downtime() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
 
     let plain = ["maintenance", "begin", "pve-03", "--reason", "new kernel"];
@@ -136,11 +137,11 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
     assert_eq!(held(&cluster), None);
 
     for _ in 0..wanted("QUORATE_ROUNDS").unwrap_or(ROUNDS) {
-        let granted = granted_leases(all_ask(&cluster.rack, &cluster.collector));
+        let granted = granted_maintenances(all_ask(&cluster.rack, &cluster.collector));
         assert_eq!(granted.len(), 1, "{granted:?}");
-        let lease = held(&cluster).unwrap();
-        assert_eq!(lease["number"], granted[0]);
-        give_up(&cluster, &lease);
+        let maintenance = held(&cluster).unwrap();
+        assert_eq!(maintenance["number"], granted[0]);
+        give_up(&cluster, &maintenance);
     }
 
     let taken = ask(&cluster, &begin("pve-03", "new kernel"));
@@ -148,14 +149,18 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
         (taken.status.code(), &json(&taken)["outcome"]["status"]),
         (Some(3), &"done".into())
     );
-    let lease = held(&cluster).unwrap();
+    let maintenance = held(&cluster).unwrap();
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
     cluster.wait_until_seen().unwrap();
     let after = held(&cluster).unwrap();
     assert_eq!(
         (&after["number"], &after["owner"], &after["began"]),
-        (&lease["number"], &lease["owner"], &lease["began"])
+        (
+            &maintenance["number"],
+            &maintenance["owner"],
+            &maintenance["began"]
+        )
     );
     let second = ask(
         &cluster,
@@ -169,7 +174,7 @@ fn lease_is_exclusive_durable_and_explains_downtime() {
 
     cluster.rack.stop_node("pve-03").unwrap();
     wait_until("the node to have left", TIMEOUT, || {
-        Ok(held(&cluster).filter(|lease| lease["state"] == "departed"))
+        Ok(held(&cluster).filter(|maintenance| maintenance["state"] == "departed"))
     })
     .unwrap();
     let planned = wait_until("what its leaving means to be reported", TIMEOUT, || {
@@ -221,19 +226,23 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
 
     cluster.rack.kill_switch(1).unwrap();
     let is = |cluster: &TestCluster, state: &str| {
-        held(cluster).is_some_and(|lease| lease["state"] == state)
+        held(cluster).is_some_and(|maintenance| maintenance["state"] == state)
     };
     wait_until("the switch to be seen down", TIMEOUT, || {
         Ok(is(&cluster, "departed").then_some(()))
     })
     .unwrap();
-    wait_until("its loss to be filed under its lease", TIMEOUT, || {
-        let rules = ["switch-in-maintenance", "switch-down"];
-        Ok(incident_with(&cluster, rules))
-    })
+    wait_until(
+        "its loss to be filed under its maintenance",
+        TIMEOUT,
+        || {
+            let rules = ["switch-in-maintenance", "switch-down"];
+            Ok(incident_with(&cluster, rules))
+        },
+    )
     .unwrap();
     cluster.rack.revive_switch(1).unwrap();
-    wait_until("the lease to end by itself", TIMEOUT * 2, || {
+    wait_until("the maintenance to end by itself", TIMEOUT * 2, || {
         Ok(held(&cluster).is_none().then_some(()))
     })
     .unwrap();
@@ -269,22 +278,22 @@ fn guard_reports_refusal_and_timeout() {
         ],
     );
 
-    // The command runs but the node never reboots, so the lease stays and blocks the next one.
+    // The command runs but the node never reboots, so the maintenance stays and blocks the next one.
     let args = ["--override", "pve-03", "--for", "4s", "--json", "--", "sh"];
     let stays = guard(&[&args[..], &["-c", "exit 5"]].concat());
     assert_eq!(code(&stays), Some(70), "{}", text(&stays));
     let outcome = json(&stays);
     assert_eq!(
-        (&outcome["command_code"], &outcome["is_lease_held"]),
+        (&outcome["command_code"], &outcome["is_maintenance_held"]),
         (&5.into(), &true.into())
     );
-    let lease = held(&cluster).unwrap();
+    let maintenance = held(&cluster).unwrap();
     assert_eq!(
-        (&lease["reason"], &lease["state"]),
+        (&maintenance["reason"], &maintenance["state"]),
         (&"quorate maintenance run".into(), &"granted".into())
     );
-    wait_until("the lease to be overdue", TIMEOUT, || {
-        Ok(held(&cluster).filter(|lease| lease["is_overdue"] == true))
+    wait_until("the maintenance to be overdue", TIMEOUT, || {
+        Ok(held(&cluster).filter(|maintenance| maintenance["is_overdue"] == true))
     })
     .unwrap();
     let next = ask(
@@ -292,12 +301,12 @@ fn guard_reports_refusal_and_timeout() {
         &["maintenance", "begin", "pve-01", "--reason", "me"],
     );
     assert_eq!(code(&next), Some(2), "{}", text(&next));
-    give_up(&cluster, &lease);
+    give_up(&cluster, &maintenance);
 }
 
 #[test]
 #[ignore = "needs root"]
-fn terminated_guard_stops_its_command_and_keeps_the_lease() {
+fn terminated_guard_stops_its_command_and_keeps_the_maintenance() {
     let cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     let args = [
         "maintenance",
@@ -337,8 +346,8 @@ fn terminated_guard_stops_its_command_and_keeps_the_lease() {
     let errors = String::from_utf8_lossy(&interrupted.stderr);
     assert!(!errors.contains("survived"), "{errors}");
     assert!(errors.contains("a reboot can still follow"), "{errors}");
-    let lease = held(&cluster).unwrap();
-    let words = lease["detail"].as_str().unwrap();
+    let maintenance = held(&cluster).unwrap();
+    let words = maintenance["detail"].as_str().unwrap();
     assert!(words.contains("SIGTERM"), "{words}");
 }
 

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use facts::name::NodeName;
 use judge::check::Action;
-use judge::lease::{Grant, Lease, LeaseTransition, LeasedSwitch, Leases, MAX_OVER};
+use judge::maintenance::{
+    Grant, MAX_OVER, Maintenance, MaintenanceTransition, Maintenances, ReservedSwitch,
+};
 use rusqlite::params;
 use serde::de::DeserializeOwned;
 
@@ -15,10 +17,10 @@ use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number, to_json};
 /// The owner of an unreadable maintenance, and its target if that is lost too.
 const UNKNOWN: &str = "unknown";
 
-pub(super) fn read(sql: &dyn Sql, cluster: &str) -> SqlResult<Leases> {
+pub(super) fn read(sql: &dyn Sql, cluster: &str) -> SqlResult<Maintenances> {
     let last = "SELECT max(number) FROM maintenance WHERE cluster = ?1";
     let over = format!("is_open = 0 ORDER BY number DESC LIMIT {MAX_OVER}");
-    Ok(Leases::from_records(
+    Ok(Maintenances::from_records(
         sql.count(last, params![cluster])?,
         read_open(sql, cluster)?,
         read_records(sql, cluster, "maintenance", "number", &over)?,
@@ -53,7 +55,7 @@ fn read_records<T: DeserializeOwned>(
     Ok(records)
 }
 
-fn read_open(sql: &dyn Sql, cluster: &str) -> SqlResult<Option<Lease>> {
+fn read_open(sql: &dyn Sql, cluster: &str) -> SqlResult<Option<Maintenance>> {
     let select = "SELECT number, body, began_unix_ms, nodes, switch FROM maintenance
                   WHERE cluster = ?1 AND is_open != 0";
     let Some(row) = sql.first_row(select, params![cluster])? else {
@@ -62,19 +64,19 @@ fn read_open(sql: &dyn Sql, cluster: &str) -> SqlResult<Option<Lease>> {
 
     let mut unreadable = UnreadableRows::new(cluster, "maintenance");
     match unreadable.skip(row.count(0)?, row.json(1)) {
-        Some(lease) => Ok(Some(lease)),
-        None => unreadable_lease(&row).map(Some),
+        Some(maintenance) => Ok(Some(maintenance)),
+        None => unreadable_maintenance(&row).map(Some),
     }
 }
 
 /// Builds what is known of an open maintenance without its body. Somebody may be working, so it
 /// blocks the cluster until it is ended by force. It is overdue, so that it sends an alert and holds
 /// none back.
-fn unreadable_lease(row: &SqlRow) -> SqlResult<Lease> {
+fn unreadable_maintenance(row: &SqlRow) -> SqlResult<Maintenance> {
     let (began_unix_ms, names): (i64, String) = (row.get(2)?, row.get(3)?);
     let nodes: BTreeSet<NodeName> = names.split(' ').flat_map(NodeName::new).collect();
     let switch_name = row.get::<Option<String>>(4)?.unwrap_or(UNKNOWN.to_owned());
-    let switch = LeasedSwitch {
+    let switch = ReservedSwitch {
         id: switch_name.clone(),
         name: switch_name,
         ports: BTreeSet::new(),
@@ -93,38 +95,42 @@ fn unreadable_lease(row: &SqlRow) -> SqlResult<Lease> {
         request_id: String::new(),
         before: BTreeMap::new(),
     };
-    let mut lease = Lease::granted(row.count(0)?, grant, began_unix_ms);
-    lease.is_overdue = true;
-    Ok(lease)
+    let mut maintenance = Maintenance::granted(row.count(0)?, grant, began_unix_ms);
+    maintenance.is_overdue = true;
+    Ok(maintenance)
 }
 
 /// Applies the steps, and writes the records that they change.
-pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[LeaseTransition]) -> SqlResult<()> {
+pub(super) fn apply(
+    sql: &dyn Sql,
+    cluster: &str,
+    steps: &[MaintenanceTransition],
+) -> SqlResult<()> {
     if steps.is_empty() {
         return Ok(());
     }
 
     let before = read(sql, cluster)?;
-    let mut leases = before.clone();
+    let mut maintenances = before.clone();
     for step in steps {
-        leases.apply(step);
-        if let Some(lease) = leases.numbered(step.number) {
-            save_lease(sql, cluster, lease)?;
+        maintenances.apply(step);
+        if let Some(maintenance) = maintenances.numbered(step.number) {
+            save_maintenance(sql, cluster, maintenance)?;
         }
     }
 
-    if !leases.regressions().eq(before.regressions()) {
+    if !maintenances.regressions().eq(before.regressions()) {
         sql.execute(
             "DELETE FROM regression WHERE cluster = ?1",
             params![cluster],
         )?;
-        for (regression, place) in leases.regressions().zip(1_i64..) {
+        for (regression, place) in maintenances.regressions().zip(1_i64..) {
             let insert = "INSERT INTO regression VALUES (?1, ?2, ?3)";
             sql.execute(insert, params![cluster, place, to_json(regression)?])?;
         }
     }
 
-    if let Some(rollout) = leases.rollout()
+    if let Some(rollout) = maintenances.rollout()
         && Some(rollout) != before.rollout()
     {
         sql.execute(
@@ -135,19 +141,19 @@ pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[LeaseTransition]) -> 
     Ok(())
 }
 
-fn save_lease(sql: &dyn Sql, cluster: &str, lease: &Lease) -> SqlResult<()> {
-    let nodes = Vec::from_iter(lease.grant.nodes.iter().map(NodeName::as_str));
+fn save_maintenance(sql: &dyn Sql, cluster: &str, maintenance: &Maintenance) -> SqlResult<()> {
+    let nodes = Vec::from_iter(maintenance.grant.nodes.iter().map(NodeName::as_str));
     sql.execute(
         "INSERT INTO maintenance VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)
          ON CONFLICT (cluster, number) DO UPDATE SET is_open = ?3, body = ?7",
         params![
             cluster,
-            number(lease.number),
-            !lease.state.is_over(),
-            lease.began_unix_ms,
+            number(maintenance.number),
+            !maintenance.state.is_over(),
+            maintenance.began_unix_ms,
             nodes.join(" "),
-            lease.grant.switch.as_ref().map(|switch| &switch.name),
-            to_json(lease)?
+            maintenance.grant.switch.as_ref().map(|switch| &switch.name),
+            to_json(maintenance)?
         ],
     )
 }

@@ -1,71 +1,82 @@
-//! Decides requests about an existing lease: end it, break it, add a note.
+//! Decides requests about an existing maintenance: end it, break it, add a note.
 
 use super::outcome::RequestOutcome;
 use super::verdict::Reason;
 use crate::check::recovery::{Reboot, has_rebooted, missing};
 use crate::finding::text::Text;
-use crate::lease::{Lease, LeaseState, Leases, MAX_NOTES};
+use crate::maintenance::{MAX_NOTES, Maintenance, MaintenanceState, Maintenances};
 use crate::request::kind::ReasonKind;
 use crate::scene::Scene;
 use facts::name::NodeName;
 use health::element::Element;
 
-/// A request to end a lease.
+/// A request to end a maintenance.
 #[derive(Debug, Clone, Copy)]
-pub struct LeaseEnding<'a> {
+pub struct MaintenanceEnding<'a> {
     pub by: &'a str,
     pub reboot: Reboot,
     /// How long everything has been healthy again.
     pub well_for_ms: Option<u64>,
 }
 
-/// Decides a request to end a maintenance lease. It is refused until the lease's nodes are back and
-/// healthy. Without a lease there is nothing to do.
+/// Decides a request to end a maintenance. It is refused until the maintenance's nodes are back and
+/// healthy. Without a maintenance there is nothing to do.
 pub fn end(
     scene: &Scene<'_>,
-    leases: &Leases,
+    maintenances: &Maintenances,
     part: &Element,
-    ending: LeaseEnding<'_>,
+    ending: MaintenanceEnding<'_>,
 ) -> RequestOutcome {
-    let lease = match held_lease(scene, leases, part) {
-        Ok(Some(lease)) => lease,
+    let maintenance = match held_maintenance(scene, maintenances, part) {
+        Ok(Some(maintenance)) => maintenance,
         Ok(None) => return RequestOutcome::done(not_in_maintenance_message(part)),
         Err(refused) => return refused,
     };
 
-    let mut reasons = reasons_not_to_end(scene, lease, ending.reboot, ending.well_for_ms);
-    reasons.splice(0..0, wrong_owner_blocker(lease, ending.by));
+    let mut reasons = reasons_not_to_end(scene, maintenance, ending.reboot, ending.well_for_ms);
+    reasons.splice(0..0, wrong_owner_blocker(maintenance, ending.by));
 
-    let names = lease.names();
+    let names = maintenance.names();
     if reasons.is_empty() {
         return RequestOutcome::done(format!("the maintenance of {names} is over"));
     }
     RequestOutcome::refused(format!("cannot end the maintenance of {names} yet")).because(reasons)
 }
 
-/// Decides a request to end a lease by force, whatever state its nodes are in.
-pub fn break_lease(scene: &Scene<'_>, leases: &Leases, part: &Element) -> RequestOutcome {
-    match held_lease(scene, leases, part) {
-        Ok(Some(lease)) => RequestOutcome::done(format!(
+/// Decides a request to end a maintenance by force, whatever state its nodes are in.
+pub fn break_maintenance(
+    scene: &Scene<'_>,
+    maintenances: &Maintenances,
+    part: &Element,
+) -> RequestOutcome {
+    match held_maintenance(scene, maintenances, part) {
+        Ok(Some(maintenance)) => RequestOutcome::done(format!(
             "the maintenance of {} was ended by force; run `quorate check` before any reboot",
-            lease.names()
+            maintenance.names()
         )),
         Ok(None) => RequestOutcome::done(not_in_maintenance_message(part)),
         Err(refused) => refused,
     }
 }
 
-/// Decides a request to add a note to a lease. Only the lease's owner can add one.
-pub fn add_note(scene: &Scene<'_>, leases: &Leases, node: &NodeName, by: &str) -> RequestOutcome {
+/// Decides a request to add a note to a maintenance. Only the maintenance's owner can add one.
+pub fn add_note(
+    scene: &Scene<'_>,
+    maintenances: &Maintenances,
+    node: &NodeName,
+    by: &str,
+) -> RequestOutcome {
     let part = Element::Node(node.clone());
-    match held_lease(scene, leases, &part) {
-        Ok(Some(lease)) if lease.notes >= MAX_NOTES => {
+    match held_maintenance(scene, maintenances, &part) {
+        Ok(Some(maintenance)) if maintenance.notes >= MAX_NOTES => {
             RequestOutcome::refused(format!("a maintenance can have {MAX_NOTES} notes at most"))
         }
-        Ok(Some(lease)) => match wrong_owner_blocker(lease, by) {
-            None => RequestOutcome::done(format!("note added to maintenance {}", lease.number)),
+        Ok(Some(maintenance)) => match wrong_owner_blocker(maintenance, by) {
+            None => {
+                RequestOutcome::done(format!("note added to maintenance {}", maintenance.number))
+            }
             Some(reason) => {
-                let summary = format!("cannot add a note to maintenance {}", lease.number);
+                let summary = format!("cannot add a note to maintenance {}", maintenance.number);
                 RequestOutcome::refused(summary).because(vec![reason])
             }
         },
@@ -81,59 +92,65 @@ fn not_in_maintenance_message(part: &Element) -> String {
     }
 }
 
-/// Returns the current lease if it covers `part`, or a refusal if the lease is for something else.
-fn held_lease<'a>(
+/// Returns the current maintenance if it covers `part`, or a refusal if the maintenance is for something else.
+fn held_maintenance<'a>(
     scene: &Scene<'_>,
-    leases: &'a Leases,
+    maintenances: &'a Maintenances,
     part: &Element,
-) -> Result<Option<&'a Lease>, RequestOutcome> {
+) -> Result<Option<&'a Maintenance>, RequestOutcome> {
     if let Element::Node(node) = part
         && !scene.cluster.nodes.contains_key(node)
-        && leases.lease_of(node).is_none()
+        && maintenances.maintenance_of(node).is_none()
     {
         let summary = format!("the collector knows no node {node} in this cluster");
         return Err(RequestOutcome::unknown(summary));
     }
 
-    match leases.current() {
-        Some(lease) if !lease.is_of(part) => {
-            let text = lease.describe(format!("the open maintenance is for {}", lease.names()), "");
-            let reason = Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), text);
+    match maintenances.current() {
+        Some(maintenance) if !maintenance.is_of(part) => {
+            let text = maintenance.describe(
+                format!("the open maintenance is for {}", maintenance.names()),
+                "",
+            );
+            let reason = Reason::blocker(ReasonKind::MaintenanceHeld, maintenance.subject(), text);
             Err(RequestOutcome::refused(not_in_maintenance_message(part)).because(vec![reason]))
         }
         held => Ok(held),
     }
 }
 
-/// Returns a reason to refuse if `by` is not the lease's owner, who could still be working.
-fn wrong_owner_blocker(lease: &Lease, by: &str) -> Option<Reason> {
-    let owner = &lease.grant.owner;
+/// Returns a reason to refuse if `by` is not the maintenance's owner, who could still be working.
+fn wrong_owner_blocker(maintenance: &Maintenance, by: &str) -> Option<Reason> {
+    let owner = &maintenance.grant.owner;
     if owner == by {
         return None;
     }
-    let sentence =
-        Text::from("it belongs to somebody else, who could still be working").by([lease.owner()]);
+    let sentence = Text::from("it belongs to somebody else, who could still be working")
+        .by([maintenance.owner()]);
     let remedy = format!(
         "Ask its owner. An operator can end it by force: `{}`.",
-        lease.break_command()
+        maintenance.break_command()
     );
-    Some(Reason::blocker(ReasonKind::LeaseHeld, lease.subject(), sentence).remedy(remedy))
+    Some(
+        Reason::blocker(ReasonKind::MaintenanceHeld, maintenance.subject(), sentence)
+            .remedy(remedy),
+    )
 }
 
 fn reasons_not_to_end(
     scene: &Scene<'_>,
-    lease: &Lease,
+    maintenance: &Maintenance,
     reboot: Reboot,
     well_for_ms: Option<u64>,
 ) -> Vec<Reason> {
-    // A withdrawn lease no longer permits the reboot, so it can end without one.
-    let reboot = match lease.state {
-        LeaseState::Withdrawn => Reboot::NotDone,
+    // A withdrawn maintenance no longer permits the reboot, so it can end without one.
+    let reboot = match maintenance.state {
+        MaintenanceState::Withdrawn => Reboot::NotDone,
         _ => reboot,
     };
 
     let mut reasons = Vec::new();
-    for pending in missing(scene, lease, reboot) {
+    for pending in missing(scene, maintenance, reboot) {
         reasons.push(not_recovered_blocker(
             Element::Node(pending.node),
             pending.sentence,
@@ -142,8 +159,8 @@ fn reasons_not_to_end(
 
     match reboot {
         Reboot::NotDone => {
-            for node in &lease.grant.nodes {
-                if has_rebooted(scene, lease, node) {
+            for node in &maintenance.grant.nodes {
+                if has_rebooted(scene, maintenance, node) {
                     let sentence = format!("{node} has rebooted since the maintenance began");
                     let reason = not_recovered_blocker(Element::Node(node.clone()), sentence);
                     reasons.push(reason.remedy("Leave `--not-rebooted` out."));
@@ -152,21 +169,21 @@ fn reasons_not_to_end(
         }
         Reboot::AsPlanned if reasons.is_empty() => {
             let well_ms = well_for_ms.unwrap_or_default();
-            if well_ms < lease.settles_ms() {
+            if well_ms < maintenance.settles_ms() {
                 let sentence = format!(
                     "healthy for {} s so far, {} s needed",
                     well_ms / 1_000,
-                    lease.settles_ms() / 1_000
+                    maintenance.settles_ms() / 1_000
                 );
-                reasons.push(not_recovered_blocker(lease.subject(), sentence));
+                reasons.push(not_recovered_blocker(maintenance.subject(), sentence));
             }
         }
         Reboot::AsPlanned => {
             let remedy = format!(
                 "Reboot first. Or end it without a reboot: `{}`.",
-                lease.end_command().words("--not-rebooted")
+                maintenance.end_command().words("--not-rebooted")
             );
-            if lease.state == LeaseState::Granted
+            if maintenance.state == MaintenanceState::Granted
                 && let Some(first) = reasons.first_mut()
             {
                 *first = first.clone().remedy(remedy);

@@ -1,14 +1,21 @@
-//! Lease helpers for tests.
+//! Maintenance helpers for tests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, Number};
+use super::{
+    Grant, Maintenance, MaintenanceStep, MaintenanceTransition, Maintenances, Number,
+    ReservedSwitch,
+};
 use crate::check::recovery::before;
 use crate::request::Action;
 use crate::testing::{ClusterFixture, name};
 
-/// The transition that grants a reboot lease for `node` now.
-pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> LeaseTransition {
+/// The transition that grants a reboot maintenance for `node` now.
+pub(crate) fn granted(
+    fixture: &ClusterFixture,
+    number: Number,
+    node: &str,
+) -> MaintenanceTransition {
     let node = name(node);
     let grant = Grant {
         nodes: BTreeSet::from([node.clone()]),
@@ -23,32 +30,32 @@ pub(crate) fn granted(fixture: &ClusterFixture, number: Number, node: &str) -> L
         request_id: String::new(),
         before: BTreeMap::from([(node.clone(), before(&fixture.scene(), &node))]),
     };
-    LeaseTransition {
+    MaintenanceTransition {
         number,
         at_unix_ms: fixture.now.unix_ms,
-        step: LeaseStep::Granted(Box::new(grant)),
+        step: MaintenanceStep::Granted(Box::new(grant)),
     }
 }
 
-pub(crate) fn held(fixture: &ClusterFixture, node: &str) -> Lease {
-    let mut leases = Leases::default();
-    leases.apply(&granted(fixture, 1, node));
-    leases.current().unwrap().clone()
+pub(crate) fn held(fixture: &ClusterFixture, node: &str) -> Maintenance {
+    let mut maintenances = Maintenances::default();
+    maintenances.apply(&granted(fixture, 1, node));
+    maintenances.current().unwrap().clone()
 }
 
 pub(crate) fn take(fixture: &mut ClusterFixture, node: &str) {
-    let number = fixture.leases.as_ref().unwrap().next_number();
+    let number = fixture.maintenances.as_ref().unwrap().next_number();
     let step = granted(fixture, number, node);
-    fixture.leases.as_mut().unwrap().apply(&step);
+    fixture.maintenances.as_mut().unwrap().apply(&step);
 }
 
-/// Grants a lease for `switch` now.
+/// Grants a maintenance for `switch` now.
 pub(crate) fn take_switch(fixture: &mut ClusterFixture, switch: &str) {
-    let number = fixture.leases.as_ref().unwrap().next_number();
+    let number = fixture.maintenances.as_ref().unwrap().next_number();
     let mut step = granted(fixture, number, "pve-01");
     let scene = fixture.scene();
-    let switch = LeasedSwitch::find(&scene, switch).unwrap();
-    if let LeaseStep::Granted(grant) = &mut step.step {
+    let switch = ReservedSwitch::find(&scene, switch).unwrap();
+    if let MaintenanceStep::Granted(grant) = &mut step.step {
         let nodes = switch.nodes().into_iter().cloned();
         grant.before = nodes
             .map(|node| (node.clone(), before(&scene, &node)))
@@ -58,18 +65,18 @@ pub(crate) fn take_switch(fixture: &mut ClusterFixture, switch: &str) {
         grant.reason = "new firmware".to_owned();
         grant.switch = Some(switch);
     }
-    fixture.leases.as_mut().unwrap().apply(&step);
+    fixture.maintenances.as_mut().unwrap().apply(&step);
 }
 
-/// Applies a step to the current lease.
-pub(crate) fn step(fixture: &mut ClusterFixture, step: LeaseStep) {
-    let leases = fixture.leases.as_mut().unwrap();
-    let transition = LeaseTransition {
-        number: leases.current().unwrap().number,
+/// Applies a step to the current maintenance.
+pub(crate) fn step(fixture: &mut ClusterFixture, step: MaintenanceStep) {
+    let maintenances = fixture.maintenances.as_mut().unwrap();
+    let transition = MaintenanceTransition {
+        number: maintenances.current().unwrap().number,
         at_unix_ms: fixture.base.now.unix_ms,
         step,
     };
-    leases.apply(&transition);
+    maintenances.apply(&transition);
 }
 
 pub(crate) fn no_go(sentence: &str) -> Option<super::OverriddenVerdict> {

@@ -1,4 +1,4 @@
-//! Protobuf conversions for lease requests and leases.
+//! Protobuf conversions for maintenance requests and maintenances.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,9 @@ use facts::power::ShutdownKind;
 use facts::text::is_unprintable;
 use health::element::Element;
 use judge::check::recovery::{Pending, Reboot, differences, missing};
-use judge::lease::{self, Lease, LeaseState, MAX_PLANNED_S, MAX_REASON, PLANNED_S};
+use judge::maintenance::{
+    self, MAX_PLANNED_S, MAX_REASON, Maintenance, MaintenanceState, PLANNED_S,
+};
 use judge::scene::Scene;
 use proto::v1;
 use tonic::Status;
@@ -20,17 +22,17 @@ use crate::api::judged_verdict;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
-use crate::cluster::keeper::state::{BeginLease, LeaseAnswer, LeaseRequest};
+use crate::cluster::keeper::state::{BeginMaintenance, MaintenanceAnswer, MaintenanceRequest};
 use crate::cluster::keeper::view::ClusterView;
 
 const MAX_REQUEST_ID: usize = 64;
 
-/// Parses and validates a request to begin a lease.
+/// Parses and validates a request to begin a maintenance.
 pub(crate) fn parse_begin_request(
     request: v1::BeginRequest,
     nodes: Vec<NodeName>,
     owner: String,
-) -> Result<LeaseRequest, Status> {
+) -> Result<MaintenanceRequest, Status> {
     let check = request.check.unwrap_or_default();
     let asked = judged_verdict::parse_check_request(nodes, &check)?;
     let is_nodes_or_one_switch = match (asked.nodes.is_empty(), asked.elements.len()) {
@@ -51,7 +53,7 @@ pub(crate) fn parse_begin_request(
         }
     };
 
-    Ok(LeaseRequest::Begin(BeginLease {
+    Ok(MaintenanceRequest::Begin(BeginMaintenance {
         overrides: parse_override(&request.r#override, &check)?,
         request: asked,
         owner,
@@ -73,8 +75,8 @@ fn check_request_id(text: String) -> Result<String, Status> {
     )))
 }
 
-/// Parses the node or switch that identifies a lease.
-pub(crate) fn parse_lease_target(node: String, switch: String) -> Result<Element, Status> {
+/// Parses the node or switch that identifies a maintenance.
+pub(crate) fn parse_maintenance_target(node: String, switch: String) -> Result<Element, Status> {
     if switch.is_empty() {
         return Ok(Element::Node(parse_node_name("node", node)?));
     }
@@ -86,13 +88,13 @@ pub(crate) fn parse_lease_target(node: String, switch: String) -> Result<Element
     Err(Status::invalid_argument(why))
 }
 
-pub(crate) fn end_request(of: Element, by: String, not_rebooted: bool) -> LeaseRequest {
+pub(crate) fn end_request(of: Element, by: String, not_rebooted: bool) -> MaintenanceRequest {
     let reboot = if not_rebooted {
         Reboot::NotDone
     } else {
         Reboot::AsPlanned
     };
-    LeaseRequest::End { of, by, reboot }
+    MaintenanceRequest::End { of, by, reboot }
 }
 
 /// Parses a reason. It is required, so that the action can be explained later.
@@ -129,42 +131,52 @@ fn parse_override(typed: &str, check: &v1::CheckRequest) -> Result<bool, Status>
     ))
 }
 
-/// Builds the response to a lease request. `lease` is the answer's lease, already converted with
-/// [`LeaseView::message`].
-pub(crate) fn lease_response(answer: LeaseAnswer, lease: Option<v1::Lease>) -> v1::LeaseResponse {
-    v1::LeaseResponse {
+/// Builds the response to a maintenance request. `maintenance` is the answer's maintenance, already converted with
+/// [`MaintenanceView::message`].
+pub(crate) fn maintenance_response(
+    answer: MaintenanceAnswer,
+    maintenance: Option<v1::Maintenance>,
+) -> v1::MaintenanceResponse {
+    v1::MaintenanceResponse {
         outcome: Some(answer.outcome.into_message()),
         verdict: answer.verdict.map(IntoMessage::into_message),
-        lease,
+        maintenance,
     }
 }
 
-/// The leases of a cluster at one moment.
-pub(crate) struct LeaseView<'a> {
+/// The maintenances of a cluster at one moment.
+pub(crate) struct MaintenanceView<'a> {
     pub(crate) view: &'a ClusterView,
     pub(crate) declared: &'a Declarations,
     pub(crate) now: Now,
 }
 
-impl LeaseView<'_> {
-    /// Returns the leases, or an error if they could not be read from the ledger.
-    pub(crate) fn known_leases(&self) -> Result<&lease::Leases, Status> {
-        self.view.leases.as_deref().ok_or_else(|| {
+impl MaintenanceView<'_> {
+    /// Returns the maintenances, or an error if they could not be read from the ledger.
+    pub(crate) fn known_maintenances(&self) -> Result<&maintenance::Maintenances, Status> {
+        self.view.maintenances.as_deref().ok_or_else(|| {
             Status::failed_precondition(
                 "cannot read what is in maintenance; the collector's log says why",
             )
         })
     }
 
-    /// Lists the current lease, the past ones from newest to oldest, and the shutdowns without a
-    /// lease.
-    pub(crate) fn list(&self) -> Result<v1::ListLeasesResponse, Status> {
-        let leases = self.known_leases()?;
-        let all = leases.current().into_iter().chain(leases.over().rev());
-        let unplanned =
-            UnplannedShutdown::all(&self.view.incidents, leases, &self.view.seen, self.now);
-        Ok(v1::ListLeasesResponse {
-            leases: all.map(|lease| self.message(lease)).collect(),
+    /// Lists the current maintenance, the past ones from newest to oldest, and the shutdowns without a
+    /// maintenance.
+    pub(crate) fn list(&self) -> Result<v1::ListMaintenancesResponse, Status> {
+        let maintenances = self.known_maintenances()?;
+        let all = maintenances
+            .current()
+            .into_iter()
+            .chain(maintenances.over().rev());
+        let unplanned = UnplannedShutdown::all(
+            &self.view.incidents,
+            maintenances,
+            &self.view.seen,
+            self.now,
+        );
+        Ok(v1::ListMaintenancesResponse {
+            maintenances: all.map(|maintenance| self.message(maintenance)).collect(),
             unplanned_shutdowns: unplanned.into_iter().map(unplanned_shutdown).collect(),
         })
     }
@@ -172,37 +184,40 @@ impl LeaseView<'_> {
     pub(crate) fn scene(&self) -> Scene<'_> {
         self.declared
             .scene(&self.view.seen, self.now)
-            .with_leases(self.view.leases.as_deref())
+            .with_maintenances(self.view.maintenances.as_deref())
     }
 
-    /// Returns how the lease's nodes differ from their state before the maintenance. For a finished
-    /// lease, returns what was recorded when it ended.
-    pub(crate) fn differences(&self, lease: &Lease) -> Vec<v1::Difference> {
-        let found = if lease.state.is_over() {
-            lease.differences.clone()
+    /// Returns how the maintenance's nodes differ from their state before the maintenance. For a finished
+    /// maintenance, returns what was recorded when it ended.
+    pub(crate) fn differences(&self, maintenance: &Maintenance) -> Vec<v1::Difference> {
+        let found = if maintenance.state.is_over() {
+            maintenance.differences.clone()
         } else {
-            differences(&self.scene(), lease)
+            differences(&self.scene(), maintenance)
         };
         found.into_iter().map(difference_message).collect()
     }
 
-    /// Returns what keeps an open lease from ending: revoked nodes, and whatever has not recovered.
+    /// Returns what keeps an open maintenance from ending: revoked nodes, and whatever has not recovered.
     /// The second value is the monotonic time since which everything has been healthy.
-    fn pending_recoveries(&self, lease: &Lease) -> (Vec<v1::PendingRecovery>, Option<u64>) {
+    fn pending_recoveries(
+        &self,
+        maintenance: &Maintenance,
+    ) -> (Vec<v1::PendingRecovery>, Option<u64>) {
         let mut waiting_for = Vec::new();
-        if lease.state.is_over() {
+        if maintenance.state.is_over() {
             return (waiting_for, None);
         }
 
         let identities = &self.view.seen.identities;
-        for node in identities.revoked_since(&lease.grant.nodes, lease.began_unix_ms) {
+        for node in identities.revoked_since(&maintenance.grant.nodes, maintenance.began_unix_ms) {
             waiting_for.push(v1::PendingRecovery {
                 node: node.to_string(),
-                sentence: format!("{node} was revoked. {}", lease.break_advice()),
+                sentence: format!("{node} was revoked. {}", maintenance.break_advice()),
             });
         }
 
-        let missing = missing(&self.scene(), lease, Reboot::AsPlanned);
+        let missing = missing(&self.scene(), maintenance, Reboot::AsPlanned);
         if missing.is_empty() {
             return (waiting_for, self.view.well_since_ms);
         }
@@ -210,45 +225,45 @@ impl LeaseView<'_> {
         (waiting_for, None)
     }
 
-    pub(crate) fn message(&self, lease: &Lease) -> v1::Lease {
-        let (waiting_for, healthy_since_ms) = self.pending_recoveries(lease);
-        let grant = &lease.grant;
+    pub(crate) fn message(&self, maintenance: &Maintenance) -> v1::Maintenance {
+        let (waiting_for, healthy_since_ms) = self.pending_recoveries(maintenance);
+        let grant = &maintenance.grant;
         let overridden = grant.overrode.as_ref().map(|verdict| verdict.answer);
-        v1::Lease {
-            number: lease.number,
+        v1::Maintenance {
+            number: maintenance.number,
             nodes: grant.nodes.iter().map(ToString::to_string).collect(),
             switch: grant.switch.as_ref().map(|switch| switch.name.clone()),
             action: v1::Action::from_model(grant.action).into(),
             owner: grant.owner.clone(),
             reason: grant.reason.clone(),
-            began_unix_ms: lease.began_unix_ms,
+            began_unix_ms: maintenance.began_unix_ms,
             planned_s: grant.planned_s,
-            state: lease_state_message(lease.state).into(),
-            is_overdue: lease.is_overdue,
+            state: maintenance_state_message(maintenance.state).into(),
+            is_overdue: maintenance.is_overdue,
             overridden: overridden.map(|answer| v1::Answer::from_model(answer).into()),
-            sentence: lease.sentence(),
-            detail: lease.words.clone(),
+            sentence: maintenance.sentence(),
+            detail: maintenance.words.clone(),
             waiting_for,
             healthy_for_ms: healthy_since_ms.map(|since| self.now.mono_ms.saturating_sub(since)),
-            settles_ms: lease.settles_ms(),
-            differences: self.differences(lease),
+            settles_ms: maintenance.settles_ms(),
+            differences: self.differences(maintenance),
         }
     }
 }
 
-fn lease_state_message(state: LeaseState) -> v1::LeaseState {
+fn maintenance_state_message(state: MaintenanceState) -> v1::MaintenanceState {
     match state {
-        LeaseState::Granted => v1::LeaseState::Granted,
-        LeaseState::Withdrawn => v1::LeaseState::Withdrawn,
-        LeaseState::Departed => v1::LeaseState::Departed,
-        LeaseState::Back => v1::LeaseState::Back,
-        LeaseState::Settled => v1::LeaseState::Settled,
-        LeaseState::Ended => v1::LeaseState::Ended,
-        LeaseState::Broken => v1::LeaseState::Broken,
+        MaintenanceState::Granted => v1::MaintenanceState::Granted,
+        MaintenanceState::Withdrawn => v1::MaintenanceState::Withdrawn,
+        MaintenanceState::Departed => v1::MaintenanceState::Departed,
+        MaintenanceState::Back => v1::MaintenanceState::Back,
+        MaintenanceState::Settled => v1::MaintenanceState::Settled,
+        MaintenanceState::Ended => v1::MaintenanceState::Ended,
+        MaintenanceState::Broken => v1::MaintenanceState::Broken,
     }
 }
 
-fn difference_message(found: lease::Difference) -> v1::Difference {
+fn difference_message(found: maintenance::Difference) -> v1::Difference {
     v1::Difference {
         node: found.node.to_string(),
         sentence: found.sentence,

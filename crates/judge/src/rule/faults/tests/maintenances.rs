@@ -5,31 +5,31 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 
 use crate::finding::Finding;
-use crate::lease::testing::{granted, step, take, take_switch};
-use crate::lease::{LeaseState, LeaseStep, Leases};
+use crate::maintenance::testing::{granted, step, take, take_switch};
+use crate::maintenance::{MaintenanceState, MaintenanceStep, Maintenances};
 use crate::rule;
 use crate::rule::RuleId;
 use crate::rule::faults::*;
 use crate::testing::{ClusterFixture, name, value};
 
 #[test]
-fn reports_maintenance_while_the_lease_is_in_force() {
+fn reports_maintenance_while_the_maintenance_is_in_force() {
     let mut fixture = ClusterFixture::with_nodes(3);
     assert!(fixture.found(NODE_IN_MAINTENANCE).is_empty());
     take(&mut fixture, "pve-02");
     expect!["info pve-02: pve-02 is in maintenance: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(NODE_IN_MAINTENANCE));
-    step(&mut fixture, LeaseStep::Departed);
+    step(&mut fixture, MaintenanceStep::Departed);
     assert_eq!(fixture.found(NODE_IN_MAINTENANCE), ["info pve-02"]);
 }
 
 #[test]
-fn withdrawn_lease_does_not_count_as_maintenance() {
+fn withdrawn_maintenance_does_not_count_as_maintenance() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
     let why = "pve-03 left".to_owned();
-    step(&mut fixture, LeaseStep::Withdrawn { why });
-    let lease = fixture.leases.as_ref().unwrap().current();
-    assert_eq!(lease.unwrap().state, LeaseState::Withdrawn);
+    step(&mut fixture, MaintenanceStep::Withdrawn { why });
+    let maintenance = fixture.maintenances.as_ref().unwrap().current();
+    assert_eq!(maintenance.unwrap().state, MaintenanceState::Withdrawn);
     assert!(fixture.found(NODE_IN_MAINTENANCE).is_empty());
 }
 
@@ -78,7 +78,7 @@ fn goes_dark(fixture: &mut ClusterFixture) {
 }
 
 #[test]
-fn lease_explains_the_switch_outage() {
+fn maintenance_explains_the_switch_outage() {
     let mut fixture = ClusterFixture::healthy();
     assert!(fixture.found(SWITCH_IN_MAINTENANCE).is_empty());
     take_switch(&mut fixture, "sw-b");
@@ -88,7 +88,7 @@ fn lease_explains_the_switch_outage() {
 }
 
 #[test]
-fn lease_does_not_explain_a_silent_node() {
+fn maintenance_does_not_explain_a_silent_node() {
     let mut fixture = ClusterFixture::healthy();
     take_switch(&mut fixture, "sw-b");
     goes_dark(&mut fixture);
@@ -97,38 +97,39 @@ fn lease_does_not_explain_a_silent_node() {
 }
 
 #[test]
-fn reports_overdue_lease() {
+fn reports_overdue_maintenance() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
-    assert!(fixture.found(LEASE_OVERDUE).is_empty());
-    step(&mut fixture, LeaseStep::Overdue);
-    expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(LEASE_OVERDUE));
+    assert!(fixture.found(MAINTENANCE_OVERDUE).is_empty());
+    step(&mut fixture, MaintenanceStep::Overdue);
+    expect!["warning the cluster: the maintenance of pve-02 takes longer than planned: it blocks other maintenance; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(MAINTENANCE_OVERDUE));
 }
 
 #[test]
-fn reports_withdrawn_lease() {
+fn reports_withdrawn_maintenance() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
-    assert!(fixture.found(LEASE_WITHDRAWN).is_empty());
+    assert!(fixture.found(MAINTENANCE_WITHDRAWN).is_empty());
     let why = "pve-03 is already down or cut off; this would be the second node".to_owned();
-    step(&mut fixture, LeaseStep::Withdrawn { why });
-    expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(LEASE_WITHDRAWN));
+    step(&mut fixture, MaintenanceStep::Withdrawn { why });
+    expect!["warning the cluster: it is no longer safe to take pve-02 down: pve-03 is already down or cut off; this would be the second node; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(MAINTENANCE_WITHDRAWN));
 }
 
 #[test]
-fn reports_forced_lease_while_it_is_held() {
+fn reports_forced_maintenance_while_it_is_held() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
-    assert!(fixture.found(LEASE_OVERRIDDEN).is_empty());
+    assert!(fixture.found(MAINTENANCE_OVERRIDDEN).is_empty());
     let mut taken = granted(&fixture, 1, "pve-02");
-    let LeaseStep::Granted(grant) = &mut taken.step else {
+    let MaintenanceStep::Granted(grant) = &mut taken.step else {
         panic!("it is a grant");
     };
-    grant.overrode = crate::lease::testing::no_go("NO-GO - do not reboot pve-02: 1 of 3 votes");
-    let mut leases = Leases::default();
-    leases.apply(&taken);
-    fixture.leases = Some(leases);
-    expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(LEASE_OVERRIDDEN));
+    grant.overrode =
+        crate::maintenance::testing::no_go("NO-GO - do not reboot pve-02: 1 of 3 votes");
+    let mut maintenances = Maintenances::default();
+    maintenances.apply(&taken);
+    fixture.maintenances = Some(maintenances);
+    expect!["warning the cluster: maintenance of pve-02 was forced against the verdict: NO-GO - do not reboot pve-02: 1 of 3 votes; reserved for a reboot despite NO-GO, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(MAINTENANCE_OVERRIDDEN));
 }
 
 fn revoke(fixture: &mut ClusterFixture, node: &str) {
@@ -137,43 +138,49 @@ fn revoke(fixture: &mut ClusterFixture, node: &str) {
 }
 
 #[test]
-fn reports_lease_of_revoked_node() {
+fn reports_maintenance_of_revoked_node() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
     revoke(&mut fixture, "pve-03");
-    assert!(fixture.found(LEASE_NODE_REVOKED).is_empty());
+    assert!(fixture.found(MAINTENANCE_NODE_REVOKED).is_empty());
     revoke(&mut fixture, "pve-02");
-    expect!["warning the cluster: pve-02 was revoked during its maintenance: other maintenance stays blocked; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(LEASE_NODE_REVOKED));
+    expect!["warning the cluster: pve-02 was revoked during its maintenance: other maintenance stays blocked; reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel)"].assert_eq(&fixture.sentences(MAINTENANCE_NODE_REVOKED));
 }
 
 #[test]
-fn ignores_revocation_before_the_lease() {
+fn ignores_revocation_before_the_maintenance() {
     let mut fixture = ClusterFixture::with_nodes(3);
     revoke(&mut fixture, "pve-02");
     fixture.advance_s(11);
     take(&mut fixture, "pve-02");
-    assert!(fixture.found(LEASE_NODE_REVOKED).is_empty());
+    assert!(fixture.found(MAINTENANCE_NODE_REVOKED).is_empty());
 }
 
 #[test]
-fn reports_broken_lease_for_ten_minutes() {
+fn reports_broken_maintenance_for_ten_minutes() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
     let (by, reason) = ("anna".to_owned(), "ben went home".to_owned());
-    step(&mut fixture, LeaseStep::Broken { by, reason });
-    expect!["warning the cluster: the maintenance of pve-02 was ended by force: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel); ended by force by anna (ben went home)"].assert_eq(&fixture.sentences(LEASE_BROKEN));
+    step(&mut fixture, MaintenanceStep::Broken { by, reason });
+    expect!["warning the cluster: the maintenance of pve-02 was ended by force: reserved for a reboot, planned 2027-01-15 08:00 to 08:10 UTC; begun by root@pve-02 (new kernel); ended by force by anna (ben went home)"].assert_eq(&fixture.sentences(MAINTENANCE_BROKEN));
     fixture.advance_s(600);
-    assert!(fixture.found(LEASE_BROKEN).is_empty());
+    assert!(fixture.found(MAINTENANCE_BROKEN).is_empty());
 }
 
 #[test]
 fn network_change_of_several_nodes_expects_no_downtime() {
     let mut fixture = ClusterFixture::with_nodes(3);
     take(&mut fixture, "pve-02");
-    let mut lease = fixture.leases.as_ref().unwrap().current().unwrap().clone();
-    lease.grant.action = crate::request::Action::Network;
-    assert!(lease.expects_downtime());
+    let mut maintenance = fixture
+        .maintenances
+        .as_ref()
+        .unwrap()
+        .current()
+        .unwrap()
+        .clone();
+    maintenance.grant.action = crate::request::Action::Network;
+    assert!(maintenance.expects_downtime());
 
-    lease.grant.nodes.insert(name("pve-03"));
-    assert!(!lease.expects_downtime());
+    maintenance.grant.nodes.insert(name("pve-03"));
+    assert!(!maintenance.expects_downtime());
 }

@@ -7,49 +7,49 @@ use crate::testing::{ClusterFixture, name};
 /// A marker in every name, reason and note in these tests, to detect where personal data ends up.
 const PRIVATE: &str = "private";
 
-fn steps() -> Vec<LeaseStep> {
+fn steps() -> Vec<MaintenanceStep> {
     let private = |what: &str| format!("{PRIVATE}-{what}");
     vec![
-        LeaseStep::Withdrawn {
+        MaintenanceStep::Withdrawn {
             why: "pve-03 is down".to_owned(),
         },
-        LeaseStep::Departed,
-        LeaseStep::Back,
-        LeaseStep::Settled,
-        LeaseStep::Overdue,
-        LeaseStep::NoteAdded {
+        MaintenanceStep::Departed,
+        MaintenanceStep::Back,
+        MaintenanceStep::Settled,
+        MaintenanceStep::Overdue,
+        MaintenanceStep::NoteAdded {
             text: private("note"),
         },
-        LeaseStep::Ended {
+        MaintenanceStep::Ended {
             by: Some(private("ender")),
             words: private("ender"),
         },
-        LeaseStep::Broken {
+        MaintenanceStep::Broken {
             by: private("breaker"),
             reason: private("excuse"),
         },
     ]
 }
 
-/// Applies `steps` to a lease and returns the resulting findings and verdict texts, split into
+/// Applies `steps` to a maintenance and returns the resulting findings and verdict texts, split into
 /// (mentions of people, everything else).
-fn people_and_rest(steps: &[&LeaseStep], is_forced: bool) -> (String, String) {
+fn people_and_rest(steps: &[&MaintenanceStep], is_forced: bool) -> (String, String) {
     let mut fixture = ClusterFixture::with_nodes(3);
     fixture.edit_all(|_, report| report.guests = crate::testing::known(one_guest()));
     let mut first = granted(&fixture, 1, "pve-02");
-    let LeaseStep::Granted(grant) = &mut first.step else {
+    let MaintenanceStep::Granted(grant) = &mut first.step else {
         panic!("it is a grant");
     };
     grant.owner = format!("quorate://all/operator/{PRIVATE}-owner");
     grant.reason = format!("{PRIVATE}-reason");
     grant.overrode = super::testing::no_go("NO-GO").filter(|_| is_forced);
-    let mut leases = Leases::default();
-    leases.apply(&first);
+    let mut maintenances = Maintenances::default();
+    maintenances.apply(&first);
     for step in steps {
         let step = (*step).clone();
-        leases.apply(&LeaseTransition { step, ..first });
+        maintenances.apply(&MaintenanceTransition { step, ..first });
     }
-    fixture.leases = Some(leases);
+    fixture.maintenances = Some(maintenances);
 
     let scene = fixture.scene();
     let mut found = crate::rule::findings(&scene);

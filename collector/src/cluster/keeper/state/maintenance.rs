@@ -1,7 +1,7 @@
-//! Lease requests, which are decided in one step and answered once the result is on disk.
+//! Maintenance requests, which are decided in one step and answered once the result is on disk.
 //!
 //! Nothing runs between the check and the decision, so only one of two competing requests gets the
-//! lease. If persistence is uncertain, the answer is UNKNOWN and no lease is confirmed.
+//! maintenance. If persistence is uncertain, the answer is UNKNOWN and no maintenance is confirmed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,11 +11,12 @@ use facts::report::Facts as _;
 use health::element::Element;
 use judge::check::recovery::{Reboot, before};
 use judge::check::{
-    self, LeaseEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome, Unavailable,
-    Verdict,
+    self, MaintenanceEnding, OutcomeStatus, Reason, ReasonKind, Request, RequestOutcome,
+    Unavailable, Verdict,
 };
-use judge::lease::{
-    Grant, Lease, LeaseStep, LeaseTransition, LeasedSwitch, Leases, OverriddenVerdict,
+use judge::maintenance::{
+    Grant, Maintenance, MaintenanceStep, MaintenanceTransition, Maintenances, OverriddenVerdict,
+    ReservedSwitch,
 };
 use judge::scene::Scene;
 use judge::work::rollout::{self, RolloutRequest};
@@ -27,12 +28,12 @@ use crate::cluster::keeper::events::StepOutcome;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::rival::Claim;
 
-/// The limit of lease requests that wait for the ledger.
+/// The limit of maintenance requests that wait for the ledger.
 const MAX_PENDING_REQUESTS: usize = 100;
 
 /// A request to begin a maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BeginLease {
+pub struct BeginMaintenance {
     /// Nodes, or one switch.
     pub request: Request,
     pub owner: String,
@@ -47,11 +48,11 @@ pub struct BeginLease {
     pub fresh_answers: FreshAnswers,
 }
 
-/// A request to change a cluster's maintenance lease.
+/// A request to change a cluster's maintenance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum LeaseRequest {
-    Begin(BeginLease),
+pub enum MaintenanceRequest {
+    Begin(BeginMaintenance),
     End {
         of: Element,
         by: String,
@@ -70,7 +71,7 @@ pub enum LeaseRequest {
     Rollout(RolloutRequest),
 }
 
-impl LeaseRequest {
+impl MaintenanceRequest {
     /// Returns the request that needs a verdict, or `None` unless this begins a maintenance.
     pub fn to_judge(&self) -> Option<&Request> {
         match self {
@@ -80,19 +81,19 @@ impl LeaseRequest {
     }
 }
 
-/// The answer to a [`LeaseRequest`].
+/// The answer to a [`MaintenanceRequest`].
 #[derive(Debug, Clone, PartialEq)]
-pub struct LeaseAnswer {
+pub struct MaintenanceAnswer {
     pub outcome: RequestOutcome,
     /// The verdict, set only for a request to begin a maintenance.
     pub verdict: Option<Verdict>,
-    /// The lease that was changed, or the one that blocks the request.
-    pub lease: Option<Lease>,
+    /// The maintenance that was changed, or the one that blocks the request.
+    pub maintenance: Option<Maintenance>,
 }
 
-impl LeaseAnswer {
+impl MaintenanceAnswer {
     /// Builds the UNKNOWN answer of a collector that cannot decide. `to_judge` is the result of
-    /// [`LeaseRequest::to_judge`].
+    /// [`MaintenanceRequest::to_judge`].
     pub fn unknown(to_judge: Option<&Request>, why: Unavailable) -> Self {
         match to_judge {
             Some(request) => {
@@ -106,7 +107,7 @@ impl LeaseAnswer {
         Self {
             outcome,
             verdict: None,
-            lease: None,
+            maintenance: None,
         }
     }
 
@@ -119,60 +120,63 @@ impl LeaseAnswer {
     }
 }
 
-/// An answer to a lease request, held back until the lease change is on disk.
+/// An answer to a maintenance request, held back until the maintenance change is on disk.
 #[derive(Debug)]
-pub(super) struct PendingLease {
+pub(super) struct PendingMaintenance {
     question: u64,
-    step: LeaseTransition,
-    answer: LeaseAnswer,
+    step: MaintenanceTransition,
+    answer: MaintenanceAnswer,
 }
 
 impl KeeperState {
-    /// Decides a lease request. `Err` is an immediate answer. After `Ok`, the answer comes later as
+    /// Decides a maintenance request. `Err` is an immediate answer. After `Ok`, the answer comes later as
     /// an output with the question's number.
-    pub fn lease(
+    pub fn maintenance(
         &mut self,
         question: u64,
-        ask: &LeaseRequest,
+        ask: &MaintenanceRequest,
         now: Now,
-    ) -> Result<(), Box<LeaseAnswer>> {
+    ) -> Result<(), Box<MaintenanceAnswer>> {
         self.refresh(now);
-        let unknown = |why| Box::new(LeaseAnswer::unknown(ask.to_judge(), why));
-        let leases = self.leases_if_deciding(now).map_err(unknown)?;
+        let unknown = |why| Box::new(MaintenanceAnswer::unknown(ask.to_judge(), why));
+        let maintenances = self.maintenances_if_deciding(now).map_err(unknown)?;
 
-        if let LeaseRequest::Begin(begin) = ask
-            && let Some(lease) = leases.current().filter(|lease| is_retry(lease, begin))
+        if let MaintenanceRequest::Begin(begin) = ask
+            && let Some(maintenance) = maintenances
+                .current()
+                .filter(|maintenance| is_retry(maintenance, begin))
         {
-            let scene = self.rules.scene(&leases, now);
+            let scene = self.rules.scene(&maintenances, now);
             let scene = scene.with_ceph_answers(&begin.fresh_answers.ceph);
             let found = begin.fresh_answers.add_to_findings(self.rules.findings());
             let verdict = check::check_as_holder(&scene, &found, &begin.request);
-            return self.answer_retry(question, lease, verdict);
+            return self.answer_retry(question, maintenance, verdict);
         }
 
-        let (mut answer, step) = self.decide_request(&leases, ask, now);
+        let (mut answer, step) = self.decide_request(&maintenances, ask, now);
         let Some(step) = step else {
             if !answer.outcome.is_done() {
-                answer.lease = leases.current().cloned();
+                answer.maintenance = maintenances.current().cloned();
             }
             return Err(Box::new(answer));
         };
 
         let number = match &step {
-            LeaseStep::Granted(_) => Some(leases.next_number()),
-            LeaseStep::Rollout(_) => None,
-            _ => leases.current().map(|lease| lease.number),
+            MaintenanceStep::Granted(_) => Some(maintenances.next_number()),
+            MaintenanceStep::Rollout(_) => None,
+            _ => maintenances.current().map(|maintenance| maintenance.number),
         };
-        let step = LeaseTransition {
+        let step = MaintenanceTransition {
             number: number.unwrap_or_default(),
             at_unix_ms: now.unix_ms,
             step,
         };
-        self.events.decide_leases(vec![step.clone()]);
+        self.events.decide_maintenances(vec![step.clone()]);
 
-        let after = self.events.leases();
-        answer.lease = after.and_then(|leases| leases.numbered(step.number).cloned());
-        self.leases_asked.push(PendingLease {
+        let after = self.events.maintenances();
+        answer.maintenance =
+            after.and_then(|maintenances| maintenances.numbered(step.number).cloned());
+        self.maintenances_asked.push(PendingMaintenance {
             question,
             step,
             answer,
@@ -181,8 +185,8 @@ impl KeeperState {
         Ok(())
     }
 
-    /// Returns the leases including unwritten changes, or why this collector cannot decide now.
-    fn leases_if_deciding(&self, now: Now) -> Result<Leases, Unavailable> {
+    /// Returns the maintenances including unwritten changes, or why this collector cannot decide now.
+    fn maintenances_if_deciding(&self, now: Now) -> Result<Maintenances, Unavailable> {
         let not_now = |kind, sentence: String| Unavailable::new(kind, sentence, String::new());
         if self.claim() != Claim::Held {
             let sentence = "it is not settled which collector decides for the cluster".to_owned();
@@ -193,37 +197,38 @@ impl KeeperState {
                 format!("cannot write the ledger ({why}): maintenance cannot begin or end");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
-        if self.leases_asked.len() >= MAX_PENDING_REQUESTS {
+        if self.maintenances_asked.len() >= MAX_PENDING_REQUESTS {
             let sentence =
                 format!("{MAX_PENDING_REQUESTS} other requests are waiting for the ledger");
             return Err(not_now(ReasonKind::NotRecorded, sentence));
         }
-        self.events.leases().cloned().ok_or_else(|| {
+        self.events.maintenances().cloned().ok_or_else(|| {
             let sentence = "cannot read what is in maintenance".to_owned();
-            not_now(ReasonKind::LeasesUnknown, sentence)
+            not_now(ReasonKind::MaintenancesUnknown, sentence)
         })
     }
 
-    /// Answers a retry of the request that got `lease`, once the lease is on the disk.
+    /// Answers a retry of the request that got `maintenance`, once the maintenance is on the disk.
     fn answer_retry(
         &mut self,
         question: u64,
-        lease: &Lease,
+        maintenance: &Maintenance,
         verdict: Verdict,
-    ) -> Result<(), Box<LeaseAnswer>> {
-        let answer = LeaseAnswer {
-            lease: Some(lease.clone()),
-            ..LeaseAnswer::with_verdict(verdict, OutcomeStatus::Done)
+    ) -> Result<(), Box<MaintenanceAnswer>> {
+        let answer = MaintenanceAnswer {
+            maintenance: Some(maintenance.clone()),
+            ..MaintenanceAnswer::with_verdict(verdict, OutcomeStatus::Done)
         };
-        let unwritten_grant = self.leases_asked.iter().find(|asked| {
-            asked.step.number == lease.number && matches!(asked.step.step, LeaseStep::Granted(_))
+        let unwritten_grant = self.maintenances_asked.iter().find(|asked| {
+            asked.step.number == maintenance.number
+                && matches!(asked.step.step, MaintenanceStep::Granted(_))
         });
         let Some(waiting) = unwritten_grant else {
             return Err(Box::new(answer));
         };
 
         let step = waiting.step.clone();
-        self.leases_asked.push(PendingLease {
+        self.maintenances_asked.push(PendingMaintenance {
             question,
             step,
             answer,
@@ -231,19 +236,19 @@ impl KeeperState {
         Ok(())
     }
 
-    /// Decides a lease request. Returns the answer and, if the request changes something, the
+    /// Decides a maintenance request. Returns the answer and, if the request changes something, the
     /// change to write.
     fn decide_request(
         &self,
-        leases: &Leases,
-        ask: &LeaseRequest,
+        maintenances: &Maintenances,
+        ask: &MaintenanceRequest,
         now: Now,
-    ) -> (LeaseAnswer, Option<LeaseStep>) {
-        let scene = self.rules.scene(leases, now);
+    ) -> (MaintenanceAnswer, Option<MaintenanceStep>) {
+        let scene = self.rules.scene(maintenances, now);
         let (outcome, step) = match ask {
-            LeaseRequest::Begin(begin) => return self.judge_begin(leases, begin, now),
-            LeaseRequest::End { of, by, reboot } => {
-                let ending = LeaseEnding {
+            MaintenanceRequest::Begin(begin) => return self.judge_begin(maintenances, begin, now),
+            MaintenanceRequest::End { of, by, reboot } => {
+                let ending = MaintenanceEnding {
                     by,
                     reboot: *reboot,
                     well_for_ms: self.rules.healthy_for_ms(now),
@@ -253,45 +258,49 @@ impl KeeperState {
                     Reboot::NotDone => format!("ended by {} without a reboot", short_name(by)),
                 };
                 let by = Some(by.clone());
-                let step = leases.of_part(of).map(|_| LeaseStep::Ended { by, words });
-                (check::end(&scene, leases, of, ending), step)
+                let step = maintenances
+                    .of_part(of)
+                    .map(|_| MaintenanceStep::Ended { by, words });
+                (check::end(&scene, maintenances, of, ending), step)
             }
-            LeaseRequest::Break { of, by, reason } => {
+            MaintenanceRequest::Break { of, by, reason } => {
                 let (by, reason) = (by.clone(), reason.clone());
-                let step = leases.of_part(of).map(|_| LeaseStep::Broken { by, reason });
-                (check::break_lease(&scene, leases, of), step)
+                let step = maintenances
+                    .of_part(of)
+                    .map(|_| MaintenanceStep::Broken { by, reason });
+                (check::break_maintenance(&scene, maintenances, of), step)
             }
-            LeaseRequest::AddNote { node, by, text } => {
-                let step = LeaseStep::NoteAdded { text: text.clone() };
-                (check::add_note(&scene, leases, node, by), Some(step))
+            MaintenanceRequest::AddNote { node, by, text } => {
+                let step = MaintenanceStep::NoteAdded { text: text.clone() };
+                (check::add_note(&scene, maintenances, node, by), Some(step))
             }
-            LeaseRequest::Rollout(asked) => {
+            MaintenanceRequest::Rollout(asked) => {
                 let (outcome, step) =
-                    rollout::decide(&scene, &self.rules.findings(), leases, asked);
-                (outcome, step.map(LeaseStep::Rollout))
+                    rollout::decide(&scene, &self.rules.findings(), maintenances, asked);
+                (outcome, step.map(MaintenanceStep::Rollout))
             }
         };
 
         let step = step.filter(|_| outcome.is_done());
-        (LeaseAnswer::new(outcome), step)
+        (MaintenanceAnswer::new(outcome), step)
     }
 
-    /// Judges a request to begin a maintenance. Grants the lease if it is free, and the verdict
+    /// Judges a request to begin a maintenance. Grants the maintenance if it is free, and the verdict
     /// allows the work or is overridden.
     fn judge_begin(
         &self,
-        leases: &Leases,
-        begin: &BeginLease,
+        maintenances: &Maintenances,
+        begin: &BeginMaintenance,
         now: Now,
-    ) -> (LeaseAnswer, Option<LeaseStep>) {
+    ) -> (MaintenanceAnswer, Option<MaintenanceStep>) {
         let request = &begin.request;
-        let scene = self.rules.scene(leases, now);
+        let scene = self.rules.scene(maintenances, now);
         let scene = &scene.with_ceph_answers(&begin.fresh_answers.ceph);
         let found = begin.fresh_answers.add_to_findings(self.rules.findings());
         let verdict = check::check(scene, &found, request);
 
         let mut step = None;
-        if leases.current().is_none() && (verdict.answer.allows_work() || begin.overrides) {
+        if maintenances.current().is_none() && (verdict.answer.allows_work() || begin.overrides) {
             step = grant_step(scene, begin, &verdict);
         }
 
@@ -299,28 +308,28 @@ impl KeeperState {
             Some(_) => OutcomeStatus::Done,
             None => OutcomeStatus::Refused,
         };
-        (LeaseAnswer::with_verdict(verdict, status), step)
+        (MaintenanceAnswer::with_verdict(verdict, status), step)
     }
 
-    /// Answers the lease requests whose change was persisted or lost.
-    pub(super) fn answer_finished_lease_requests(&mut self) {
-        for news in self.events.take_lease_outcomes() {
+    /// Answers the maintenance requests whose change was persisted or lost.
+    pub(super) fn answer_finished_maintenance_requests(&mut self) {
+        for news in self.events.take_maintenance_outcomes() {
             let (step, is_kept) = match news {
                 StepOutcome::Kept(step) => (step, true),
                 StepOutcome::Lost(step) => (step, false),
             };
 
             let answered = self
-                .leases_asked
+                .maintenances_asked
                 .extract_if(.., |asked| asked.step == step)
                 .collect();
-            self.answer_lease_requests(answered, is_kept);
+            self.answer_maintenance_requests(answered, is_kept);
         }
     }
 
     /// Sends each request its prepared answer if the change was persisted (`is_kept`), and
     /// otherwise UNKNOWN.
-    fn answer_lease_requests(&mut self, answered: Vec<PendingLease>, is_kept: bool) {
+    fn answer_maintenance_requests(&mut self, answered: Vec<PendingMaintenance>, is_kept: bool) {
         for asked in answered {
             let response = if is_kept {
                 asked.answer
@@ -329,16 +338,16 @@ impl KeeperState {
                 let (sentence, remedy) = (sentence.to_owned(), "try again".to_owned());
                 let why = Unavailable::new(ReasonKind::NotRecorded, sentence, remedy);
                 let verdict = asked.answer.verdict.as_ref();
-                LeaseAnswer::unknown(verdict.map(|verdict| &verdict.request), why)
+                MaintenanceAnswer::unknown(verdict.map(|verdict| &verdict.request), why)
             };
-            self.outputs.push_back(Output::Leased {
+            self.outputs.push_back(Output::Reserved {
                 question: asked.question,
                 response: Box::new(response),
             });
         }
     }
 
-    /// Returns the monotonic time since which the conditions for ending the current lease have
+    /// Returns the monotonic time since which the conditions for ending the current maintenance have
     /// held.
     pub(super) fn healthy_since_ms(&self, now: Now) -> Option<u64> {
         let well_for_ms = self.rules.healthy_for_ms(now)?;
@@ -346,17 +355,21 @@ impl KeeperState {
     }
 }
 
-/// Builds the step that grants the lease. Returns `None` if the cluster lacks the nodes or the
+/// Builds the step that grants the maintenance. Returns `None` if the cluster lacks the nodes or the
 /// switch.
-fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Option<LeaseStep> {
+fn grant_step(
+    scene: &Scene<'_>,
+    begin: &BeginMaintenance,
+    verdict: &Verdict,
+) -> Option<MaintenanceStep> {
     let request = &begin.request;
-    let (nodes, switch) = lease_scope(scene, request)?;
+    let (nodes, switch) = maintenance_scope(scene, request)?;
 
     let mut health_before = BTreeMap::new();
     let mut waits_for_end = begin.waits_for_end;
     for name in nodes {
         let health = before(scene, &name);
-        // If Ceph's recovery cannot be observed, a person must check it and end the lease.
+        // If Ceph's recovery cannot be observed, a person must check it and end the maintenance.
         let has_ceph = scene.node(&name).is_some_and(|node| node.ceph().is_some());
         waits_for_end |= has_ceph && !health.ceph.is_complete();
         health_before.insert(name, health);
@@ -366,7 +379,7 @@ fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Optio
         answer: verdict.answer,
         sentence: verdict.sentence(),
     });
-    Some(LeaseStep::Granted(Box::new(Grant {
+    Some(MaintenanceStep::Granted(Box::new(Grant {
         nodes: request.nodes.clone(),
         switch,
         action: request.action,
@@ -382,7 +395,7 @@ fn grant_step(scene: &Scene<'_>, begin: &BeginLease, verdict: &Verdict) -> Optio
 }
 
 /// Returns the verdict's objections about other nodes, which the owner accepted by taking the
-/// lease.
+/// maintenance.
 fn accepted_objections(verdict: &Verdict, request: &Request) -> BTreeSet<(ReasonKind, Element)> {
     verdict
         .reasons
@@ -392,11 +405,11 @@ fn accepted_objections(verdict: &Verdict, request: &Request) -> BTreeSet<(Reason
         .collect()
 }
 
-/// Returns the nodes and the switch that a lease would cover, or `None` if the cluster lacks them.
-fn lease_scope(
+/// Returns the nodes and the switch that a maintenance would cover, or `None` if the cluster lacks them.
+fn maintenance_scope(
     scene: &Scene<'_>,
     request: &Request,
-) -> Option<(BTreeSet<NodeName>, Option<LeasedSwitch>)> {
+) -> Option<(BTreeSet<NodeName>, Option<ReservedSwitch>)> {
     match request.elements.first() {
         None => {
             let nodes = &request.nodes;
@@ -405,7 +418,7 @@ fn lease_scope(
             are_known.then(|| (nodes.clone(), None))
         }
         Some(Element::Switch(name)) => {
-            let switch = LeasedSwitch::find(scene, name)?;
+            let switch = ReservedSwitch::find(scene, name)?;
             let nodes = switch.nodes().into_iter().cloned().collect();
             Some((nodes, Some(switch)))
         }
@@ -413,8 +426,8 @@ fn lease_scope(
     }
 }
 
-/// Returns whether `begin` is a retry of the request that got this lease.
-fn is_retry(lease: &Lease, begin: &BeginLease) -> bool {
-    let is_same = !begin.request_id.is_empty() && lease.grant.request_id == begin.request_id;
-    is_same && lease.awaits(&begin.owner, &begin.request)
+/// Returns whether `begin` is a retry of the request that got this maintenance.
+fn is_retry(maintenance: &Maintenance, begin: &BeginMaintenance) -> bool {
+    let is_same = !begin.request_id.is_empty() && maintenance.grant.request_id == begin.request_id;
+    is_same && maintenance.awaits(&begin.owner, &begin.request)
 }
