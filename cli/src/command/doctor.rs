@@ -8,15 +8,16 @@ use anstyle::Style;
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
 use views::convert::DiagnosisExt;
 use views::convert::HasText;
-use views::layout::network::{self, Table};
+use views::layout::network;
 use views::layout::node_table::NodeTable;
+use views::layout::table::Table;
 
 use crate::direct::{DirectError, Survey};
 use crate::exit;
 use crate::render::answer;
 use crate::render::answer::OutputArgs;
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
-use crate::render::{network_table, node_table, severity};
+use crate::render::{node_table, severity, table};
 
 /// The most effects, and the most lines of evidence, printed for one entry.
 const MAX_LINES: usize = 3;
@@ -177,7 +178,7 @@ fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize
             width,
         );
         for table in &differing {
-            text += &network_table::render_table(table, width);
+            text += &table::render_table(table, width);
         }
     }
 

@@ -2,8 +2,8 @@
 
 pub(crate) mod answer;
 pub(crate) mod grid;
-pub(crate) mod network_table;
 pub(crate) mod node_table;
 pub(crate) mod severity;
+pub(crate) mod table;
 pub(crate) mod terminal;
 pub(crate) mod verdict;

@@ -2,7 +2,7 @@
 
 use anstyle::Style;
 use views::Symbol;
-use views::layout::details::{Details, List};
+use views::layout::details::Details;
 use views::layout::item::Item;
 use views::layout::node_table::{self, ColumnKind, NodeTable};
 
@@ -114,39 +114,18 @@ pub(crate) fn render_details_heading(details: &Details<'_>, width: usize) -> Str
     text
 }
 
-/// Formats a titled table of guests, ports or networks, without its empty columns.
-pub(crate) fn render_list(list: &List, width: usize) -> String {
-    if list.rows.is_empty() {
-        return String::new();
-    }
-
-    let mut columns = Vec::new();
-    for (index, head) in list.heads.iter().enumerate() {
-        if list.has_column(index) {
-            let cells = list.rows.iter().filter_map(|row| row.get(index));
-            columns.push(GridColumn::new(
-                &head.to_uppercase(),
-                cells.map(cell_with_mark),
-            ));
-        }
-    }
-
-    let mut text = format!("\n{HEAD}{}{HEAD:#}\n", list.title);
-    text += &grid::render_in_parts(columns, width);
-    for note in &list.notes {
-        let line = format!("  {}", note.text);
-        text += &terminal::styled(PLAIN, &line, INDENT * 2, Some(width));
-    }
-    text
-}
-
 pub(crate) fn coloured(item: &Item) -> String {
     let style = symbol_style(item.symbol);
     format!("{style}{}{style:#}", terminal::escape(&item.text))
 }
 
 /// Returns the item after its mark. Only trouble also colours the text.
-fn cell_with_mark(item: &Item) -> Cell {
+pub(super) fn cell_with_mark(item: &Item) -> Cell {
+    // A difference must also show without colours.
+    if item.differs {
+        return Cell::styled(terminal::escape(&item.text) + "*", DOUBTFUL);
+    }
+
     let mut cell = Cell::default();
     if let Some(symbol) = item.symbol {
         cell.push(symbol_mark(symbol), symbol_style(item.symbol));

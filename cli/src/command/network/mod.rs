@@ -9,11 +9,13 @@ mod tests;
 use std::process::ExitCode;
 
 use proto::v1::{self, ThingKind};
-use views::layout::network::{self, Line, Tone};
+use views::Symbol;
+use views::layout::item::Item;
+use views::layout::network;
 
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::render::answer::OutputArgs;
-use crate::render::network_table::{render_line, render_table};
+use crate::render::table::{render_line, render_table};
 use crate::render::{answer, terminal};
 
 /// Show ports, bonds, MTUs and VLANs, or trace a path
@@ -112,7 +114,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
                 "No network lists {}. `quorate network NODE` shows all ports, and `quorate network NODE STORAGE` a storage's path.",
                 target.label
             );
-            return Ok(render_line(&Line::plain(words), "", terminal::width()));
+            return Ok(render_line(&Item::plain(words), "", terminal::width()));
         }
     }
 
@@ -129,7 +131,7 @@ fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> St
             format!("; its rows are from {}", terminal::exact_time(at))
         });
         let words = format!("{} does not report its network{shown}", node.node);
-        text += &render_line(&Line::new(words, Tone::Unknown), "", width);
+        text += &render_line(&Item::marked(words, Some(Symbol::Unknown)), "", width);
     }
 
     let tables = network::networks(network);
@@ -141,7 +143,10 @@ fn render_networks(network: &v1::GetNetworkResponse, width: Option<usize>) -> St
     {
         text += &render_table(&unused, width);
     }
-    if tables.iter().any(network::Table::has_differences) {
+    if tables
+        .iter()
+        .any(views::layout::table::Table::has_differences)
+    {
         text += "\n* differs from the other nodes\n";
     }
 

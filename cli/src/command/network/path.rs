@@ -1,11 +1,13 @@
 //! The hops between two nodes, from a node or a guest to its storage, and into a guest's networks.
 
 use proto::v1::{self, ThingKind};
-use views::layout::network::{self, Line, Tone};
+use views::Symbol;
+use views::layout::item::Item;
+use views::layout::network;
 
 use super::Args;
 use crate::client::{Client, ClientError};
-use crate::render::network_table::{render_line, render_table};
+use crate::render::table::{render_line, render_table};
 use crate::render::terminal;
 
 /// Asks the collector for the paths that start at `from`, and formats their hops.
@@ -40,9 +42,9 @@ pub(super) fn fetch_and_render(
 fn render_paths(traced: &v1::GetPathResponse, width: Option<usize>) -> String {
     if traced.paths.is_empty() {
         let words = format!("{}: no path is known", traced.title);
-        return render_line(&Line::new(words, Tone::Unknown), "", width);
+        return render_line(&Item::marked(words, Some(Symbol::Unknown)), "", width);
     }
-    let mut text = render_line(&Line::plain(&traced.title), "", width);
+    let mut text = render_line(&Item::plain(&traced.title), "", width);
     for path in network::path_tables(&traced.paths) {
         text += &render_table(&path, width);
     }

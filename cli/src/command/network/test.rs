@@ -11,7 +11,7 @@ use views::layout::network;
 use crate::client::{Client, ClientArgs, ClientError};
 use crate::exit;
 use crate::render::answer;
-use crate::render::network_table::render_table;
+use crate::render::table::render_table;
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, escape, wrap};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);

@@ -8,6 +8,7 @@ use views::layout::details::Details;
 use super::{Args, table};
 use crate::client::{Client, ClientError};
 use crate::command::why::problems;
+use crate::render::table::render_table;
 use crate::render::terminal::HEAD;
 use crate::render::{answer, terminal};
 use crate::render::{node_table, severity};
@@ -87,7 +88,9 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
 
     let mut text = paragraphs.join("\n");
     for list in details.iter().flat_map(|details| &details.lists) {
-        text += &node_table::render_list(list, terminal::table_width());
+        if !list.rows.is_empty() {
+            text += &render_table(list, Some(terminal::table_width()));
+        }
     }
     if !advice.is_empty() {
         text += &format!("\n{advice}");

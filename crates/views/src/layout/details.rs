@@ -13,6 +13,7 @@ use crate::html::parts::Symbol;
 use crate::layout::item::Item;
 use crate::layout::network::{far_end_name, format_speed, number_or_empty};
 use crate::layout::summary::Summary;
+use crate::layout::table::Table;
 use crate::text::{self, count};
 
 /// The smallest clock skew that is shown. Less is harmless.
@@ -29,16 +30,7 @@ pub struct Details<'a> {
     pub problems: &'a [String],
     /// Its open incidents, the worst first.
     pub incidents: Vec<&'a Incident>,
-    pub lists: Vec<List>,
-}
-
-/// A table of guests, ports or networks.
-#[derive(Debug)]
-pub struct List {
-    pub title: &'static str,
-    pub heads: &'static [&'static str],
-    pub rows: Vec<Vec<Item>>,
-    pub notes: Vec<Item>,
+    pub lists: Vec<Table>,
 }
 
 impl<'a> Details<'a> {
@@ -103,7 +95,7 @@ impl<'a> Details<'a> {
         let switch = status.overview().switch(id)?;
 
         let heads = &["Node", "Port", "State", "Switch port", "Speed", "Carries"];
-        let mut list = List::new("Ports", heads);
+        let mut list = Table::new("Ports", heads);
         let mut faulty_ports = Vec::new();
         for node in &status.overview().nodes {
             for (port, card) in node.cards() {
@@ -115,7 +107,7 @@ impl<'a> Details<'a> {
                     faulty_ports.push((node.name.as_str(), card.name.as_str()));
                     faulty_ports.push((node.name.as_str(), port.uplink()));
                 }
-                list.rows.push(vec![
+                list.push(vec![
                     node_name_item(node),
                     Item::plain(&card.name),
                     port_state(port, card),
@@ -144,23 +136,6 @@ impl<'a> Details<'a> {
             incidents,
             lists: vec![list],
         })
-    }
-}
-
-impl List {
-    fn new(title: &'static str, heads: &'static [&'static str]) -> Self {
-        Self {
-            title,
-            heads,
-            rows: Vec::new(),
-            notes: Vec::new(),
-        }
-    }
-
-    /// Whether any row has something in this column.
-    pub fn has_column(&self, index: usize) -> bool {
-        let mut cells = self.rows.iter().filter_map(|row| row.get(index));
-        cells.any(|cell| !cell.text.is_empty())
     }
 }
 
@@ -221,11 +196,11 @@ fn agent_facts(agent: Option<&NodeStatus>) -> Vec<String> {
     facts
 }
 
-fn guest_list(node: &NodeOverview) -> List {
+fn guest_list(node: &NodeOverview) -> Table {
     let mut guests = Vec::from_iter(&node.guests);
     guests.sort_by_key(|guest| (Reverse(guest.harm.is_some()), guest.is_stopped));
 
-    let mut list = List::new("Guests", &["Guest", "State", "HA", "Uses"]);
+    let mut list = Table::new("Guests", &["Guest", "State", "HA", "Uses"]);
     for guest in guests {
         let mut uses = Vec::new();
         for need in &node.needs {
@@ -234,7 +209,7 @@ fn guest_list(node: &NodeOverview) -> List {
             }
         }
 
-        list.rows.push(vec![
+        list.push(vec![
             Item::plain(guest.to_string()).linked_to_guest(guest.id),
             Item::guest_state(guest),
             Item::plain(match guest.is_managed {
@@ -248,7 +223,7 @@ fn guest_list(node: &NodeOverview) -> List {
     list
 }
 
-fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
+fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> Table {
     let heads = &[
         "Port",
         "State",
@@ -258,14 +233,14 @@ fn port_list(node: &NodeOverview, agent: Option<&NodeStatus>) -> List {
         "Part of",
         "Carries",
     ];
-    let mut list = List::new("Ports", heads);
+    let mut list = Table::new("Ports", heads);
     for (port, card) in node.cards() {
         let mut switch = Item::plain(far_end_name(card));
         if let Some(id) = &port.switch_id {
             switch = switch.linked_to_part(Part::Switch(id.clone()));
         }
 
-        list.rows.push(vec![
+        list.push(vec![
             Item::plain(&card.name),
             port_state(port, card),
             switch,
@@ -325,16 +300,16 @@ fn traffic_kinds(node: &NodeOverview, card: &NetworkPort) -> String {
 }
 
 /// Lists needs, the worst first.
-fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> List {
+fn need_list<'a>(needs: impl Iterator<Item = &'a NeedOverview>) -> Table {
     let mut needs = Vec::from_iter(needs);
     needs.sort_by_key(|need| Reverse(Symbol::of_state(need.state())));
 
-    let mut list = List::new(
+    let mut list = Table::new(
         "Networks and storage",
         &["Name", "State", "MTU", "Ports", "Why"],
     );
     for need in needs {
-        list.rows.push(vec![
+        list.push(vec![
             Item::plain(&need.name),
             Item::state(Symbol::of_state(need.state())),
             Item::plain(number_or_empty(need.mtu_bytes)),

@@ -11,6 +11,8 @@ use crate::html::parts::{self, Html, Symbol};
 pub struct Item {
     pub symbol: Option<Symbol>,
     pub text: String,
+    /// Whether the value differs from that of the other nodes, which need not be a fault.
+    pub differs: bool,
     /// More about it. The page shows this on hover.
     pub hint: String,
     pub(crate) target: Option<Target>,
@@ -26,13 +28,17 @@ pub(crate) enum Target {
 
 impl Item {
     pub(crate) fn new(symbol: Symbol, text: impl Into<String>) -> Self {
+        Self::marked(text, Some(symbol))
+    }
+
+    pub fn marked(text: impl Into<String>, symbol: Option<Symbol>) -> Self {
         Self {
-            symbol: Some(symbol),
+            symbol,
             ..Self::plain(text)
         }
     }
 
-    pub(crate) fn plain(text: impl Into<String>) -> Self {
+    pub fn plain(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),
             ..Self::default()

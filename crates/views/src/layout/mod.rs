@@ -10,5 +10,6 @@ pub mod network;
 pub mod node_table;
 pub(crate) mod risks;
 pub mod summary;
+pub mod table;
 pub mod take_down;
 pub(crate) mod vlan_change;

@@ -1,6 +1,8 @@
 //! The network page: each network with the ports of all nodes, and where each guest VLAN works.
 
-use crate::layout::network::{self, Line, Table, Tone};
+use crate::layout::item::Item;
+use crate::layout::network;
+use crate::layout::table::Table;
 use askama::Template;
 use askama::filters::Safe;
 use proto::v1::{GetNetworkResponse, NetworkNode};
@@ -36,7 +38,7 @@ impl Page for NetworkPage<'_> {
 }
 
 impl NetworkPage<'_> {
-    fn headline(&self) -> Line {
+    fn headline(&self) -> Item {
         network::summary(self.network)
     }
 
@@ -69,14 +71,8 @@ impl NetworkPage<'_> {
         network::guest_vlans(self.network)
     }
 
-    fn symbol(line: &Line) -> Symbol {
-        match line.tone {
-            Tone::Plain => Symbol::Plain,
-            Tone::Good => Symbol::Good,
-            Tone::Differs | Tone::Doubtful => Symbol::Doubtful,
-            Tone::Unknown => Symbol::Unknown,
-            Tone::Bad => Symbol::Bad,
-        }
+    fn symbol(line: &Item) -> Symbol {
+        line.symbol.unwrap_or(Symbol::Plain)
     }
 
     /// Renders a list of names so that a line does not end at a hyphen inside one.
@@ -89,20 +85,18 @@ impl NetworkPage<'_> {
     }
 
     /// Renders a value or a state. The page's script withdraws good news when live updates stop.
-    fn line_html(line: &Line) -> Html {
+    fn line_html(line: &Item) -> Html {
         let words = text::escape(&line.text);
-        match line.tone {
-            Tone::Plain => Safe(words),
-            Tone::Differs => Safe(format!(
+        match line.symbol {
+            None if line.differs => Safe(format!(
                 "<mark>{words}<span class=\"unseen\"> (differs)</span></mark>"
             )),
-            Tone::Good => Safe(format!(
+            None => Safe(words),
+            Some(Symbol::Good) => Safe(format!(
                 "<span class=\"verdict good\" data-verdict=\"unknown\">{}<b>{words}</b></span>",
                 parts::symbol_svg(Symbol::Good).0
             )),
-            Tone::Unknown | Tone::Doubtful | Tone::Bad => {
-                parts::state_html(Self::symbol(line), &line.text)
-            }
+            Some(symbol) => parts::state_html(symbol, &line.text),
         }
     }
 }

@@ -301,7 +301,7 @@ fn node_guest_and_switch_start_with_their_health() {
             details
                 .lists
                 .iter()
-                .map(|list| node_table::render_list(list, 80)),
+                .map(|list| crate::render::table::render_table(list, Some(80))),
         );
     }
     expect_file!["details.txt"].assert_eq(&plain(&text, 80));

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::text::counted;
 use proto::v1::{ErrorCounter, GetNetworkResponse};
 
-use super::table::{Line, Row, Table};
+use crate::layout::item::Item;
+use crate::layout::table::{Row, Table};
 
 /// The maximum number of ports in an answer about several nodes.
 const MAX_ROWS: usize = 8;
@@ -22,7 +23,7 @@ pub fn error_counters(response: &GetNetworkResponse) -> Option<Table> {
     let mut notes = Vec::new();
     if response.nodes.len() > 1 && ports.len() > MAX_ROWS {
         let more = counted(ports.len() - MAX_ROWS, "more port");
-        notes.push(Line::plain(format!(
+        notes.push(Item::plain(format!(
             "{more} with fewer errors; `quorate network NODE` shows all"
         )));
         ports.truncate(MAX_ROWS);
@@ -33,11 +34,11 @@ pub fn error_counters(response: &GetNetworkResponse) -> Option<Table> {
 
     let mut rows = Vec::new();
     for (port, errors) in &ports {
-        let mut cells = vec![vec![Line::plain(port)]];
+        let mut cells = vec![vec![Item::plain(port)]];
         for name in &names {
             let counter = errors.iter().find(|counter| counter.name == *name);
             let count = counter.map_or_else(String::new, |counter| counter.count.to_string());
-            cells.push(vec![Line::plain(count)]);
+            cells.push(vec![Item::plain(count)]);
         }
         rows.push(Row { node: None, cells });
     }

@@ -6,7 +6,10 @@ use facts::name_list::listed;
 use facts::text::counted;
 use proto::v1::{EchoPath, EchoResult, MeasuredNetwork};
 
-use super::table::{Line, Row, Table, Tone, capitalized, group_by_key};
+use super::words::{capitalized, group_by_key};
+use crate::Symbol;
+use crate::layout::item::Item;
+use crate::layout::table::{Row, Table};
 
 /// The maximum number of nodes that each get a column. In a larger cluster, most of those cells
 /// would be empty, because a node tests only its next two.
@@ -54,12 +57,12 @@ fn matrix_of_faults(network: &MeasuredNetwork) -> Table {
 
     table.rows.retain(|row| {
         let mut lines = row.cells.iter().flatten();
-        lines.any(|line| line.tone != Tone::Plain)
+        lines.any(|line| line.symbol.is_some())
     });
     if table.rows.len() < all {
         let others = counted(all - table.rows.len(), "other node");
         let note = format!("no test of the {others} fails");
-        table.notes.push(Line::plain(note));
+        table.notes.push(Item::plain(note));
     }
     table
 }
@@ -79,22 +82,22 @@ fn summary_row(network: &MeasuredNetwork) -> Row {
     let latencies = paths.iter().filter_map(|path| path.latency_us);
     let sizes = paths.iter().filter_map(|path| path.largest_bytes);
 
-    let mut loss_tone = Tone::Plain;
-    let mut size_tone = Tone::Plain;
+    let mut loss_symbol = None;
+    let mut size_symbol = None;
     for path in paths {
         match path.result() {
-            EchoResult::SmallOnly => size_tone = result_tone(path),
-            _ => loss_tone = loss_tone.max(result_tone(path)),
+            EchoResult::SmallOnly => size_symbol = result_symbol(path),
+            _ => loss_symbol = loss_symbol.max(result_symbol(path)),
         }
     }
 
     let latency = format_range(latencies, format_us_as_ms).map(|range| format!("{range} ms"));
     let size = format_range(sizes, |bytes| bytes.to_string()).map(|range| format!("{range} B"));
     let cells = [
-        Line::plain(network_title(network)),
-        Line::new(or_dash(loss.map(permille_as_percent)), loss_tone),
-        Line::plain(or_dash(latency)),
-        Line::new(or_dash(size), size_tone),
+        Item::plain(network_title(network)),
+        Item::marked(or_dash(loss.map(permille_as_percent)), loss_symbol),
+        Item::plain(or_dash(latency)),
+        Item::marked(or_dash(size), size_symbol),
     ];
     Row {
         node: None,
@@ -125,7 +128,7 @@ fn matrix(network: &MeasuredNetwork) -> Table {
 
     let mut rows = Vec::new();
     for (node, paths) in group_by_key(&network.paths, |path| path.node.clone()) {
-        let mut cells = vec![vec![Line::plain(&node)]];
+        let mut cells = vec![vec![Item::plain(&node)]];
         if is_folded {
             cells.push(
                 paths
@@ -153,32 +156,32 @@ fn matrix(network: &MeasuredNetwork) -> Table {
 
     Table {
         title: network_title(network),
-        state: Some(Line::plain("each path")),
+        state: Some(Item::plain("each path")),
         heads: heads.into_iter().map(str::to_owned).collect(),
         rows,
         notes: silence_notes(network),
     }
 }
 
-fn cells_where(paths: &[&EchoPath], is_wanted: impl Fn(&EchoPath) -> bool) -> Vec<Line> {
+fn cells_where(paths: &[&EchoPath], is_wanted: impl Fn(&EchoPath) -> bool) -> Vec<Item> {
     let wanted = paths.iter().copied().filter(|path| is_wanted(path));
     wanted.map(path_cell).collect()
 }
 
 /// Returns the cell of a path to another node, after that node's name.
-fn cell_with_peer_name(path: &EchoPath) -> Option<Line> {
+fn cell_with_peer_name(path: &EchoPath) -> Option<Item> {
     let peer = path.peer.as_ref()?;
-    let Line { text, tone } = path_cell(path);
-    Some(Line::new(format!("{peer}: {text}"), tone))
+    let Item { text, symbol, .. } = path_cell(path);
+    Some(Item::marked(format!("{peer}: {text}"), symbol))
 }
 
 /// Formats what a path loses, such as `max 1500 of 9000 B, 32.5% lost`, or else its round trip.
-fn path_cell(path: &EchoPath) -> Line {
+fn path_cell(path: &EchoPath) -> Item {
     if path.result() == EchoResult::Lost {
-        return Line::new("no answer", result_tone(path));
+        return Item::marked("no answer", result_symbol(path));
     }
     if is_unanswered(path) {
-        return Line::plain("not measured");
+        return Item::plain("not measured");
     }
 
     let mut figures = Vec::new();
@@ -197,11 +200,11 @@ fn path_cell(path: &EchoPath) -> Line {
             .map(|us| format!("{} ms", format_us_as_ms(us)));
         figures.push(or_dash(latency));
     }
-    Line::new(figures.join(", "), result_tone(path))
+    Item::marked(figures.join(", "), result_symbol(path))
 }
 
 /// Names the addresses that give no answer. The senders are named if another one gets an answer.
-fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
+fn silence_notes(network: &MeasuredNetwork) -> Vec<Item> {
     let mut silences = find_silences(network);
     // Shorter texts come first, so that 10.0.0.9 stands before 10.0.0.10.
     silences.sort_by_key(|silence| (silence.address.len(), silence.address.clone()));
@@ -211,12 +214,12 @@ fn silence_notes(network: &MeasuredNetwork) -> Vec<Line> {
     });
 
     let mut notes = Vec::new();
-    for ((senders, (words, tone)), group) in groups {
+    for ((senders, (words, symbol)), group) in groups {
         let addresses = listed(group.iter().map(|silence| &silence.address));
         let text = format!("no answer from {addresses}{senders}{words}");
-        notes.push(Line::new(text, tone));
+        notes.push(Item::marked(text, symbol));
     }
-    notes.sort_by_key(|note| std::cmp::Reverse(note.tone));
+    notes.sort_by_key(|note| std::cmp::Reverse(note.symbol));
     notes
 }
 
@@ -226,7 +229,7 @@ struct Silence {
     /// The end of a clause, such as ` to pve-01`. Empty if the silence is the same for all senders.
     senders: String,
     /// The result of [`explain_silence`].
-    explanation: (&'static str, Tone),
+    explanation: (&'static str, Option<Symbol>),
 }
 
 fn find_silences(network: &MeasuredNetwork) -> Vec<Silence> {
@@ -250,13 +253,13 @@ fn find_silences(network: &MeasuredNetwork) -> Vec<Silence> {
 }
 
 /// Returns what a missing answer means, as the end of a sentence.
-fn explain_silence(path: &EchoPath) -> (&'static str, Tone) {
+fn explain_silence(path: &EchoPath) -> (&'static str, Option<Symbol>) {
     if path.result() == EchoResult::Lost {
-        ("", Tone::Bad)
+        ("", Some(Symbol::Bad))
     } else if path.is_filtered {
-        (": not measured, a firewall drops the tests", Tone::Plain)
+        (": not measured, a firewall drops the tests", None)
     } else {
-        (": not measured, it never answered", Tone::Unknown)
+        (": not measured, it never answered", Some(Symbol::Unknown))
     }
 }
 
@@ -269,14 +272,14 @@ fn is_unanswered(path: &EchoPath) -> bool {
 }
 
 fn is_faulty(path: &EchoPath) -> bool {
-    result_tone(path) != Tone::Plain
+    result_symbol(path).is_some()
 }
 
-fn result_tone(path: &EchoPath) -> Tone {
+fn result_symbol(path: &EchoPath) -> Option<Symbol> {
     match path.result() {
-        EchoResult::Passed | EchoResult::Unspecified => Tone::Plain,
-        EchoResult::Lossy => Tone::Doubtful,
-        EchoResult::SmallOnly | EchoResult::Lost => Tone::Bad,
+        EchoResult::Passed | EchoResult::Unspecified => None,
+        EchoResult::Lossy => Some(Symbol::Doubtful),
+        EchoResult::SmallOnly | EchoResult::Lost => Some(Symbol::Bad),
     }
 }
 

@@ -2,7 +2,10 @@
 
 use facts::name_list::listed;
 
-use super::table::{self, Line, Notes, Row, Table, Tone, group_by_key};
+use super::words::{self, Notes, group_by_key};
+use crate::Symbol;
+use crate::layout::item::Item;
+use crate::layout::table::{Row, Table};
 use proto::v1::{GetNetworkResponse, GuestVlan, State};
 
 /// With more VLANs than this, those of one bridge that work on the same nodes share a row.
@@ -66,11 +69,11 @@ fn vlan_row(bridge: &str, vlans: &[&GuestVlan], states: &[State]) -> Row {
         }
     }
 
-    let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Line::plain);
+    let id_lines = ids.chunks(VLANS_PER_LINE).map(listed).map(Item::plain);
     let mut cells = vec![
-        vec![Line::plain(bridge)],
+        vec![Item::plain(bridge)],
         id_lines.collect(),
-        vec![Line::plain(guests.to_string())],
+        vec![Item::plain(guests.to_string())],
     ];
     for state in states {
         cells.push(vec![state_cell(*state)]);
@@ -94,7 +97,7 @@ fn state_on_node(vlan: &GuestVlan, node_index: usize) -> State {
 
 /// Returns the problems of the guest VLANs that are not already listed below the tables of the
 /// networks.
-fn vlan_notes(response: &GetNetworkResponse) -> Vec<Line> {
+fn vlan_notes(response: &GetNetworkResponse) -> Vec<Item> {
     let mut notes = Notes::default();
     for attachment in response
         .networks
@@ -112,7 +115,7 @@ fn vlan_notes(response: &GetNetworkResponse) -> Vec<Line> {
     let mut lines = notes.take_lines();
     if response.guest_vlans_omitted > 0 {
         let text = format!("{} more are not shown", response.guest_vlans_omitted);
-        lines.push(Line::new(text, Tone::Unknown));
+        lines.push(Item::marked(text, Some(Symbol::Unknown)));
     }
     lines
 }
@@ -122,9 +125,9 @@ fn vlan_label(vlan: &GuestVlan) -> String {
     id.map_or_else(|| "untagged".to_owned(), |id| id.to_string())
 }
 
-fn state_cell(state: State) -> Line {
+fn state_cell(state: State) -> Item {
     match state {
-        State::Absent => Line::plain("no bridge"),
-        state => table::state_line(state),
+        State::Absent => Item::plain("no bridge"),
+        state => words::state_line(state),
     }
 }

@@ -5,14 +5,13 @@ mod figures;
 mod grid;
 mod hops;
 mod networks;
-mod table;
 #[cfg(test)]
 mod tests;
+mod words;
 
 pub use counters::error_counters;
 pub use figures::echo_test_tables;
 pub use grid::guest_vlans;
 pub use hops::path_tables;
 pub use networks::{networks, summary, unused_ports};
-pub use table::{Line, Row, Table, Tone};
-pub(crate) use table::{far_end_name, far_end_with_port, format_speed, number_or_empty};
+pub(crate) use words::{far_end_name, far_end_with_port, format_speed, number_or_empty};

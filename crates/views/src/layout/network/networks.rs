@@ -8,9 +8,10 @@ use facts::name_list::listed;
 use facts::text::counted;
 use health::state::State;
 
-use super::table::{
-    self, Line, Notes, Row, Table, Tone, capitalized, group_by_key, number_or_empty,
-};
+use super::words::{self, Notes, capitalized, group_by_key, number_or_empty};
+use crate::Symbol;
+use crate::layout::item::Item;
+use crate::layout::table::{Row, Table};
 use proto::v1::purpose::Kind;
 use proto::v1::{
     self, Attachment, GetNetworkResponse, Network, NetworkNode, NetworkPort, VlanRange,
@@ -27,11 +28,11 @@ struct Column {
     head: &'static str,
     /// Whether nodes are expected to agree on it. If so, a tie marks all of them.
     must_agree: bool,
-    cell: fn(&Attachment) -> Vec<Line>,
+    cell: fn(&Attachment) -> Vec<Item>,
 }
 
 impl Column {
-    const fn new(head: &'static str, must_agree: bool, cell: fn(&Attachment) -> Vec<Line>) -> Self {
+    const fn new(head: &'static str, must_agree: bool, cell: fn(&Attachment) -> Vec<Item>) -> Self {
         Self {
             head,
             must_agree,
@@ -45,26 +46,26 @@ const COLUMNS: [Column; 7] = [
     Column::new("Interface", false, interface_lines),
     Column::new("VLAN", true, vlan_lines),
     Column::new("MTU", true, |attachment| {
-        vec![Line::plain(number_or_empty(attachment.mtu_bytes))]
+        vec![Item::plain(number_or_empty(attachment.mtu_bytes))]
     }),
     Column::new("Bond", true, |attachment| {
-        attachment.bond.iter().flat_map(table::bond_lines).collect()
+        attachment.bond.iter().flat_map(words::bond_lines).collect()
     }),
     Column::new("Port", false, |attachment| {
-        attachment.ports.iter().map(table::port_line).collect()
+        attachment.ports.iter().map(words::port_line).collect()
     }),
     Column::new("Speed", true, |attachment| {
-        line_per_port(&attachment.ports, table::format_speed)
+        line_per_port(&attachment.ports, words::format_speed)
     }),
     Column::new("Switch", false, |attachment| {
-        line_per_port(&attachment.ports, table::far_end_name)
+        line_per_port(&attachment.ports, words::far_end_name)
     }),
 ];
 
 /// Says in one line how many networks and guest VLANs work, with the worst news first.
-pub fn summary(response: &GetNetworkResponse) -> Line {
+pub fn summary(response: &GetNetworkResponse) -> Item {
     if response.networks.is_empty() {
-        return Line::new("No network is known yet", Tone::Unknown);
+        return Item::marked("No network is known yet", Some(Symbol::Unknown));
     }
 
     let mut parts = Vec::new();
@@ -77,20 +78,20 @@ pub fn summary(response: &GetNetworkResponse) -> Line {
         "guest VLAN",
     ));
 
-    parts.sort_by_key(|line| std::cmp::Reverse(line.tone));
+    parts.sort_by_key(|line| std::cmp::Reverse(line.symbol));
 
-    let mut tone = parts.first().map_or(Tone::Good, |line| line.tone);
+    let mut symbol = parts.first().map_or(Some(Symbol::Good), |line| line.symbol);
     if response.nodes.iter().any(|node| !node.is_current) {
-        tone = tone.max(Tone::Unknown);
+        symbol = symbol.max(Some(Symbol::Unknown));
     }
 
     let texts = Vec::from_iter(parts.into_iter().map(|line| line.text));
-    Line::new(texts.join("; "), tone)
+    Item::marked(texts.join("; "), symbol)
 }
 
 /// Counts the states, the worst first: `1 of 5 networks broken, 2 degraded`. Those that work are
 /// named only if nothing is worse.
-fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Line> {
+fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<Item> {
     let mut counts: BTreeMap<Option<State>, usize> = BTreeMap::new();
     for state in states {
         *counts.entry(state_if_present(state)).or_default() += 1;
@@ -98,7 +99,7 @@ fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<L
 
     let total = counted(counts.values().sum::<usize>(), noun);
     let (worst, count) = counts.pop_last()?;
-    let line = table::state_line(worst.into_message());
+    let line = words::state_line(worst.into_message());
     let mut clauses = vec![if counts.is_empty() {
         format!("{total} {}", line.text)
     } else {
@@ -109,13 +110,16 @@ fn tally_states(states: impl Iterator<Item = v1::State>, noun: &str) -> Option<L
         if state != Some(State::Working) || worst == Some(State::Assumed) {
             clauses.push(format!(
                 "{count} {}",
-                table::state_line(state.into_message()).text
+                words::state_line(state.into_message()).text
             ));
         }
     }
 
     // A healthy cluster has networks that are only assumed, so they are no bad news.
-    Some(Line::new(clauses.join(", "), line.tone.max(Tone::Good)))
+    Some(Item::marked(
+        clauses.join(", "),
+        line.symbol.max(Some(Symbol::Good)),
+    ))
 }
 
 /// Lays out each network. An answer about one node also gets that node's addresses.
@@ -145,7 +149,7 @@ pub fn networks(response: &GetNetworkResponse) -> Vec<Table> {
 }
 
 /// The state of one network on each node.
-type States<'a> = BTreeMap<&'a str, Line>;
+type States<'a> = BTreeMap<&'a str, Item>;
 
 fn differs_between_nodes(states: &States<'_>) -> bool {
     let texts = BTreeSet::from_iter(states.values().map(|line| &line.text));
@@ -157,14 +161,14 @@ fn differs_between_nodes(states: &States<'_>) -> bool {
 fn states_by_node<'a>(response: &GetNetworkResponse, network: &'a Network) -> States<'a> {
     let mut states = States::new();
     for attachment in &network.attachments {
-        let state = table::state_line(attachment.state());
+        let state = words::state_line(attachment.state());
         let broken = broken_vlans(response, network, &attachment.node);
 
         let line = match broken.as_slice() {
-            _ if state.tone == Tone::Bad => state,
+            _ if state.symbol == Some(Symbol::Bad) => state,
             [] => state,
-            [tag] => Line::new(format!("VLAN {tag} broken"), Tone::Bad),
-            tags => Line::new(format!("{} VLANs broken", tags.len()), Tone::Bad),
+            [tag] => Item::marked(format!("VLAN {tag} broken"), Some(Symbol::Bad)),
+            tags => Item::marked(format!("{} VLANs broken", tags.len()), Some(Symbol::Bad)),
         };
         states.insert(&attachment.node, line);
     }
@@ -191,10 +195,12 @@ fn broken_vlans(response: &GetNetworkResponse, network: &Network, node: &str) ->
 }
 
 /// Returns the worst state, and its nodes if a fault does not hit all: `broken on pve-03`.
-fn overall_state(network: &Network, states: &States<'_>) -> Line {
-    let mut worst = table::state_line(network.state());
-    if worst.tone != Tone::Bad
-        && let Some(line) = states.values().find(|line| line.tone == Tone::Bad)
+fn overall_state(network: &Network, states: &States<'_>) -> Item {
+    let mut worst = words::state_line(network.state());
+    if worst.symbol != Some(Symbol::Bad)
+        && let Some(line) = states
+            .values()
+            .find(|line| line.symbol == Some(Symbol::Bad))
     {
         worst = line.clone();
     }
@@ -205,7 +211,7 @@ fn overall_state(network: &Network, states: &States<'_>) -> Line {
             nodes.push(node);
         }
     }
-    if worst.tone >= Tone::Doubtful && (1..states.len()).contains(&nodes.len()) {
+    if worst.symbol >= Some(Symbol::Doubtful) && (1..states.len()).contains(&nodes.len()) {
         worst.text += &format!(" on {}", listed(nodes));
     }
     worst
@@ -220,14 +226,14 @@ pub fn unused_ports(node: &NetworkNode) -> Option<Table> {
     let mut rows = Vec::new();
     for port in &node.unused_ports {
         let texts = [
-            table::port_line(port).text,
+            words::port_line(port).text,
             number_or_empty(port.mtu_bytes),
-            table::format_speed(port),
-            table::far_end_with_port(port),
+            words::format_speed(port),
+            words::far_end_with_port(port),
         ];
         rows.push(Row {
             node: None,
-            cells: texts.map(|text| vec![Line::plain(text)]).into(),
+            cells: texts.map(|text| vec![Item::plain(text)]).into(),
         });
     }
 
@@ -285,14 +291,14 @@ fn network_table(network: &Network, is_one_node: bool, states: Option<&States<'_
 }
 
 /// Puts the names of the group's nodes before their cells.
-fn row_of_nodes(group: &[&Attachment], mut cells: Vec<Vec<Line>>, is_one_node: bool) -> Row {
+fn row_of_nodes(group: &[&Attachment], mut cells: Vec<Vec<Item>>, is_one_node: bool) -> Row {
     let names = listed(group.iter().map(|attachment| &attachment.node));
-    let mut first_cell = vec![Line::plain(names)];
+    let mut first_cell = vec![Item::plain(names)];
 
     let mut node = None;
     if let [only] = group {
         if is_one_node {
-            first_cell.extend(only.address.as_ref().map(Line::plain));
+            first_cell.extend(only.address.as_ref().map(Item::plain));
         } else {
             node = Some(only.node.clone());
         }
@@ -318,7 +324,7 @@ fn network_title(network: &Network) -> String {
 
 /// Returns the cell that most nodes have. After a tie it is `None`, or else empty if nodes must
 /// agree, so that every value differs from it.
-fn majority_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line>> {
+fn majority_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Item>> {
     let mut cells = Vec::new();
     for attachment in attachments {
         let cell = (column.cell)(attachment);
@@ -338,22 +344,22 @@ fn majority_cell(column: &Column, attachments: &[Attachment]) -> Option<Vec<Line
 }
 
 /// Marks the lines of a cell that differ from the `usual` cell of the other nodes.
-fn mark_differences(cell: &mut Vec<Line>, usual: &[Line]) {
+fn mark_differences(cell: &mut Vec<Item>, usual: &[Item]) {
     // A missing port or bond needs a line that can be marked.
     if cell.len() < usual.len() {
-        cell.push(Line::plain("-"));
+        cell.push(Item::plain("-"));
     }
 
     for (index, line) in cell.iter_mut().enumerate() {
         let differs = usual.get(index).is_none_or(|usual| usual.text != line.text);
-        if differs && line.tone == Tone::Plain && !line.text.is_empty() {
-            line.tone = Tone::Differs;
+        if differs && line.symbol.is_none() && !line.text.is_empty() {
+            line.differs = true;
         }
     }
 }
 
 /// Appends the switch ports of the row's nodes, in their order: `sw-a Ethernet1..7`.
-fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
+fn add_switch_ports(switches: &mut [Item], group: &[&Attachment]) {
     for (index, line) in switches.iter_mut().enumerate() {
         let names: Option<Vec<&String>> = group
             .iter()
@@ -370,7 +376,7 @@ fn add_switch_ports(switches: &mut [Line], group: &[&Attachment]) {
     }
 }
 
-fn interface_lines(attachment: &Attachment) -> Vec<Line> {
+fn interface_lines(attachment: &Attachment) -> Vec<Item> {
     // A plain card is its own interface.
     if attachment.interfaces.is_empty() && !attachment.ports.is_empty() {
         return line_per_port(&attachment.ports, |port| port.name.clone());
@@ -378,16 +384,16 @@ fn interface_lines(attachment: &Attachment) -> Vec<Line> {
 
     let mut lines = Vec::new();
     for interface in &attachment.interfaces {
-        lines.push(Line::plain(&interface.name));
+        lines.push(Item::plain(&interface.name));
     }
     if attachment.is_internal {
-        lines.push(Line::plain("(internal)"));
+        lines.push(Item::plain("(internal)"));
     }
     lines
 }
 
 /// Lists the tags on the cable, or else the VLANs that a bridge allows.
-fn vlan_lines(attachment: &Attachment) -> Vec<Line> {
+fn vlan_lines(attachment: &Attachment) -> Vec<Item> {
     let mut ids = Vec::from_iter(attachment.vlans.iter().map(u32::to_string));
     if ids.is_empty() {
         ids.extend(attachment.allowed_vlans.iter().map(format_vlan_range));
@@ -397,7 +403,7 @@ fn vlan_lines(attachment: &Attachment) -> Vec<Line> {
     }
 
     let lines = ids.chunks(RANGES_PER_LINE);
-    lines.map(|ids| Line::plain(ids.join(", "))).collect()
+    lines.map(|ids| Item::plain(ids.join(", "))).collect()
 }
 
 fn format_vlan_range(range: &VlanRange) -> String {
@@ -408,6 +414,6 @@ fn format_vlan_range(range: &VlanRange) -> String {
     }
 }
 
-fn line_per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Line> {
-    ports.iter().map(text).map(Line::plain).collect()
+fn line_per_port(ports: &[NetworkPort], text: fn(&NetworkPort) -> String) -> Vec<Item> {
+    ports.iter().map(text).map(Item::plain).collect()
 }

@@ -1,4 +1,7 @@
 use super::*;
+use crate::Symbol;
+use crate::layout::item::Item;
+use crate::layout::table::{Row, Table};
 use proto::v1::{self, State};
 
 fn attachment(number: usize) -> v1::Attachment {
@@ -64,9 +67,9 @@ fn healthy(nodes: usize, vlans: u32) -> v1::GetNetworkResponse {
 
 /// Returns each row with `|` between its cells, `/` between their lines, and `*` after differences.
 fn rows(table: &Table) -> Vec<String> {
-    let line = |line: &Line| match line.tone {
-        Tone::Differs => format!("{}*", line.text),
-        _ => line.text.clone(),
+    let line = |line: &Item| match line.differs {
+        true => format!("{}*", line.text),
+        false => line.text.clone(),
     };
     let row = |row: &Row| {
         assert_eq!(row.cells.len(), table.heads.len());
@@ -88,7 +91,10 @@ fn equal_nodes_share_a_row() {
         rows(&networks(&response)[0]),
         ["pve-01..08|bond0|-|9000||eno1/eno2|10G/10G|sw-a Et1..8/sw-b Et1..8"]
     );
-    let expected = Line::new("1 network working; 2 guest VLANs working", Tone::Good);
+    let expected = Item::marked(
+        "1 network working; 2 guest VLANs working",
+        Some(Symbol::Good),
+    );
     assert_eq!(summary(&response), expected);
 }
 
@@ -177,7 +183,7 @@ fn assumed_vlans_are_named_but_no_bad_news() {
     }
 
     let words = "1 network working; 2 of 3 guest VLANs assumed, 1 working";
-    assert_eq!(summary(&response), Line::new(words, Tone::Good));
+    assert_eq!(summary(&response), Item::marked(words, Some(Symbol::Good)));
     let grid = guest_vlans(&response).unwrap();
     assert_eq!(rows(&grid)[1], "vmbr0|102|2|assumed|working");
     assert_eq!(notes(&grid), ["pve-01: no traffic was ever seen"]);
@@ -188,10 +194,10 @@ fn silent_node_is_no_good_news() {
     let mut response = healthy(3, 0);
     response.nodes[2].is_current = false;
     response.networks[0].attachments[2].set_state(State::Unspecified);
-    assert_eq!(summary(&response).tone, Tone::Unknown);
+    assert_eq!(summary(&response).symbol, Some(Symbol::Unknown));
     assert!(rows(&networks(&response)[0])[1].starts_with("pve-03|unknown|"));
     let nothing = v1::GetNetworkResponse::default();
-    assert_eq!(summary(&nothing).tone, Tone::Unknown);
+    assert_eq!(summary(&nothing).symbol, Some(Symbol::Unknown));
 }
 
 #[test]

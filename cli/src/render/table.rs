@@ -1,10 +1,11 @@
-//! Prints the tables of `quorate network`.
+//! Prints tables, such as those of `quorate network` and of a node's guests and ports.
 
-use anstyle::Style;
-use views::layout::network::{Line, Table, Tone};
+use views::layout::item::Item;
+use views::layout::table::Table;
 
 use crate::render::grid::{self, Cell, GridColumn};
-use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
+use crate::render::node_table::{cell_with_mark, coloured};
+use crate::render::terminal::{self, HEAD};
 
 /// The width below which the names in the first column are not broken.
 const MIN_FIRST_COLUMN: usize = 10;
@@ -21,7 +22,7 @@ pub(crate) fn render_table(table: &Table, width: Option<usize>) -> String {
     let room = width.unwrap_or(usize::MAX);
     let table = &with_wrapped_cells(table, room);
     let mut shown: Vec<usize> = Vec::new();
-    for index in 0..table.heads.len() {
+    for index in (0..table.heads.len()).filter(|index| table.has_column(*index)) {
         let wider = Vec::from_iter(shown.iter().copied().chain([index]));
         if shown.len() > 1 && !grid::fits_unwrapped(&grid_columns(table, &wider, room), room) {
             text += &grid::render(&grid_columns(table, &shown, room), room);
@@ -41,8 +42,8 @@ pub(crate) fn render_table(table: &Table, width: Option<usize>) -> String {
 
 /// Breaks long cells into lines, so that the first column and any other fit side by side.
 fn with_wrapped_cells(table: &Table, room: usize) -> Table {
-    // Each of the two columns has two spaces before it, and can have a `*` after it.
-    let room = room.saturating_sub(6);
+    // Each of the two columns has two spaces before it, and the second can have a mark. A `*` can follow.
+    let room = room.saturating_sub(8);
     let names = table
         .rows
         .iter()
@@ -65,7 +66,12 @@ fn with_wrapped_cells(table: &Table, room: usize) -> Table {
             };
             for line in std::mem::take(lines) {
                 let wrapped = terminal::wrap(&terminal::escape(&line.text), 0, Some(width));
-                lines.extend(wrapped.lines().map(|part| Line::new(part, line.tone)));
+                for (number, part) in wrapped.lines().enumerate() {
+                    let mut item = line.clone();
+                    part.clone_into(&mut item.text);
+                    item.symbol = item.symbol.filter(|_| number == 0);
+                    lines.push(item);
+                }
             }
         }
     }
@@ -73,7 +79,7 @@ fn with_wrapped_cells(table: &Table, room: usize) -> Table {
 }
 
 /// Formats a sentence in its colour.
-pub(crate) fn render_line(line: &Line, prefix: &str, width: Option<usize>) -> String {
+pub(crate) fn render_line(line: &Item, prefix: &str, width: Option<usize>) -> String {
     let text = format!("{prefix}{}", coloured(line));
     terminal::wrap(&text, prefix.len().max(2), width)
 }
@@ -89,7 +95,13 @@ fn grid_columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> 
         for row in &table.rows {
             let shown_cells = shown.iter().filter_map(|other| row.cells.get(*other));
             let end = cells.len() + shown_cells.map(Vec::len).max().unwrap_or_default();
-            cells.extend(row.cells.get(index).into_iter().flatten().map(grid_cell));
+            cells.extend(
+                row.cells
+                    .get(index)
+                    .into_iter()
+                    .flatten()
+                    .map(cell_with_mark),
+            );
             cells.resize(end, Cell::default());
         }
 
@@ -103,51 +115,38 @@ fn grid_columns(table: &Table, shown: &[usize], room: usize) -> Vec<GridColumn> 
     columns
 }
 
-fn grid_cell(line: &Line) -> Cell {
-    // A difference must also show without colours.
-    let mark = if line.tone == Tone::Differs { "*" } else { "" };
-    Cell::styled(terminal::escape(&line.text) + mark, tone_style(line.tone))
-}
-
-fn coloured(line: &Line) -> String {
-    let style = tone_style(line.tone);
-    format!("{style}{}{style:#}", terminal::escape(&line.text))
-}
-
-fn tone_style(tone: Tone) -> Style {
-    match tone {
-        Tone::Plain => PLAIN,
-        Tone::Good => GOOD,
-        Tone::Differs | Tone::Unknown | Tone::Doubtful => DOUBTFUL,
-        Tone::Bad => BAD,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use views::layout::network::Row;
+    use views::Symbol;
+    use views::layout::table::Row;
 
     use super::*;
 
+    fn differing(text: &str) -> Item {
+        let mut item = Item::plain(text);
+        item.differs = true;
+        item
+    }
+
     fn sample() -> Table {
-        let row = |nodes: &str, mtu: Line| Row {
+        let row = |nodes: &str, mtu: Item| Row {
             node: None,
             cells: vec![
-                vec![Line::plain(nodes)],
+                vec![Item::plain(nodes)],
                 vec![mtu],
-                vec![Line::plain("eno1"), Line::plain("eno2")],
+                vec![Item::plain("eno1"), Item::plain("eno2")],
             ],
         };
         Table {
             title: "Storage\x1b".to_owned(),
-            state: Some(Line::new("working", Tone::Good)),
+            state: Some(Item::marked("working", Some(Symbol::Good))),
             heads: ["Nodes", "MTU", "Port"].map(str::to_owned).into(),
             rows: vec![
-                row("pve-01..07", Line::plain("9000")),
-                row("pve-08", Line::new("1500", Tone::Differs)),
+                row("pve-01..07", Item::plain("9000")),
+                row("pve-08", differing("1500")),
             ],
-            notes: vec![Line::plain("a note")],
+            notes: vec![Item::plain("a note")],
         }
     }
 
@@ -177,7 +176,7 @@ mod tests {
             let mut sample = sample();
             sample.heads[1] = "Z".repeat(length);
             for cell in &mut sample.rows[0].cells {
-                cell[0] = Line::new("Z".repeat(length), Tone::Differs);
+                cell[0] = differing(&"Z".repeat(length));
             }
 
             let text = anstream::adapter::strip_str(&render_table(&sample, Some(80))).to_string();

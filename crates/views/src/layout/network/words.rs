@@ -1,94 +1,42 @@
-//! The parts of a table, and the words that all tables share.
+//! The words that all tables of networks share.
 
 use std::collections::BTreeSet;
 use std::mem::take;
 
+use crate::Symbol;
 use crate::convert::state_if_present;
+use crate::layout::item::Item;
 use facts::name_list::listed;
 use health::state::State;
 use proto::v1::{self, AttachedBond, NetworkPort};
 
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Table {
-    pub title: String,
-    pub state: Option<Line>,
-    pub heads: Vec<String>,
-    pub rows: Vec<Row>,
-    /// The sentences below the table.
-    pub notes: Vec<Line>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Row {
-    /// The node that the first cell names, if it is exactly one.
-    pub node: Option<String>,
-    /// One cell for each head. A cell can have several lines.
-    pub cells: Vec<Vec<Line>>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Line {
-    pub text: String,
-    pub tone: Tone,
-}
-
-/// How a line is shown, from the least to the most conspicuous.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tone {
-    Plain,
-    Good,
-    /// The value differs from that of the other nodes, which need not be a fault.
-    Differs,
-    Unknown,
-    Doubtful,
-    Bad,
-}
-
-impl Table {
-    pub fn has_differences(&self) -> bool {
-        let mut lines = self.rows.iter().flat_map(|row| &row.cells).flatten();
-        lines.any(|line| line.tone == Tone::Differs)
-    }
-}
-
-impl Line {
-    pub fn new(text: impl Into<String>, tone: Tone) -> Self {
-        let text = text.into();
-        Self { text, tone }
-    }
-
-    pub fn plain(text: impl Into<String>) -> Self {
-        Self::new(text, Tone::Plain)
-    }
-}
-
-pub(super) fn state_line(state: v1::State) -> Line {
+pub(super) fn state_line(state: v1::State) -> Item {
     match state_if_present(state) {
-        Some(state) => Line::new(state.to_string(), state_tone(state)),
-        None => Line::plain("absent"),
+        Some(state) => Item::marked(state.to_string(), state_symbol(state)),
+        None => Item::plain("absent"),
     }
 }
 
-pub(super) fn state_tone(state: State) -> Tone {
+pub(super) fn state_symbol(state: State) -> Option<Symbol> {
     match state {
-        State::Working => Tone::Good,
-        State::Assumed => Tone::Plain,
-        State::Degraded => Tone::Doubtful,
-        State::Unknown => Tone::Unknown,
-        State::Broken => Tone::Bad,
+        State::Working => Some(Symbol::Good),
+        State::Assumed => None,
+        State::Degraded => Some(Symbol::Doubtful),
+        State::Unknown => Some(Symbol::Unknown),
+        State::Broken => Some(Symbol::Bad),
     }
 }
 
 /// Names a port, and its state unless it is in use and working: `eno2 broken`.
-pub(super) fn port_line(port: &NetworkPort) -> Line {
+pub(super) fn port_line(port: &NetworkPort) -> Item {
     let name = &port.name;
     match state_if_present(port.state()) {
-        None => Line::plain(format!("{name} no link")),
+        None => Item::plain(format!("{name} no link")),
         Some(State::Working | State::Assumed) if port.is_standby => {
-            Line::plain(format!("{name} standby"))
+            Item::plain(format!("{name} standby"))
         }
-        Some(State::Working) => Line::plain(name),
-        Some(state) => Line::new(format!("{name} {state}"), state_tone(state)),
+        Some(State::Working) => Item::plain(name),
+        Some(state) => Item::marked(format!("{name} {state}"), state_symbol(state)),
     }
 }
 
@@ -119,12 +67,12 @@ pub(crate) fn far_end_with_port(port: &NetworkPort) -> String {
 }
 
 /// Describes a bond's mode and its LACP state.
-pub(super) fn bond_lines(bond: &AttachedBond) -> Vec<Line> {
-    let mode = Line::plain(bond.mode.as_deref().unwrap_or("unknown mode"));
+pub(super) fn bond_lines(bond: &AttachedBond) -> Vec<Item> {
+    let mode = Item::plain(bond.mode.as_deref().unwrap_or("unknown mode"));
     let lacp = match (bond.has_lacp_partner, &bond.lacp_rate) {
-        (Some(false), _) => Some(Line::new("no LACP partner", Tone::Doubtful)),
-        (_, Some(rate)) => Some(Line::plain(format!("LACP {rate}"))),
-        (Some(true), None) => Some(Line::plain("LACP")),
+        (Some(false), _) => Some(Item::marked("no LACP partner", Some(Symbol::Doubtful))),
+        (_, Some(rate)) => Some(Item::plain(format!("LACP {rate}"))),
+        (Some(true), None) => Some(Item::plain("LACP")),
         (None, None) => None,
     };
     [mode].into_iter().chain(lacp).collect()
@@ -160,7 +108,7 @@ pub(super) fn group_by_key<T, K: PartialEq>(
 /// has it.
 #[derive(Default)]
 pub(super) struct Notes<'a> {
-    problems: Vec<(&'a str, Line)>,
+    problems: Vec<(&'a str, Item)>,
     /// The nodes and texts of all notes so far.
     said: BTreeSet<(&'a str, &'a str)>,
 }
@@ -171,7 +119,7 @@ impl<'a> Notes<'a> {
         for problem in problems {
             if self.said.insert((node, problem)) {
                 self.problems
-                    .push((node, Line::new(problem, state_line(of).tone)));
+                    .push((node, Item::marked(problem, state_line(of).symbol)));
             }
         }
     }
@@ -181,14 +129,14 @@ impl<'a> Notes<'a> {
     }
 
     /// Returns the notes that were added since the last call, the worst first.
-    pub(super) fn take_lines(&mut self) -> Vec<Line> {
+    pub(super) fn take_lines(&mut self) -> Vec<Item> {
         let mut lines = Vec::new();
         for (line, group) in group_by_key(take(&mut self.problems), |(_, line)| line.clone()) {
             let nodes = list_nodes(&group);
-            lines.push(Line::new(format!("{nodes}: {}", line.text), line.tone));
+            lines.push(Item::marked(format!("{nodes}: {}", line.text), line.symbol));
         }
 
-        lines.sort_by_key(|line| std::cmp::Reverse(line.tone));
+        lines.sort_by_key(|line| std::cmp::Reverse(line.symbol));
         lines
     }
 }
