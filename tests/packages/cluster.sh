@@ -139,6 +139,8 @@ emulated_collector() { emulated quorate-collector "$@" --config "$work/arm64.tom
 # The verdict itself can be WARN, because the nodes share this machine's load.
 has_verdict() { { emulated quorate check pve-03 --json || true; } | jq -e 'any(.reasons[]; .kind == "votes")'; }
 
+has_snapshot() { emulated quorate-agent snapshot --json | jq -e .links; }
+
 has_plain_dependencies() { # DEB
   local name
   for name in $(dpkg-deb --field "$1" Depends | tr , '\n' | awk '{print $1}'); do
@@ -149,9 +151,11 @@ has_plain_dependencies() { # DEB
 report_to_arm64() {
   local deb node printed
   for deb in "$arm64"/*.deb; do
-    check "${deb##*/} needs only what plain Debian has" has_plain_dependencies "$deb"
+    # The agent also needs corosync, as the nodes have it.
+    [[ $deb == */quorate-agent_* ]] || check "${deb##*/} needs only what plain Debian has" has_plain_dependencies "$deb"
     dpkg-deb --extract "$deb" "$work/arm64"
   done
+  check "the arm64 agent reads a node" has_snapshot
   echo "state_dir = \"$work/arm64/state\"" > "$work/arm64.toml"
   export QUORATE_IDENTITY=$work/operator.json
   printed=$(emulated_collector init --address "$collector")

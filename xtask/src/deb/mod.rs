@@ -59,6 +59,12 @@ pub struct Deb {
         conflicts_with = "record"
     )]
     debian: Option<u32>,
+    /// Also cross-compile packages for arm64, into target/deb/arm64
+    #[arg(long)]
+    arm64: bool,
+    /// Compile for arm64 with this rustc, if rustup cannot add that target
+    #[arg(long, value_name = "PATH", requires = "arm64")]
+    arm64_rustc: Option<PathBuf>,
     /// Build twice in different directories, and check that the packages are identical
     #[arg(long, conflicts_with = "debug")]
     twice: bool,
@@ -84,6 +90,7 @@ impl Deb {
         let flags = [
             ("--release", self.release),
             ("--install", self.install),
+            ("--arm64", self.arm64),
             ("--twice", self.twice),
         ];
         let given = flags.iter().filter(|(_, is_given)| *is_given);
@@ -95,6 +102,10 @@ impl Deb {
 pub fn run(args: &Deb) -> Result<()> {
     let fits = Release::of_this_machine().fits()?;
     shell::need(TOOLS)?;
+    let rustc = args.arm64_rustc.as_deref();
+    if args.arm64 {
+        programs::prepare_arm64(rustc)?;
+    }
     println!("{fits}");
     let out = Path::new(OUT);
     let built = programs::build(args.profile(), &out.join("work"))?;
@@ -102,6 +113,13 @@ pub fn run(args: &Deb) -> Result<()> {
     let packed = pack(&built, version, out)?;
     let mut lines = packed.iter().map(ToString::to_string).collect::<Vec<_>>();
     lines.push(lintian(&packed)?);
+    if args.arm64 {
+        let out = out.join("arm64");
+        let cross = programs::build_arm64(&built, args.profile(), rustc, &out.join("work"))?;
+        let packed = pack(&cross, version, &out)?;
+        lines.extend(packed.iter().map(ToString::to_string));
+        lines.push(lintian(&packed)?);
+    }
     lines.push(format!("built and checked in {} min", progress::elapsed()));
     if args.twice {
         let again = out.join("again");
@@ -163,10 +181,10 @@ fn pack(built: &Programs, version: Option<&str>, out: &Path) -> Result<Vec<Packe
         pack.env("QUORATE_PACKED_BY", "-Zgzip -z1");
     }
     if built.is_cross {
-        pack.args(["--host-arch=arm64", "--build-profiles=cross"]);
+        pack.arg("--host-arch=arm64");
     }
     shell::output(&mut pack)?;
-    packed::take(&work, out, !built.is_cross)
+    packed::take(&work, out)
 }
 
 fn copy_sources(to: &Path) -> Result<PathBuf> {

@@ -22,7 +22,7 @@ pub(super) struct Packed {
 }
 
 /// Moves the packages from dpkg's output directory to `to`, and removes those of an earlier build.
-pub(super) fn take(from: &Path, to: &Path, with_agent: bool) -> Result<Vec<Packed>> {
+pub(super) fn take(from: &Path, to: &Path) -> Result<Vec<Packed>> {
     for path in packages(to)? {
         fs::remove_file(path)?;
     }
@@ -34,7 +34,7 @@ pub(super) fn take(from: &Path, to: &Path, with_agent: bool) -> Result<Vec<Packe
         packed.push(Packed::of(to)?);
     }
     ensure!(
-        packed.len() + usize::from(!with_agent) == LIMITS.len(),
+        packed.len() == LIMITS.len(),
         "unexpected set of packages: {packed:?}"
     );
     Ok(packed)

@@ -11,7 +11,7 @@ use crate::{programs, shell};
 
 const DEBUG: &str = "target/debug";
 const AGENT: &str = "quorate-agent";
-/// The programs that are built for every architecture.
+/// The programs that need none of corosync's libraries.
 const PORTABLE: [&str; 2] = ["quorate-collector", "quorate"];
 const MANPAGES: &str = "quorate-manpages";
 const ARM64: &str = "aarch64-unknown-linux-gnu";
@@ -23,13 +23,14 @@ const ARM64_TOOLS: &[(&str, &str)] = &[
         "libc6-dev-arm64-cross",
     ),
 ];
+const ARM64_PKG_CONFIG: &str = "/usr/lib/aarch64-linux-gnu/pkgconfig";
 
 /// The built programs: the directory of the binaries, and that of their manual pages, completions
 /// and dependency lists.
 #[derive(Debug)]
 pub(super) struct Programs {
     pub(super) is_debug: bool,
-    /// Whether they are cross-compiled for arm64. There is no agent then.
+    /// Whether they are cross-compiled for arm64.
     pub(super) is_cross: bool,
     pub(super) dir: PathBuf,
     pub(super) manual: PathBuf,
@@ -97,17 +98,25 @@ fn build_release(target: &Path, others: &[&str]) -> Result<PathBuf> {
 /// Installs the tools for [`build_arm64`]. `rustc` replaces the default compiler.
 pub(super) fn prepare_arm64(rustc: Option<&Path>) -> Result<()> {
     shell::need(ARM64_TOOLS)?;
+    for (name, package) in shell::LIBRARIES {
+        let file = format!("{ARM64_PKG_CONFIG}/{name}.pc");
+        if !Path::new(&file).exists() {
+            shell::run(shell::as_root("dpkg").args(["--add-architecture", "arm64"]))?;
+            shell::need(&[(&file, &format!("{package}:arm64"))])?;
+        }
+    }
+
     let mut ask = Command::new(rustc.unwrap_or(Path::new("rustc")));
     let library = shell::output(ask.args(["--print", "target-libdir", "--target", ARM64]))?;
     if Path::new(library.trim()).is_dir() {
         return Ok(());
     }
-    let missing = "Rust's standard library for arm64 is missing: use --arm64-rustc or --no-arm64";
+    let missing = "Rust's standard library for arm64 is missing: name a compiler that has it with --arm64-rustc";
     ensure!(rustc.is_none(), missing);
     shell::run(Command::new("rustup").args(["target", "add", ARM64])).context(missing)
 }
 
-/// Cross-compiles the collector and the command line. The `native` build writes their manual.
+/// Cross-compiles all programs. The `native` build writes their manual.
 pub(super) fn build_arm64(
     native: &Programs,
     profile: Profile,
@@ -119,13 +128,16 @@ pub(super) fn build_arm64(
         Profile::Debug | Profile::Quick => "quick",
         Profile::Release => "release",
     };
-    let mut build = cargo_build(&target, name, &PORTABLE)?;
+    let all = [PORTABLE.as_slice(), &[AGENT]].concat();
+    let mut build = cargo_build(&target, name, &all)?;
+    build.env("PKG_CONFIG_ALLOW_CROSS", "1");
+    build.env("PKG_CONFIG_LIBDIR", ARM64_PKG_CONFIG);
     build.args(["--target", ARM64]);
     build.env("CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER", ARM64_GCC);
     build.envs(rustc.map(|rustc| ("RUSTC", rustc)));
-    progress::run_builds(vec![("collector and quorate for arm64", build)])?;
+    progress::run_builds(vec![("the programs for arm64", build)])?;
     let manual = write_manual(&native.dir, work)?;
-    sbom::write(&manual.join("sbom"), &PORTABLE, &PORTABLE, Some(ARM64))?;
+    sbom::write(&manual.join("sbom"), &all, &all, Some(ARM64))?;
     Ok(Programs {
         is_debug: false,
         is_cross: true,
