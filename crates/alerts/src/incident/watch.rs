@@ -61,8 +61,6 @@ pub struct IncidentWatch {
     clock_offset_ms: Option<i64>,
     costs: CostWatch,
     timers: BTreeMap<FaultId, Timers>,
-    /// The number of findings that could not open a fault because their share was full.
-    pub not_opened: u64,
 }
 
 /// The timers of one open fault, on the monotonic clock.
@@ -131,7 +129,6 @@ impl IncidentWatch {
             clock_offset_ms: None,
             costs: CostWatch::default(),
             timers: BTreeMap::new(),
-            not_opened: 0,
         }
     }
 
@@ -428,8 +425,6 @@ impl IncidentWatch {
         for finding in new {
             if quota.try_reserve(finding) {
                 admitted.push(finding);
-            } else {
-                self.not_opened = self.not_opened.saturating_add(1);
             }
         }
         admitted

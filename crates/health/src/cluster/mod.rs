@@ -86,8 +86,6 @@ pub struct Cluster {
     /// The collector derives this from its connections, so a recording lacks it.
     #[serde(skip)]
     pub monitoring: Monitoring,
-    /// Counts the node updates dropped because there were already [`MAX_NODES`] nodes.
-    pub nodes_not_kept: u64,
     /// Historical values, such as a port's best speed, that were restored from open incidents for
     /// nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
@@ -145,7 +143,6 @@ impl Cluster {
     /// Stores the current facts of one node and updates its history.
     pub fn apply(&mut self, node: &NodeName, seen: NodeFacts, now: Now) {
         if self.nodes.len() >= MAX_NODES && !self.nodes.contains_key(node) {
-            self.nodes_not_kept = self.nodes_not_kept.saturating_add(1);
             return;
         }
         self.gone.remove(node);
