@@ -103,7 +103,7 @@ const FIGURES: [Figure; 11] = [
         name: "journal",
         unit: "kills",
         part: 500,
-        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-agent journal::tests::as_root::kill::every -- --ignored --nocapture",
+        command: "QUORATE_KILLS={many} QUORATE_SEED={seed} cargo test -p quorate-agent follow::tests::as_root::kill::every -- --ignored --nocapture",
     },
 ];
 

@@ -105,7 +105,7 @@ impl GridColumn {
 }
 
 /// Whether the table fits into `width` if its last column may wrap.
-fn fits_wrapped(columns: &[GridColumn], width: usize) -> bool {
+pub(super) fn fits_wrapped(columns: &[GridColumn], width: usize) -> bool {
     let Some((last, before)) = columns.split_last() else {
         return true;
     };

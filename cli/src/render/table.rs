@@ -24,7 +24,11 @@ pub(crate) fn render_table(table: &Table, width: Option<usize>) -> String {
     let mut shown: Vec<usize> = Vec::new();
     for index in (0..table.heads.len()).filter(|index| table.has_column(*index)) {
         let wider = Vec::from_iter(shown.iter().copied().chain([index]));
-        if shown.len() > 1 && !grid::fits_unwrapped(&grid_columns(table, &wider, room), room) {
+        let columns = grid_columns(table, &wider, room);
+        let is_last = index + 1 == table.heads.len();
+        let fits =
+            grid::fits_unwrapped(&columns, room) || (is_last && grid::fits_wrapped(&columns, room));
+        if shown.len() > 1 && !fits {
             text += &grid::render(&grid_columns(table, &shown, room), room);
             shown.truncate(1);
         }

@@ -95,13 +95,13 @@ fn fault_opens_the_matrix() {
     expect![[r#"
         Echo tests
           Network                      Worst loss  Round trip     Largest packet
-          Storage nas in 10.40.0.0/24  100%        0.12..0.31 ms  1500..9000 B
+          Storage nas in 10.40.0.0/24  x 100%      0.12..0.31 ms  x 1500..9000 B
 
         Storage nas in 10.40.0.0/24: each path
-          From    pve-01   pve-02      pve-03     10.40.0.200
-          pve-01           32.5% lost  0.12 ms    max 1500 of 9000 B
-          pve-02  0.12 ms              no answer  0.31 ms
-          pve-03  0.12 ms  0.12 ms                0.31 ms
+          From    pve-01   pve-02        pve-03       10.40.0.200
+          pve-01           ! 32.5% lost  0.12 ms      x max 1500 of 9000 B
+          pve-02  0.12 ms                x no answer  0.31 ms
+          pve-03  0.12 ms  0.12 ms                    0.31 ms
           - no answer from 10.40.0.3 to pve-02
     "#]]
     .assert_eq(&tables(&response));
@@ -117,13 +117,13 @@ fn large_matrix_has_no_empty_columns() {
     expect![[r#"
         Echo tests
           Network                      Worst loss  Round trip     Largest packet
-          Storage nas in 10.40.0.0/24  100%        0.12..0.31 ms  1500..9000 B
+          Storage nas in 10.40.0.0/24  x 100%      0.12..0.31 ms  x 1500..9000 B
 
         Storage nas in 10.40.0.0/24: each path
-          From    To                  10.40.0.200
-          pve-01  pve-02: 32.5% lost  max 1500 of 9000 B
+          From    To                    10.40.0.200
+          pve-01  ! pve-02: 32.5% lost  x max 1500 of 9000 B
                   pve-03: 0.12 ms
-          pve-02  pve-03: no answer   0.31 ms
+          pve-02  x pve-03: no answer   0.31 ms
                   pve-04: 0.12 ms
           - no answer from 10.40.0.3 to pve-02
           - no test of the 30 other nodes fails

@@ -397,7 +397,7 @@ fn acknowledged_appends_survive_a_killed_process() {
     }
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("ledger.db");
-    let name = "ledger::tests::acknowledged_appends_survive_a_killed_process";
+    let name = "store::ledger::tests::acknowledged_appends_survive_a_killed_process";
     let mut last = 0;
     for round in 1..=10_u64 {
         let mut child = Command::new(std::env::current_exe().unwrap())

@@ -133,7 +133,10 @@ impl Journald {
 
     /// Logs lines as the program `name` and waits until they are readable.
     pub(super) fn log_lines(&self, name: &str, lines: &[String]) {
-        let mut program = self.program(name, "journal::tests::as_root::child_writes_lines");
+        let mut program = self.program(
+            name,
+            "source::journal::follow::tests::as_root::child_writes_lines",
+        );
         let status = program
             .env("QUORATE_SPEAKS_TO", self.socket())
             .env("QUORATE_SPEAKS_AS", name)

@@ -158,7 +158,7 @@ fn every_line_is_stored_exactly_once_despite_kills() {
     let start = || {
         let mut program = journald.program(
             "quorate-agent",
-            "journal::tests::as_root::kill::child_follows_journal",
+            "source::journal::follow::tests::as_root::kill::child_follows_journal",
         );
         program
             .env("QUORATE_FOLLOWS", journald.namespace())
@@ -204,7 +204,7 @@ fn every_line_is_stored_exactly_once_despite_kills() {
 fn writer(journald: &Journald, name: &str) -> Child {
     let mut program = journald.program(
         name,
-        "journal::tests::as_root::kill::child_writes_continuously",
+        "source::journal::follow::tests::as_root::kill::child_writes_continuously",
     );
     program
         .env("QUORATE_SPEAKS_TO", journald.socket())
