@@ -60,12 +60,16 @@ impl Screen {
     pub(crate) fn chat(&self, message: &Value) {
         let text = |path: &str| message.pointer(path).and_then(Value::as_str);
         println!("\n  | {}", self.bold(text("/summary").unwrap_or_default()));
-        for (label, path) in [
-            ("quorum", "/quorum"),
-            ("seen", "/evidence/0"),
-            ("seen", "/evidence/1"),
-            ("do", "/remedy/0"),
-        ] {
+
+        let mut lines = vec![("quorum", "/quorum")];
+        if text("/kind") != Some("over") {
+            lines.extend([
+                ("seen", "/evidence/0"),
+                ("seen", "/evidence/1"),
+                ("fix", "/remedy/0"),
+            ]);
+        }
+        for (label, path) in lines {
             if let Some(words) = text(path).filter(|words| !words.is_empty()) {
                 println!("  | {label}: {words}");
             }

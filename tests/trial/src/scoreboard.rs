@@ -65,7 +65,18 @@ pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
     let new = path.with_extension("new");
     fs::write(&new, serde_json::to_string_pretty(&run)? + "\n")?;
     fs::rename(new, path)?;
-    Ok(fs::write(root().join(PAGE), page(&run))?)
+
+    let old = fs::read_to_string(root().join(PAGE))?;
+    Ok(fs::write(
+        root().join(PAGE),
+        page(&run) + written_by_hand(&old),
+    )?)
+}
+
+/// Returns the page's last section, which no run changes.
+fn written_by_hand(page: &str) -> &str {
+    page.find("\n## Single cases\n")
+        .map_or("", |start| page.split_at(start).1)
 }
 
 fn root() -> PathBuf {
@@ -346,10 +357,8 @@ mod tests {
 
     #[test]
     fn page_matches_the_recorded_results() {
-        assert_eq!(
-            fs::read_to_string(root().join(PAGE)).unwrap(),
-            page(&load().unwrap())
-        );
+        let text = fs::read_to_string(root().join(PAGE)).unwrap();
+        assert_eq!(text, page(&load().unwrap()) + written_by_hand(&text));
     }
 
     #[test]
