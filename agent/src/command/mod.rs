@@ -5,5 +5,4 @@ pub(crate) mod frame_tests;
 pub(crate) mod join;
 pub(crate) mod json_text;
 pub(crate) mod leave;
-pub(crate) mod runtime;
 pub(crate) mod snapshot;

@@ -29,7 +29,6 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
-use crate::command::runtime::runtime;
 use crate::config::Config;
 use crate::daemon::last_working::LastWorking;
 use crate::host::{Host, Timeouts};
@@ -39,6 +38,7 @@ use crate::probe::network_test::{Tester, TesterOptions};
 use crate::process::exit::{NO_ANSWER, print_error};
 use crate::process::log;
 use crate::process::privilege;
+use crate::process::runtime::runtime;
 use crate::source;
 use crate::source::journal::follow::{SharedSpool, Start};
 use crate::source::latest_facts::LatestFacts;

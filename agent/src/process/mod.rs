@@ -7,3 +7,4 @@ pub(crate) mod helper;
 pub(crate) mod lock;
 pub(crate) mod log;
 pub(crate) mod privilege;
+pub(crate) mod runtime;

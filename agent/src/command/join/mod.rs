@@ -8,13 +8,13 @@ use facts::identity::ClusterId;
 use facts::name::NodeName;
 use proto::token::JoinToken;
 
-use crate::command::runtime::runtime;
 use crate::identity::enrolled::NodeEnrolment;
 use crate::identity::enrolment_client::{Invitation, with_port};
 use crate::identity::join::{JoinOutcome, join};
 use crate::identity::membership::{ClusterMembership, NodeClaim};
 use crate::identity::node_paths::{NodePaths, PathArgs};
 use crate::process::exit::print_result;
+use crate::process::runtime::runtime;
 
 /// The collector's port for nodes that have no certificate yet.
 const ENROLMENT_PORT: u16 = 7461;

@@ -1,8 +1,8 @@
 //! Compares the maintenance with the observed cluster, to advance the maintenance's state.
 
 mod canary;
+mod steps;
 #[cfg(test)]
 mod tests;
-mod watch;
 
-pub use watch::MaintenanceWatch;
+pub use steps::MaintenanceWatch;
