@@ -1,5 +1,7 @@
 //! Skips the rows that cannot be decoded, and reports them.
 
+use std::fmt::Display;
+
 use facts::text::error_chain;
 
 use crate::store::sql::transaction::SqlResult;
@@ -24,7 +26,7 @@ impl<'a> UnreadableRows<'a> {
     }
 
     /// Returns what was decoded from the row with this key, or counts the row.
-    pub(super) fn skip<T>(&mut self, key: impl ToString, decoded: SqlResult<T>) -> Option<T> {
+    pub(super) fn skip<T>(&mut self, key: impl Display, decoded: SqlResult<T>) -> Option<T> {
         if let Err(error) = &decoded {
             self.count += 1;
             self.first

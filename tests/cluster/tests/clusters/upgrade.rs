@@ -45,6 +45,12 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<Value> {
     reasons
 }
 
+/// Returns what must stay the same of the open maintenance.
+fn maintenance(cluster: &TestCluster) -> [Value; 4] {
+    let held = &json(&ask(cluster, &["maintenance", "list", "--json"]))["maintenances"][0];
+    ["number", "owner", "reason", "state"].map(|key| held[key].clone())
+}
+
 #[test]
 #[ignore = "long: alone: needs root"]
 fn problem_and_maintenance_survive_a_migration() {
@@ -86,10 +92,6 @@ fn problem_and_maintenance_survive_a_migration() {
         "new disk",
     ];
     ask(&cluster, &[&["maintenance"], &begin[..]].concat());
-    let maintenance = |cluster: &TestCluster| {
-        let held = &json(&ask(cluster, &["maintenance", "list", "--json"]))["maintenances"][0];
-        ["number", "owner", "reason", "state"].map(|key| held[key].clone())
-    };
     let before = maintenance(&cluster);
     assert_eq!(before[2], "new disk");
 
