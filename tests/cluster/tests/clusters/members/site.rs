@@ -22,7 +22,7 @@ pub(super) const TAKEOVER_WITHIN: Duration = Duration::from_secs(15);
 /// One counts as merged if it was deleted while a later notification of its open thread waited.
 const NOTE_MESSAGES: &str = "
     CREATE TABLE decided (cluster TEXT, name TEXT, body TEXT, merged BOOLEAN);
-    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql SET search_path FROM CURRENT AS $$ BEGIN
+    CREATE FUNCTION note() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path FROM CURRENT AS $$ BEGIN
         IF TG_OP = 'INSERT' AND NEW.name LIKE 'message %' THEN
             INSERT INTO decided VALUES (NEW.cluster, NEW.name, NEW.body, FALSE);
         ELSIF TG_OP = 'DELETE' THEN
