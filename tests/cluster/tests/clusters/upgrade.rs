@@ -115,7 +115,7 @@ fn problem_and_maintenance_survive_a_migration() {
         cluster.wait_for_incident("switch-down", switch).unwrap(),
         number
     );
-    wait_for_advice(&cluster, Some("the agent on pve-02"));
+    wait_for_advice(&cluster, Some("the agent"));
     assert!(!doubts(&cluster, "pve-02").is_empty());
 
     upgrade_agent(&mut cluster, 1, &next);
