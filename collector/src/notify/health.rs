@@ -8,10 +8,11 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::Transport;
 use super::delivery_record::DeliveryRecord;
 use super::own::collector_watch::CollectorWatch;
 use super::receivers::OpenReceiver;
-use super::{Transport, test_message};
+use super::test_message::{self, TestError};
 use crate::api::receivers::ReceiverHealth;
 use crate::cluster::wall_clock;
 
@@ -92,20 +93,23 @@ impl DeliveryHealth {
 
         // A reload may have changed the destination meanwhile.
         if !Arc::ptr_eq(&receiver, &self.enabled_receiver(name)?) {
-            return result;
+            return result.map_err(|error| error.to_string());
         }
         match &result {
             Ok(()) => {
                 self.record_delivery(name);
             }
+            Err(TestError::Unwanted(_)) => {
+                self.record_recovery(name);
+            }
             // No worker retries a test, so a probe must find out when the receiver works again.
-            Err(why) => {
+            Err(TestError::Failed(why)) => {
                 if self.record_failure(name, why, false) {
                     self.record_idle(name);
                 }
             }
         }
-        result
+        result.map_err(|error| error.to_string())
     }
 
     fn enabled_receiver(&self, name: &str) -> Result<Arc<OpenReceiver>, String> {

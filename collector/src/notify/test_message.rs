@@ -6,8 +6,18 @@ use super::receivers::OpenReceiver;
 use super::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport, sample};
 use crate::cluster::wall_clock;
 
-/// Sends the test message once, without retries. The error contains no secrets.
-pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Result<(), String> {
+/// Why a test message did not arrive. It contains no secrets.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum TestError {
+    #[error("{0}")]
+    Failed(String),
+    /// See [`DeliveryOutcome::Unwanted`].
+    #[error("{0}")]
+    Unwanted(String),
+}
+
+/// Sends the test message once, without retries.
+pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Result<(), TestError> {
     let now_unix_ms = wall_clock::unix_ms();
     // Each test has its own thread, because some services notify only once for a thread.
     let key = format!("alert-test-{now_unix_ms}");
@@ -25,12 +35,16 @@ pub(crate) async fn send(receiver: &OpenReceiver, transport: &Transport) -> Resu
     };
 
     let mask = SecretMask::new(&*receiver.chat);
-    match deliver(receiver, transport, &sending).await? {
+    let outcome = deliver(receiver, transport, &sending).await;
+    match outcome.map_err(TestError::Failed)? {
         DeliveryOutcome::Delivered { .. } => Ok(()),
-        DeliveryOutcome::Later { why, .. }
-        | DeliveryOutcome::Refused { why }
-        | DeliveryOutcome::Unwanted { why } => Err(mask.hide(&why)),
-        DeliveryOutcome::FirstIsGone => Err("it misses an earlier message".to_owned()),
+        DeliveryOutcome::Unwanted { why } => Err(TestError::Unwanted(mask.hide(&why))),
+        DeliveryOutcome::Later { why, .. } | DeliveryOutcome::Refused { why } => {
+            Err(TestError::Failed(mask.hide(&why)))
+        }
+        DeliveryOutcome::FirstIsGone => {
+            Err(TestError::Failed("it misses an earlier message".to_owned()))
+        }
     }
 }
 

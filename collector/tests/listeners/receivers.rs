@@ -134,6 +134,20 @@ async fn test_button_is_limited_and_shows_no_secret() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn test_that_nobody_wants_is_no_fault_of_the_receiver() {
+    let page = PageServer::start("[[receiver.proxmox]]\n");
+    let session = page.session(&["anna"], "").await;
+
+    let html = wait_until("the test's result", async || {
+        let response = page.submit("/settings", "receiver=proxmox", &session).await;
+        let html = response.text().await.unwrap();
+        html.contains("no cluster reports").then_some(html)
+    })
+    .await;
+    assert!(html.contains("proxmox untested"), "{html}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_working_receiver_changes_the_file() {
     let (dir, url) = (tempfile::tempdir().unwrap(), webhook().await);
     let file = place_of(&dir.path().join("state"), dir.path());

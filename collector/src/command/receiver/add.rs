@@ -154,7 +154,10 @@ pub(super) fn run_test_child(name: &str) -> anyhow::Result<()> {
     if let Err(why) =
         single_thread_runtime()?.block_on(test_message::send(&receiver, &Transport::new()?))
     {
-        bail!("the test was not delivered: {}", escape_unprintable(&why));
+        bail!(
+            "the test was not delivered: {}",
+            escape_unprintable(&why.to_string())
+        );
     }
 
     // A program that works here can still fail in the service's sandbox.
