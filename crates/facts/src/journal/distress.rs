@@ -9,8 +9,9 @@ pub const DISTRESS_MINUTES: usize = 3;
 
 /// Adds the next event of a journal to `kept`, or removes the events that it ends.
 ///
-/// `kept` holds the first line of each lasting failure, and [`DISTRESS_MINUTES`] lines of each
-/// recurring complaint. So it stays small and rarely changes, even in a flood.
+/// `kept` holds the first line of each lasting failure, the end of the last membership change, and
+/// [`DISTRESS_MINUTES`] lines of each recurring complaint. So it stays small and rarely changes, even
+/// in a flood.
 pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
     let Some(meaning) = event.borrow().meaning.clone() else {
         return;
@@ -18,7 +19,8 @@ pub fn track_distress<T: Borrow<JournalEvent>>(kept: &mut Vec<T>, event: T) {
     match meaning {
         Meaning::Started => kept.clear(),
         Meaning::MembershipComplete => {
-            kept.retain(|line| !has_meaning(line, &Meaning::MembershipForming))
+            kept.retain(|line| !is_membership_change(line.borrow()));
+            kept.push(event);
         }
         Meaning::PmxcfsRestarts => {
             kept.retain(|line| {
@@ -78,13 +80,21 @@ fn unix_minute(line: &JournalEvent) -> Option<i64> {
     line.time.map(|time| time.as_second() / 60)
 }
 
-/// Whether `line` began a membership change so shortly before `event` that pmxcfs still has to wait.
-/// If the change takes longer, the later retries count.
+fn is_membership_change(line: &JournalEvent) -> bool {
+    matches!(
+        line.meaning,
+        Some(Meaning::MembershipForming | Meaning::MembershipComplete)
+    )
+}
+
+/// Whether `line` began or ended a membership change so shortly before `event` that it explains a
+/// retry. pmxcfs logs one after its wait, so the last can follow the end. If the change takes longer,
+/// the retries in between count.
 fn is_recent_membership_change(line: &JournalEvent, event: &JournalEvent) -> bool {
     /// With a QDevice, a clean leave takes about 2 s.
     const ORDINARY_MS: u64 = 5_000;
     let times = line.time.zip(event.time);
-    line.meaning == Some(Meaning::MembershipForming)
+    is_membership_change(line)
         && times.is_some_and(|(began, at)| {
             at.as_millisecond().abs_diff(began.as_millisecond()) < ORDINARY_MS
         })
@@ -131,14 +141,30 @@ mod tests {
 
     #[test]
     fn failure_is_kept_from_its_first_line_to_its_end() {
-        for (failure, end, other) in [
-            (PmxcfsFailed, PmxcfsRestarts, MembershipComplete),
-            (MembershipForming, MembershipComplete, PmxcfsRestarts),
-        ] {
-            let then = |last| sent([(1, failure.clone()), (99, failure.clone()), (100, last)]);
-            assert_eq!(then(other), [1]);
-            assert!(then(end).is_empty() && then(Started).is_empty());
-        }
+        let then =
+            |failure: Meaning, last| sent([(1, failure.clone()), (99, failure), (100, last)]);
+        assert_eq!(then(PmxcfsFailed, MembershipComplete), [1, 100]);
+        assert!(then(PmxcfsFailed, PmxcfsRestarts).is_empty());
+        assert!(then(PmxcfsFailed, Started).is_empty());
+
+        assert_eq!(then(MembershipForming, PmxcfsRestarts), [1]);
+        assert_eq!(then(MembershipForming, MembershipComplete), [100]);
+        assert!(then(MembershipForming, Started).is_empty());
+    }
+
+    /// A node that joins seven others takes a second, and pmxcfs logs its retry 40 ms later.
+    #[test]
+    fn retry_right_after_a_membership_change_belongs_to_it() {
+        let retry_at = |second| {
+            sent([
+                (1, MembershipComplete),
+                (20, MembershipForming),
+                (21, MembershipComplete),
+                (second, PmxcfsRetries),
+            ])
+        };
+        assert_eq!(retry_at(21), [21]);
+        assert_eq!(retry_at(27), [21, 27]);
     }
 
     #[test]
