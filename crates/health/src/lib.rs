@@ -6,6 +6,7 @@ pub mod cluster;
 mod detect;
 pub mod element;
 pub mod fault;
+pub mod rule;
 pub mod state;
 pub mod topology;
 pub mod trend;

@@ -115,6 +115,7 @@ pub struct Message {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alarm {
     pub fault: FaultId,
+    #[serde(deserialize_with = "judge::rule::deserialize")]
     pub rule: RuleId,
     /// Whether it predicted a reset.
     pub is_countdown: bool,

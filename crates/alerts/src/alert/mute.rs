@@ -39,6 +39,7 @@ pub struct Mute {
 /// How bad a fault is, by its stored details and its current finding together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct FaultExtent {
+    #[serde(deserialize_with = "judge::rule::deserialize")]
     rule: RuleId,
     subject: Element,
     severity: Severity,

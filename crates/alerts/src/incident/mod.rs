@@ -118,6 +118,7 @@ pub enum Role {
 #[serde(rename_all = "snake_case")]
 pub enum IncidentStep {
     Opened {
+        #[serde(deserialize_with = "judge::rule::deserialize")]
         rule: RuleId,
         subject: Element,
         said: IncidentDetails,
@@ -298,6 +299,7 @@ pub struct Fault {
     pub place: Place,
     /// The place that the fault had before it was attached to another incident.
     pub former: Option<Place>,
+    #[serde(deserialize_with = "judge::rule::deserialize")]
     pub rule: RuleId,
     pub subject: Element,
     pub said: IncidentDetails,

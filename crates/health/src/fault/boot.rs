@@ -8,7 +8,18 @@ use facts::report::Family;
 
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    NODE_WOULD_NOT_RETURN: "node-would-not-return", NextBoot, IfItLasts, Expected, BINDING, "the boot problem is fixed";
+    BOOT_WOULD_FAIL: "boot-would-fail", NextBoot, IfItLasts, Expected, BINDING, "the next boot is repaired";
+    BOOT_AT_RISK: "boot-at-risk", NextBoot, IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    GUEST_NOT_STARTED: "guest-not-started", NextBoot, AtOnce, NeverExpected, BINDING, "no guest waits for its start any more";
+    MOUNT_NOT_AT_BOOT: "mount-not-at-boot", NextBoot, IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
+    CONNECTION_BLOCKED: "connection-blocked", Storage, IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
+    BOOT_WEAK_POINT: "boot-weak-point", NextBoot, WeakPoint, Expected, BINDING, "the boot setup is in order";
+}
 
 /// Half-installed packages are normal during an upgrade, which can take this long.
 const UPGRADE: Delay = Delay::timer(1_800_000);
@@ -88,6 +99,19 @@ impl Outlook {
 }
 
 impl BootFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::Files { .. } => NODE_WOULD_NOT_RETURN,
+            Self::Mounts { .. } => MOUNT_NOT_AT_BOOT,
+            Self::Connections(_) => CONNECTION_BLOCKED,
+            Self::Setup { outlook, .. } => match outlook {
+                Outlook::Fails => BOOT_WOULD_FAIL,
+                Outlook::MightFail => BOOT_AT_RISK,
+                Outlook::WeakPoint => BOOT_WEAK_POINT,
+            },
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::Files { reasons, .. }

@@ -6,9 +6,15 @@ use facts::guest_ports::{Attachment, GuestPort};
 
 use crate::element::Element;
 use crate::element::guest::Guest;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
 use crate::world::place::Plug;
 use crate::world::traffic::network_of_port;
+
+crate::rules! {
+    GUEST_DETACHED: "guest-detached", GuestNetwork, AtOnce, NeverExpected, BINDING, "no guest is detached any more";
+    GUEST_UNANSWERED: "guest-unanswered", GuestNetwork, AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CardFault {
@@ -42,6 +48,13 @@ impl GuestCard {
 }
 
 impl CardFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self.trouble {
+            CardTrouble::Detached => GUEST_DETACHED,
+            _ => GUEST_UNANSWERED,
+        }
+    }
+
     /// Whether their networks are down. It takes two guests to show that: one can feign anything.
     pub(crate) fn breaks_networks(&self) -> bool {
         let steady = self.cards.iter().filter(|card| card.was_steady);

@@ -4,10 +4,19 @@ use std::collections::BTreeSet;
 
 use facts::name::NodeName;
 
+use super::Effect;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
+use crate::rule::RuleId;
 use crate::world::ceph::RETURNS_MS;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    CEPH_UNAVAILABLE: "ceph-unavailable", Ceph, IfItLasts, NeverExpected, BINDING, "it is available again";
+    CEPH_DAEMONS_DOWN: "ceph-daemons-down", Ceph, IfItLasts, Expected, BINDING, "no Ceph daemon is down any more";
+    CEPH_ERROR: "ceph-error", Ceph, IfItLasts, NeverExpected, BINDING, "it reports no error any more";
+    CEPH_HEARTBEATS_SLOW: "ceph-heartbeats-slow", Ceph, IfItLasts, Expected, BINDING, "Ceph's heartbeats are fast again";
+}
 
 /// Agents read Ceph's state every 15 s after a daemon has gone. This is the fourth such reading, so
 /// a restart is not reported.
@@ -64,6 +73,25 @@ pub struct Complaint {
 }
 
 impl CephFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::DaemonsDown(_) => CEPH_DAEMONS_DOWN,
+            Self::Blocked { .. } | Self::Unanswered { .. } => CEPH_UNAVAILABLE,
+            Self::SlowHeartbeats { .. } => CEPH_HEARTBEATS_SLOW,
+            Self::Complains { .. } => CEPH_ERROR,
+        }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            _ if self.stops_io() => Effect::Breaks,
+            Self::Complains {
+                is_error: false, ..
+            } => Effect::Minor,
+            _ => Effect::Impairs,
+        }
+    }
+
     /// Whether the disks of guests hang.
     pub fn stops_io(&self) -> bool {
         match self {

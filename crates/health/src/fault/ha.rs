@@ -2,8 +2,19 @@
 
 use facts::name::NodeName;
 
+use super::Effect;
 use crate::element::guest::Guest;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    HA_NO_MASTER: "ha-no-master", Ha, IfItLasts, NeverExpected, BINDING, "it has a master again";
+    HA_SERVICE_ERROR: "ha-service-error", Ha, IfItLasts, NeverExpected, BINDING, "the HA error is gone";
+    HA_DISARMED: "ha-disarmed", Ha, IfItLasts, Expected, BINDING, "it is armed again";
+    PMXCFS_FAILED: "pmxcfs-failed", Pmxcfs, AtOnce, NeverExpected, BINDING, "it was restarted";
+    MIGRATION_FAILING: "migration-failing", Migration, AtOnce, NeverExpected, BINDING, "no migration fails any more";
+    HA_MAINTENANCE_LASTING: "ha-maintenance-lasting", Ha, IfItLasts, Expected, BINDING, "HA's maintenance mode has ended";
+}
 
 /// The time that another node gets to become HA master. After a crash of the master, or a power cut
 /// of all nodes, the old lock first has to expire, which takes two minutes.
@@ -55,6 +66,36 @@ pub enum Stuck {
 }
 
 impl HaFault {
+    pub(super) fn rule(&self) -> Option<RuleId> {
+        Some(match self {
+            Self::NoMaster => HA_NO_MASTER,
+            Self::LongMaintenance { .. } => HA_MAINTENANCE_LASTING,
+            Self::Migration(_) => MIGRATION_FAILING,
+            Self::Disarmed => HA_DISARMED,
+            Self::Service {
+                state: Stuck::InError,
+                ..
+            } => HA_SERVICE_ERROR,
+            // The service waits for its node, whose absence is the news.
+            Self::Service { .. } => return None,
+            Self::SeenStalled { .. } => return None,
+            Self::PmxcfsFailed { .. } => PMXCFS_FAILED,
+        })
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Service {
+                state: Stuck::Frozen,
+                ..
+            } => Effect::Minor,
+            Self::LongMaintenance { .. } | Self::Migration(_) => Effect::Latent,
+            Self::SeenStalled { .. } => Effect::Harmless,
+            Self::Disarmed => Effect::Impairs,
+            _ => Effect::Breaks,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::Migration(MigrationFault::NotStarted(_)) => Delay::LASTING,

@@ -3,9 +3,24 @@
 use facts::journal::{Certainty, Meaning, RecordEntry, Symptom};
 use facts::name::NodeName;
 
+use super::Effect;
 use crate::cluster::witness::Topic;
+use crate::rule::RuleId;
 use crate::world::ceph::RETURNS_MS;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    NODE_FAILING: "node-failing", NodeHealth, IfItLasts, Expected, ACCEPTABLE, "the node's journal no longer shows the errors";
+    KERNEL_ERRORS: "node-kernel-errors", NodeHealth, WeakPoint, Expected, ACCEPTABLE, "the kernel no longer logs the errors";
+    CLOCK_UNSYNCHRONISED: "node-clock-unsynchronised", NodeHealth, IfItLasts, Expected, BINDING, "it is synchronised again";
+    CERTIFICATE: "node-certificate", NodeHealth, IfItLasts, Expected, BINDING, "the certificate was renewed";
+    CONFIG_DRIFT: "corosync-config-drift", CorosyncConf, IfItLasts, Expected, BINDING, "corosync.conf is the same as on the others again";
+    NODE_UNRELIABLE: "node-unreliable", NodeDown, WeakPoint, Expected, ACCEPTABLE, "the node's record shows no repeat any more";
+    NODE_OVERLOADED: "node-overloaded", NodeHealth, IfItLasts, Expected, ACCEPTABLE, "the load is normal again";
+    SERVICES_UNSTABLE: "services-unstable", Pmxcfs, IfItLasts, Expected, ACCEPTABLE, "corosync, pmxcfs and HA run smoothly again";
+    NODES_DISAGREE: "nodes-disagree", Agent, IfItLasts, NeverExpected, BINDING, "the reports agree again";
+    NODE_CLOCK_SKEW: "node-clock-skew", NodeHealth, IfItLasts, Expected, BINDING, "the clock is right again";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HostFault {
@@ -85,6 +100,38 @@ pub enum Difference {
 }
 
 impl HostFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::Fails { first, .. } if first.certainty == Certainty::Certain => NODE_FAILING,
+            Self::Fails { .. } => KERNEL_ERRORS,
+            Self::Unsynchronised { .. } => CLOCK_UNSYNCHRONISED,
+            Self::Skewed { .. } | Self::CollectorSkewed { .. } => NODE_CLOCK_SKEW,
+            Self::Expires(_) => CERTIFICATE,
+            Self::Drifted(_) => CONFIG_DRIFT,
+            Self::Unreliable(_) => NODE_UNRELIABLE,
+            Self::Overloaded(_) => NODE_OVERLOADED,
+            Self::Unstable { .. } => SERVICES_UNSTABLE,
+            Self::Disagreement { .. } => NODES_DISAGREE,
+        }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Fails { first, .. } if first.certainty == Certainty::Isolated => Effect::Harmless,
+            Self::Unstable { worst, .. } if !worst.persists => Effect::Latent,
+            Self::Expires(_) | Self::Disagreement { .. } | Self::CollectorSkewed { .. } => {
+                Effect::Latent
+            }
+            Self::Fails { .. }
+            | Self::Drifted(_)
+            | Self::Unreliable(_)
+            | Self::Overloaded(_)
+            | Self::Unstable { .. }
+            | Self::Skewed { .. } => Effect::Impairs,
+            Self::Unsynchronised { .. } => Effect::Breaks,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.

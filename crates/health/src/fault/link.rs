@@ -3,9 +3,29 @@
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
+use super::Effect;
 use crate::cluster::RememberedValue;
 use crate::element::Element;
+use crate::rule::RuleId;
+use crate::topology::PortFailure;
 use crate::world::delay::Delay;
+
+/// The time that everything on top of a card needs to recover after its reset.
+const RETURNS_MS: i64 = 60_000;
+
+crate::rules! {
+    BOND_DOWN: "bond-down", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
+    BOND_FLAPPING: "bond-flapping", Bond, IfItLasts, Expected, BINDING, "the bond is stable again";
+    BOND_NO_LACP_PARTNER: "bond-no-lacp-partner", Bond, IfItLasts, Expected, ACCEPTABLE, "LACP is answered again";
+    BOND_LACP_MISMATCH: "bond-lacp-mismatch", Bond, IfItLasts, Expected, ACCEPTABLE, "LACP is in sync again";
+    BOND_DEGRADED: "bond-degraded", Bond, IfItLasts, Expected, ACCEPTABLE, "all ports are up again";
+    BOND_NO_MONITORING: "bond-no-monitoring", Bond, WeakPoint, Expected, ACCEPTABLE, "the bond monitors its ports";
+    LINK_HUNG: "link-hung", Port, IfItLasts, Expected, ACCEPTABLE, "the card has stopped hanging";
+    LINK_FLAPPING: "link-flapping", Port, IfItLasts, Expected, BINDING, "the link is stable again";
+    LINK_ERRORS: "link-errors", PacketLoss, IfItLasts, Expected, BINDING, "the errors have stopped";
+    LINK_SLOW: "link-slow", Port, IfItLasts, Expected, ACCEPTABLE, "the link runs at its usual speed";
+    PORT_DOWN: "port-down", Port, IfItLasts, Expected, ACCEPTABLE, "the link is back (or no longer needed)";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkFault {
@@ -133,6 +153,49 @@ pub enum LacpWait {
 }
 
 impl LinkFault {
+    pub(super) fn rule(&self, at: &Element) -> Option<RuleId> {
+        Some(match self {
+            Self::NoLink { outage, .. } => match &outage.as_ref()?.other_end {
+                // The first end of a cable stands for both.
+                Some(other_end) if other_end < at => return None,
+                _ => PORT_DOWN,
+            },
+            Self::LacksPorts(count) if count.is_enough() => BOND_DEGRADED,
+            Self::LacksPorts(_) => BOND_DOWN,
+            Self::Hung(_) => LINK_HUNG,
+            Self::Flaps { ports, .. } if ports.is_empty() => LINK_FLAPPING,
+            Self::Flaps { .. } | Self::FailsOver(_) => BOND_FLAPPING,
+            Self::HalfDuplex | Self::Errors(_) | Self::Overflows { .. } => LINK_ERRORS,
+            Self::Slow { .. } => LINK_SLOW,
+            Self::Unmonitored => BOND_NO_MONITORING,
+            Self::PortUnanswered(_) | Self::BondUnanswered { .. } => BOND_NO_LACP_PARTNER,
+            Self::LacpSplit { .. } | Self::Churned { .. } => BOND_LACP_MISMATCH,
+        })
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Errors(errors) if errors.are_rare => Effect::Harmless,
+            Self::Unmonitored => Effect::Latent,
+            Self::Flaps { .. } => Effect::Interrupts,
+            Self::Hung(hang) => match hang.reset_ago_ms {
+                None => Effect::Cuts(PortFailure::NoTraffic),
+                Some(..RETURNS_MS) => Effect::Interrupts,
+                Some(_) => Effect::Impairs,
+            },
+            Self::LacksPorts(count) if count.is_enough() => Effect::Impairs,
+            Self::PortUnanswered(_) | Self::Churned { .. } => Effect::Breaks,
+            Self::NoLink { .. } | Self::LacksPorts(_) => Effect::Cuts(PortFailure::NoCarrier),
+            Self::HalfDuplex
+            | Self::Errors(_)
+            | Self::Overflows { .. }
+            | Self::Slow { .. }
+            | Self::FailsOver(_)
+            | Self::BondUnanswered { .. }
+            | Self::LacpSplit { .. } => Effect::Impairs,
+        }
+    }
+
     /// Whether the port stays in use with this fault, and loses frames.
     pub(crate) fn loses_frames(&self) -> bool {
         match self {

@@ -1,7 +1,8 @@
 //! Faults: what is wrong, where, and who saw it.
 //!
-//! A fault has no severity and no effects. [`crate::state`] derives those, and [`crate::words`]
-//! describes it.
+//! The file of each subject says how its faults are named, how long they must last, and what they do
+//! to their own element. [`crate::state`] derives the severity and all other consequences, and
+//! [`crate::words`] describes them.
 
 mod boot;
 mod card;
@@ -26,6 +27,8 @@ use facts::report::Family;
 
 use crate::cluster::RememberedValue;
 use crate::element::Element;
+use crate::rule::RuleId;
+use crate::topology::PortFailure;
 use crate::world::delay::Delay;
 
 pub use boot::*;
@@ -44,6 +47,34 @@ pub use rejoin::*;
 pub use setting::*;
 pub use storage::*;
 pub use watchdog::*;
+
+crate::rules! {
+    NEED_UNEXPLAINED: "cause-unknown", GuestNetwork, IfItLasts, Expected, ACCEPTABLE, "it works again (or is no longer needed)";
+}
+
+/// Returns the rules of all faults.
+pub fn rules() -> impl Iterator<Item = RuleId> + Clone {
+    let subjects = [
+        boot::RULES,
+        card::RULES,
+        ceph::RULES,
+        ha::RULES,
+        host::RULES,
+        link::RULES,
+        network::RULES,
+        own::RULES,
+        path::RULES,
+        presence::RULES,
+        qdevice::RULES,
+        quorum::RULES,
+        rejoin::RULES,
+        setting::RULES,
+        storage::RULES,
+        watchdog::RULES,
+        RULES,
+    ];
+    subjects.into_iter().flatten().copied()
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Fault {
@@ -83,6 +114,50 @@ pub enum Kind {
     Own(OwnFault),
     /// Guests have lost a network or a storage, and no other fault explains that.
     Unexplained,
+}
+
+/// The effect of a fault on its own element.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Harmless,
+    /// The element is not as it should be, but needs nobody yet.
+    Minor,
+    /// Nothing yet, but it would spoil a failover or other work.
+    Latent,
+    Impairs,
+    /// The interface passes traffic now, but has lately been cut.
+    Interrupts,
+    /// The element does not do its job. For a port, its bond has taken it out of use.
+    Breaks,
+    /// The interface passes nothing.
+    Cuts(PortFailure),
+}
+
+impl Kind {
+    pub(crate) fn effect(&self) -> Effect {
+        match self {
+            Self::Link(fault) => fault.effect(),
+            Self::Setting(fault) => fault.effect(),
+            Self::Network(fault) => fault.effect(),
+            Self::Ceph(fault) => fault.effect(),
+            Self::Ha(fault) => fault.effect(),
+            Self::Presence(fault) => fault.effect(),
+            Self::Host(fault) => fault.effect(),
+            Self::Own(fault) => fault.effect(),
+
+            Self::Path(fault) if !fault.is_needed => Effect::Harmless,
+            Self::Loop(fault) if !fault.does_harm() => Effect::Harmless,
+            // A failed probe shows that a place loses something, not that all of it is broken. The
+            // needs that it breaks have their own evidence.
+            Self::Path(_) | Self::Card(_) | Self::Knet(_) | Self::Loop(_) => Effect::Impairs,
+            Self::Qdevice(fault) if fault.votes_for_others => Effect::Impairs,
+            Self::Qdevice(_) | Self::Quorum(_) | Self::Watchdog(_) => Effect::Breaks,
+            Self::Storage(_) | Self::Unexplained => Effect::Breaks,
+            Self::Boot(_) | Self::Rejoin(_) | Self::Replication(_) => Effect::Latent,
+            // The node works, and a stopped guest has its state already.
+            Self::Start(_) => Effect::Latent,
+        }
+    }
 }
 
 impl Fault {
@@ -132,6 +207,33 @@ impl Fault {
         self.witnesses
             .extend(nodes.into_iter().map(|node| (node.clone(), family)));
         self
+    }
+
+    /// Returns the name under which it is reported. `None` if it only shows as a state.
+    pub(crate) fn rule(&self) -> Option<RuleId> {
+        Some(match &self.kind {
+            Kind::Link(fault) => fault.rule(&self.at)?,
+            Kind::Setting(fault) => fault.rule()?,
+            Kind::Network(fault) => fault.rule(),
+            Kind::Path(fault) => fault.rule(),
+            Kind::Card(fault) => fault.rule(),
+            Kind::Knet(fault) => fault.rule(),
+            Kind::Loop(_) => BRIDGE_LOOP,
+            Kind::Storage(_) => STORAGE_INACTIVE,
+            Kind::Ceph(fault) => fault.rule(),
+            Kind::Ha(fault) => fault.rule()?,
+            Kind::Qdevice(_) => QDEVICE_NOT_VOTING,
+            Kind::Presence(fault) => fault.rule()?,
+            Kind::Quorum(fault) => fault.rule(),
+            Kind::Watchdog(fault) => fault.rule()?,
+            Kind::Host(fault) => fault.rule(),
+            Kind::Boot(fault) => fault.rule(),
+            Kind::Start(_) => GUEST_NOT_STARTED,
+            Kind::Rejoin(fault) => fault.rule(),
+            Kind::Replication(_) => REPLICATION_FAILING,
+            Kind::Own(fault) => fault.rule(),
+            Kind::Unexplained => NEED_UNEXPLAINED,
+        })
     }
 
     /// Whether a healthy cluster shows it for a while, so that it says nothing before its delay is over.

@@ -8,12 +8,23 @@ use facts::bond::BondMode;
 use facts::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
 
+use super::Effect;
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
+use crate::rule::RuleId;
 use crate::topology::PortId;
 use crate::world::PortSignal;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    SWITCH_DOWN: "switch-down", Switch, AtOnce, ExpectedOnTarget, ACCEPTABLE, "the links are back";
+    MTU_MISMATCH: "mtu-mismatch", Mtu, IfItLasts, Expected, ACCEPTABLE, "large frames pass again";
+    VLAN_MISSING: "vlan-missing", Vlan, IfItLasts, Expected, ACCEPTABLE, "no VLAN is missing any more";
+    ADDRESS_DUPLICATE: "address-duplicate", Address, IfItLasts, NeverExpected, ACCEPTABLE, "only one machine uses the address";
+    PORT_CHANGED: "port-changed", Bridge, IfItLasts, Expected, BINDING, "the configuration matches its cards again";
+    BOND_LEFT_LACP: "bond-left-lacp", Bond, IfItLasts, Expected, ACCEPTABLE, "the bond carries traffic again";
+}
 
 /// The time in which all agents reach a collector that has just started.
 const CONNECT_MS: u64 = 10_000;
@@ -50,6 +61,29 @@ pub enum NetworkFault {
 }
 
 impl NetworkFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::Switch(_) => SWITCH_DOWN,
+            Self::Vlans(_) => VLAN_MISSING,
+            Self::Mtu(_) => MTU_MISMATCH,
+            Self::SharedIp { .. } | Self::SharedMac(_) => ADDRESS_DUPLICATE,
+            Self::CardsChanged { .. } => PORT_CHANGED,
+            Self::LeftLacp { .. } => BOND_LEFT_LACP,
+        }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Switch(switch) => match switch.symptom {
+                SwitchSymptom::Flaps { .. } | SwitchSymptom::SomeLinksLost { .. } => {
+                    Effect::Impairs
+                }
+                _ => Effect::Breaks,
+            },
+            _ => Effect::Impairs,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::Switch(switch) if switch.awaits_reports => Delay::timer(CONNECT_MS),

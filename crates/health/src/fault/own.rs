@@ -4,8 +4,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
+use super::Effect;
 use crate::cluster::{AgentRecord, FailingReceiver};
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    KEY_COPIED: "node-key-copied", Agent, IfItLasts, NeverExpected, BINDING, "its key was revoked, or the second machine has stopped using it";
+    AGENT_PROBLEM: "agent-problem", Agent, WeakPoint, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_STORE: "collector-store", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
+    COLLECTOR_MEMBER: "collector-member", Collector, IfItLasts, NeverExpected, BINDING, "it is no longer missing";
+    COLLECTOR_CONFIG: "collector-config", Collector, IfItLasts, NeverExpected, BINDING, "it is in order again";
+    COLLECTOR_RECEIVER: "collector-receiver", Collector, IfItLasts, NeverExpected, BINDING, "deliveries stopped failing";
+    COLLECTOR_UPKEEP: "collector-upkeep", Collector, WeakPoint, NeverExpected, BINDING, "nothing is due any more";
+    COLLECTOR_BUG: "collector-bug", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
+}
 
 /// The time that a member gets for a reboot, before the usual wait of a warning begins.
 const REBOOT_MS: u64 = 60_000;
@@ -38,6 +51,31 @@ pub enum OwnFault {
 }
 
 impl OwnFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::KeyCopied => KEY_COPIED,
+            Self::Agent(_) | Self::Departed => AGENT_PROBLEM,
+            Self::StoreFails { .. } => COLLECTOR_STORE,
+            Self::MemberDown => COLLECTOR_MEMBER,
+            Self::ReloadFailed | Self::SettingsIgnored | Self::RouteUnmatched(_) => {
+                COLLECTOR_CONFIG
+            }
+            Self::Receiver(_) => COLLECTOR_RECEIVER,
+            Self::Outdated(_) | Self::Renewals(_) => COLLECTOR_UPKEEP,
+            Self::Panicked { .. } => COLLECTOR_BUG,
+        }
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::Agent(_) | Self::Departed | Self::Outdated(_) | Self::Renewals(_) => {
+                Effect::Minor
+            }
+            Self::KeyCopied => Effect::Impairs,
+            _ => Effect::Breaks,
+        }
+    }
+
     /// Whether a critical alert can be lost or forged.
     pub(crate) fn endangers_alerts(&self) -> bool {
         match self {

@@ -6,13 +6,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 
 use super::Rate;
+use super::{MTU_MISMATCH, VLAN_MISSING};
 use crate::element::purpose::Purpose;
+use crate::rule::RuleId;
 use crate::topology::locate::Figures;
 use crate::topology::tested::Detour;
 use crate::world::delay::Delay;
 use crate::world::knet::NodePair;
 use crate::world::place::{Extent, Place};
 use crate::world::transfer::Transfer;
+
+crate::rules! {
+    BRIDGE_LOOP: "bridge-loop", Switch, IfItLasts, NeverExpected, ACCEPTABLE, "the loop is gone";
+    PATH_TEST_FAILED: "path-test-failed", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "no test fails there any more";
+    GATEWAY_DOWN: "gateway-down", Address, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the gateway answers again";
+    PORT_UNREACHABLE: "port-unreachable", Port, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the node is reachable over it again";
+    KNET_NETWORK_DOWN: "corosync-network-down", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the network is up again";
+    KNET_LINK_DOWN: "corosync-link-down", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the corosync link is up again";
+    KNET_ONE_WAY_LINK: "corosync-one-way-link", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "the link works both ways again";
+    RETRANSMITS: "corosync-retransmits", PacketLoss, IfItLasts, Expected, BINDING, "corosync's retransmits have stopped";
+    KNET_PACKET_LOSS: "corosync-packet-loss", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "corosync loses no packets any more";
+    KNET_LINK_FLAPPING: "corosync-link-flapping", CorosyncLink, IfItLasts, Expected, BINDING, "the corosync link is stable again";
+    KNET_LATENCY: "corosync-latency", PacketLoss, IfItLasts, Expected, ACCEPTABLE, "corosync's latency is normal again";
+}
 
 /// An agent repeats a failed round of echo tests after this time.
 const NEXT_ROUND_MS: u64 = 10_000;
@@ -126,6 +142,16 @@ pub enum LoopSign {
 }
 
 impl PathFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self.trouble {
+            Trouble::LacksVlans => VLAN_MISSING,
+            Trouble::Narrow(_) => MTU_MISMATCH,
+            Trouble::Unreachable => PORT_UNREACHABLE,
+            Trouble::NoGateway(_) => GATEWAY_DOWN,
+            _ => PATH_TEST_FAILED,
+        }
+    }
+
     pub(crate) fn new(trouble: Trouble, place: Place) -> Self {
         Self {
             trouble,
@@ -172,6 +198,19 @@ impl KnetTrouble {
 }
 
 impl KnetFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self.trouble {
+            KnetTrouble::Down { .. } if self.is_whole_network => KNET_NETWORK_DOWN,
+            KnetTrouble::Down { .. } => KNET_LINK_DOWN,
+            KnetTrouble::OneWay(_) => KNET_ONE_WAY_LINK,
+            KnetTrouble::Flaps(_) => KNET_LINK_FLAPPING,
+            KnetTrouble::Slow { .. } => KNET_LATENCY,
+            KnetTrouble::Lossy { .. } => KNET_PACKET_LOSS,
+            KnetTrouble::Narrow { .. } => MTU_MISMATCH,
+            KnetTrouble::Retransmits(_) => RETRANSMITS,
+        }
+    }
+
     pub(crate) const NARROW_DELAY: Delay = Delay::LASTING.after_timer(PMTUD_INTERVAL_MS);
 
     /// Returns those nodes of one of its connections at which the fault can be.

@@ -6,9 +6,19 @@ use facts::power::ShutdownKind;
 use facts::report::Facts as _;
 use jiff::Timestamp;
 
+use super::Effect;
 use crate::cluster::FreshNode;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
 use crate::world::membership::VoteMargin;
+
+crate::rules! {
+    CLUSTER_OUT_OF_SIGHT: "cluster-out-of-sight", Agent, IfItLasts, NeverExpected, BINDING, "the cluster is watched again";
+    NODE_SILENT: "node-silent", Agent, IfItLasts, ExpectedOnTarget, BINDING, "its agent reports again";
+    NODE_SHUTTING_DOWN: "node-shutting-down", Maintenance, IfItLasts, Plan, BINDING, "the shutdown is over";
+    NODE_SHUTDOWN_HANGS: "node-shutdown-hangs", Migration, IfItLasts, NeverExpected, BINDING, "the shutdown no longer hangs";
+    NODE_LEFT: "corosync-node-left", NodeDown, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "back in the cluster";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PresenceFault {
@@ -86,6 +96,26 @@ impl ExitReason {
 }
 
 impl PresenceFault {
+    pub(super) fn rule(&self) -> Option<RuleId> {
+        Some(match self {
+            Self::OutOfSight(_) => CLUSTER_OUT_OF_SIGHT,
+            Self::AgentSilent { .. } => NODE_SILENT,
+            // Corosync drops the node within seconds, unless this was only a restart.
+            Self::Leaving { .. } => return None,
+            Self::Left(_) => NODE_LEFT,
+            Self::ShutdownScheduled(_) | Self::ShuttingDown(_) => NODE_SHUTTING_DOWN,
+            Self::ShutdownHangs { .. } => NODE_SHUTDOWN_HANGS,
+        })
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::ShutdownScheduled(_) | Self::ShuttingDown(_) => Effect::Harmless,
+            Self::Leaving { .. } | Self::Left(_) => Effect::Breaks,
+            _ => Effect::Impairs,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::OutOfSight(_) => Delay::SPREAD,

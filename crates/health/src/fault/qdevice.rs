@@ -4,6 +4,10 @@ use facts::name::NodeName;
 
 use crate::world::delay::Delay;
 
+crate::rules! {
+    QDEVICE_NOT_VOTING: "corosync-qdevice-not-voting", Votes, IfItLasts, Expected, BINDING, "it votes again";
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QdeviceFault {
     /// The nodes on which corosync-qdevice does not run.

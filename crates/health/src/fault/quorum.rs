@@ -5,8 +5,16 @@ use std::collections::BTreeMap;
 use facts::name::NodeName;
 
 use super::ExitReason;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
 use crate::world::place::Place;
+
+crate::rules! {
+    QUORUM_LOST: "corosync-quorum-lost", Quorum, AtOnce, NeverExpected, BINDING, "quorum is back";
+    TWO_QUORATE_PARTS: "corosync-two-quorate-parts", Quorum, AtOnce, NeverExpected, BINDING, "the split brain ended";
+    MEMBERSHIP_STUCK: "corosync-membership-stuck", Quorum, AtOnce, NeverExpected, BINDING, "corosync has completed its membership";
+    EXPECTED_LOWERED: "corosync-expected-lowered", Quorum, AtOnce, NeverExpected, BINDING, "expected votes match corosync.conf again";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QuorumFault {
@@ -78,6 +86,15 @@ impl QuorumLoss {
 }
 
 impl QuorumFault {
+    pub(super) fn rule(&self) -> RuleId {
+        match self {
+            Self::Lost(_) => QUORUM_LOST,
+            Self::Split { .. } => TWO_QUORATE_PARTS,
+            Self::Lowered { .. } => EXPECTED_LOWERED,
+            Self::Stuck(_) => MEMBERSHIP_STUCK,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::Lost(loss) => loss.delay,

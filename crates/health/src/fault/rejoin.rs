@@ -2,10 +2,16 @@
 
 use core::net::IpAddr;
 
+use crate::rule::RuleId;
 use facts::corosync_conf::{ConfCopy, KeyState};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Family;
 use quorum::config::BadQuorumConfig;
+
+crate::rules! {
+    WOULD_NOT_REJOIN: "corosync-would-not-rejoin", CorosyncConf, IfItLasts, NeverExpected, BINDING, "corosync's files no longer prevent a rejoin";
+    REJOIN_RISK: "corosync-rejoin-risk", CorosyncConf, IfItLasts, NeverExpected, ACCEPTABLE, "the files that corosync needs are in order again";
+}
 
 /// The problems of one node, or of all that share a bad file.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -85,5 +91,15 @@ impl RejoinProblem {
                 | Self::NoAddress(..)
                 | Self::MissedVersion { .. }
         )
+    }
+}
+
+impl RejoinFault {
+    pub(super) fn rule(&self) -> RuleId {
+        if self.is_certain {
+            WOULD_NOT_REJOIN
+        } else {
+            REJOIN_RISK
+        }
     }
 }

@@ -5,10 +5,23 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network_tests::Stop;
 
+use super::Effect;
+use super::VLAN_MISSING;
 use crate::element::purpose::Purpose;
+use crate::rule::RuleId;
 use crate::topology::Defect;
+use crate::topology::PortFailure;
 use crate::world::contradiction::Contradiction;
 use crate::world::delay::Delay;
+
+crate::rules! {
+    BRIDGE_MISSING: "bridge-missing", Bridge, IfItLasts, Expected, ACCEPTABLE, "the bridge is back";
+    BRIDGE_WITHOUT_PORT: "bridge-without-port", Bridge, IfItLasts, Expected, ACCEPTABLE, "the bridge has its ports again";
+    PATH_BROKEN: "path-broken", Bridge, IfItLasts, Expected, ACCEPTABLE, "the path works again (or is no longer needed)";
+    ROUTE_DIVERTED: "corosync-route-diverted", CorosyncLink, IfItLasts, Expected, ACCEPTABLE, "corosync's route is right again";
+    SWITCH_CONTRADICTED: "switch-contradicted", Switch, IfItLasts, Expected, BINDING, "the cabling matches collector.toml again";
+    FRAME_TESTS_STOPPED: "frame-tests-stopped", Switch, AtOnce, NeverExpected, BINDING, "frame tests are no longer stopped";
+}
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SettingFault {
@@ -48,6 +61,31 @@ pub struct LackedPorts {
 }
 
 impl SettingFault {
+    pub(super) fn rule(&self) -> Option<RuleId> {
+        Some(match self {
+            // If a path needs the interface, that path has a defect.
+            Self::Missing(InterfaceKind::Other) => return None,
+            Self::Missing(InterfaceKind::Vlan) => VLAN_MISSING,
+            Self::Missing(InterfaceKind::Bridge) => BRIDGE_MISSING,
+            Self::LacksPorts(_) => BRIDGE_WITHOUT_PORT,
+            Self::Defect(_) => PATH_BROKEN,
+            Self::Diverted { .. } => ROUTE_DIVERTED,
+            Self::Contradicted(_) => SWITCH_CONTRADICTED,
+            Self::ShutByTest | Self::TestsStopped(_) => FRAME_TESTS_STOPPED,
+        })
+    }
+
+    pub(super) fn effect(&self) -> Effect {
+        match self {
+            Self::TestsStopped(_) => Effect::Harmless,
+            Self::LacksPorts(ports) if ports.has_uplink => Effect::Impairs,
+            Self::LacksPorts(_) => Effect::Cuts(PortFailure::NoCarrier),
+            Self::Missing(_) | Self::Defect(_) => Effect::Breaks,
+            Self::Diverted { .. } | Self::Contradicted(_) => Effect::Impairs,
+            Self::ShutByTest => Effect::Interrupts,
+        }
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self {
             Self::Defect(_) => Delay::SPREAD,

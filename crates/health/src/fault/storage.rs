@@ -9,6 +9,11 @@ use facts::storage::ReplicationJob;
 use crate::element::guest::Guest;
 use crate::world::delay::Delay;
 
+crate::rules! {
+    STORAGE_INACTIVE: "storage-inactive", Storage, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "it is active again (or no longer needed)";
+    REPLICATION_FAILING: "replication-failing", Storage, IfItLasts, Expected, BINDING, "its enabled replication jobs work";
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StorageFault {
     pub server: Option<IpAddr>,

@@ -3,8 +3,17 @@
 use facts::read_error::{ReadError, ReadErrorKind};
 
 use super::ExitReason;
+use crate::rule::RuleId;
 use crate::world::delay::Delay;
 use crate::world::reset::Reset;
+
+crate::rules! {
+    NOT_RUNNING: "corosync-not-running", NodeReset, AtOnce, NeverExpected, BINDING, "corosync runs again";
+    PMXCFS_SILENT: "pmxcfs-silent", Pmxcfs, AtOnce, ExpectedOnTarget, BINDING, "pmxcfs answers again";
+    HA_WATCHDOG_EXPIRING: "ha-watchdog-expiring", NodeReset, AtOnce, NeverExpected, BINDING, "the HA watchdog alarm ended";
+    HA_LRM_LOST_LOCK: "ha-lrm-lost-lock", NodeReset, AtOnce, NeverExpected, BINDING, "the HA manager stopped waiting for its lock";
+    HA_LRM_SILENT: "ha-lrm-silent", NodeReset, AtOnce, ExpectedOnTarget, BINDING, "the HA manager runs again";
+}
 
 /// A restart or a package upgrade brings corosync back within this time.
 pub(crate) const COROSYNC_RESTARTS_MS: u64 = 15_000;
@@ -52,6 +61,17 @@ pub enum Stall {
 }
 
 impl WatchdogFault {
+    pub(super) fn rule(&self) -> Option<RuleId> {
+        Some(match self.stall {
+            Stall::Corosync { .. } => NOT_RUNNING,
+            Stall::Pmxcfs { .. } => PMXCFS_SILENT,
+            Stall::Alarm { .. } => HA_WATCHDOG_EXPIRING,
+            Stall::LostLock => HA_LRM_LOST_LOCK,
+            Stall::Lrm { is_expected: true } => return None,
+            Stall::Lrm { .. } => HA_LRM_SILENT,
+        })
+    }
+
     pub(super) fn delay(&self) -> Delay {
         match self.stall {
             Stall::Corosync {

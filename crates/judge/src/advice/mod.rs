@@ -11,12 +11,12 @@ use facts::report::Family;
 use health::world::input::Gap;
 use health::world::membership::names;
 
-use crate::finding::rule_spec::RuleId;
 use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::scene::Scene;
 use checks::{Outcome, Setup};
 use health::element::Element;
+use health::rule::RuleId;
 use table::{ROWS, Row};
 
 pub use table::{COLLECTOR_INSIDE, MARGIN, SINGLE_LINK};

@@ -4,8 +4,7 @@ use facts::report::Family;
 
 use super::checks::{self, Outcome, Setup};
 use super::crashes;
-use crate::finding::help_page::HelpPage;
-use crate::finding::rule_spec::*;
+use health::rule::*;
 
 pub(super) struct Row {
     pub(super) rule: RuleId,

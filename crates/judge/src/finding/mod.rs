@@ -1,10 +1,8 @@
 //! Findings: the problems that rules detect, each with its subject, description and evidence.
 
 pub mod cause;
-pub(crate) mod help_page;
 pub mod merge;
 pub mod prediction;
-pub(crate) mod rule_spec;
 pub mod text;
 
 use std::collections::BTreeSet;
@@ -15,12 +13,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::finding::merge::OtherNodes;
 use crate::finding::prediction::Prediction;
-use crate::finding::rule_spec::{InMaintenance, RuleId, Urgency};
 use crate::finding::text::Text;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::element::Element;
+use health::rule::{InMaintenance, RuleId, Urgency};
 use health::world::delay::Delay;
 
 pub use health::state::Severity;

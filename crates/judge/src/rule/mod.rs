@@ -13,16 +13,15 @@ use crate::scene::Scene;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
 
-pub use crate::finding::help_page::HelpPage;
-pub use crate::finding::rule_spec::{InMaintenance, Rule, RuleId, Urgency};
 pub use faults::probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
+pub use health::rule::{HelpPage, InMaintenance, Rule, RuleId, Urgency};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
 pub const MAX_FINDINGS: usize = 128;
 
 /// Returns the names of all faults and of all advice.
 pub fn all() -> impl Iterator<Item = RuleId> + Clone {
-    faults::ALL.iter().copied().chain(advice::all())
+    faults::all().chain(advice::all())
 }
 
 /// Looks a rule up by its name.
@@ -104,10 +103,9 @@ fn with_rule_defaults(rule: RuleId, mut finding: Finding) -> Finding {
     finding
 }
 
-impl<'de> Deserialize<'de> for RuleId {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Ok(named(&String::deserialize(deserializer)?).unwrap_or(Self::UNKNOWN))
-    }
+/// Reads a stored name. Use it with `#[serde(deserialize_with)]`.
+pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<RuleId, D::Error> {
+    Ok(named(&String::deserialize(deserializer)?).unwrap_or(RuleId::UNKNOWN))
 }
 
 #[cfg(test)]
@@ -198,7 +196,7 @@ mod tests {
 
     #[test]
     fn unknown_rule_name_deserializes_to_the_placeholder() {
-        let read = |name: &str| serde_json::from_value::<RuleId>(name.into()).unwrap();
+        let read = |name: &str| deserialize(serde_json::Value::from(name)).unwrap();
         assert_eq!(read("switch-down"), crate::rule::faults::SWITCH_DOWN);
         assert_eq!(read("retired-rule"), RuleId::UNKNOWN);
     }

@@ -1,4 +1,4 @@
-//! What each kind of fault does to its own element.
+//! The elements whose state a fault lowers.
 
 use facts::ceph::DaemonKind;
 
@@ -8,111 +8,10 @@ use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
 use crate::state::State;
-use crate::topology::PortFailure;
 use crate::world::World;
 use crate::world::ceph::{self, daemon_element};
 
-/// The time that everything on top of a card needs to recover after its reset.
-const RETURNS_MS: i64 = 60_000;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Effect {
-    Harmless,
-    /// The element is not as it should be, but needs nobody yet.
-    Minor,
-    /// Nothing yet, but it would spoil a failover or other work.
-    Latent,
-    Impairs,
-    /// The interface passes traffic now, but has lately been cut.
-    Interrupts,
-    /// The element does not do its job. For a port, its bond has taken it out of use.
-    Breaks,
-    /// The interface passes nothing.
-    Cuts(PortFailure),
-}
-
 impl Effect {
-    pub(super) fn of(kind: &Kind) -> Self {
-        match kind {
-            Kind::Link(fault) => Self::of_link(fault),
-
-            Kind::Setting(fault) => match fault {
-                SettingFault::TestsStopped(_) => Self::Harmless,
-                SettingFault::LacksPorts(ports) if ports.has_uplink => Self::Impairs,
-                SettingFault::LacksPorts(_) => Self::Cuts(PortFailure::NoCarrier),
-                SettingFault::Missing(_) | SettingFault::Defect(_) => Self::Breaks,
-                SettingFault::Diverted { .. } | SettingFault::Contradicted(_) => Self::Impairs,
-                SettingFault::ShutByTest => Self::Interrupts,
-            },
-            Kind::Network(fault) => network::effect(fault),
-            Kind::Path(fault) if !fault.is_needed => Self::Harmless,
-            Kind::Loop(fault) if !fault.does_harm() => Self::Harmless,
-            // A failed probe shows that a place loses something, not that all of it is broken. The
-            // needs that it breaks have their own evidence.
-            Kind::Path(_) | Kind::Card(_) | Kind::Knet(_) | Kind::Loop(_) => Self::Impairs,
-            Kind::Storage(_) => Self::Breaks,
-
-            Kind::Ceph(fault) if fault.stops_io() => Self::Breaks,
-            Kind::Ceph(CephFault::Complains {
-                is_error: false, ..
-            }) => Self::Minor,
-            Kind::Ceph(_) => Self::Impairs,
-
-            Kind::Ha(HaFault::Service {
-                state: Stuck::Frozen,
-                ..
-            }) => Self::Minor,
-            Kind::Ha(HaFault::LongMaintenance { .. } | HaFault::Migration(_)) => Self::Latent,
-            Kind::Ha(HaFault::SeenStalled { .. }) => Self::Harmless,
-            Kind::Ha(HaFault::Disarmed) => Self::Impairs,
-            Kind::Ha(_) => Self::Breaks,
-            Kind::Qdevice(fault) if fault.votes_for_others => Self::Impairs,
-            Kind::Qdevice(_) => Self::Breaks,
-            Kind::Presence(fault) => Self::of_presence(fault),
-            Kind::Quorum(_) | Kind::Watchdog(_) => Self::Breaks,
-
-            Kind::Host(fault) => Self::of_host(fault),
-            Kind::Boot(_) | Kind::Rejoin(_) | Kind::Replication(_) => Self::Latent,
-            // The node works, and a stopped guest has its state already.
-            Kind::Start(_) => Self::Latent,
-            Kind::Own(fault) => match fault {
-                OwnFault::Agent(_)
-                | OwnFault::Departed
-                | OwnFault::Outdated(_)
-                | OwnFault::Renewals(_) => Self::Minor,
-                OwnFault::KeyCopied => Self::Impairs,
-                _ => Self::Breaks,
-            },
-
-            Kind::Unexplained => Self::Breaks,
-        }
-    }
-
-    fn of_link(fault: &LinkFault) -> Self {
-        match fault {
-            LinkFault::Errors(errors) if errors.are_rare => Self::Harmless,
-            LinkFault::Unmonitored => Self::Latent,
-            LinkFault::Flaps { .. } => Self::Interrupts,
-            LinkFault::Hung(hang) => match hang.reset_ago_ms {
-                None => Self::Cuts(PortFailure::NoTraffic),
-                Some(..RETURNS_MS) => Self::Interrupts,
-                Some(_) => Self::Impairs,
-            },
-            LinkFault::LacksPorts(count) if count.is_enough() => Self::Impairs,
-            LinkFault::PortUnanswered(_) | LinkFault::Churned { .. } => Self::Breaks,
-            LinkFault::NoLink { .. } | LinkFault::LacksPorts(_) => {
-                Self::Cuts(PortFailure::NoCarrier)
-            }
-            LinkFault::HalfDuplex
-            | LinkFault::Errors(_)
-            | LinkFault::Overflows { .. }
-            | LinkFault::Slow { .. }
-            | LinkFault::FailsOver(_)
-            | LinkFault::BondUnanswered { .. }
-            | LinkFault::LacpSplit { .. } => Self::Impairs,
-        }
-    }
-
     pub(super) fn state(self) -> State {
         match self {
             Self::Harmless | Self::Latent => State::Working,
@@ -137,7 +36,7 @@ pub(super) fn ceph_storages(world: &World<'_>) -> impl Iterator<Item = Element> 
 
 /// Returns the elements whose state a fault lowers, and to which. Whatever rests on them follows.
 pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
-    let state = Effect::of(&fault.kind).state();
+    let state = fault.kind.effect().state();
     if state == State::Working {
         return Vec::new();
     }

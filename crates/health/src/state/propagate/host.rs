@@ -1,37 +1,14 @@
 //! The consequences of the faults of a node as a machine, and of those that wait for its next boot.
 
-use facts::journal::Certainty;
 use facts::report::Facts as _;
 
 use super::Problem;
-use super::effect::Effect;
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault, StartFault};
 use crate::state::State;
 use crate::topology::storages;
 use crate::world::World;
-
-impl Effect {
-    pub(super) fn of_host(fault: &HostFault) -> Self {
-        match fault {
-            HostFault::Fails { first, .. } if first.certainty == Certainty::Isolated => {
-                Self::Harmless
-            }
-            HostFault::Unstable { worst, .. } if !worst.persists => Self::Latent,
-            HostFault::Expires(_)
-            | HostFault::Disagreement { .. }
-            | HostFault::CollectorSkewed { .. } => Self::Latent,
-            HostFault::Fails { .. }
-            | HostFault::Drifted(_)
-            | HostFault::Unreliable(_)
-            | HostFault::Overloaded(_)
-            | HostFault::Unstable { .. }
-            | HostFault::Skewed { .. } => Self::Impairs,
-            HostFault::Unsynchronised { .. } => Self::Breaks,
-        }
-    }
-}
 
 /// Returns the elements that one fault of several hosts lowers. The cluster's state is that of its votes.
 pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {

@@ -19,12 +19,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{Health, HurtGuest, State, Status};
 use crate::element::Element;
-use crate::fault::{Fault, Kind, LinkFault, OwnFault};
+use crate::fault::{CephFault, Effect, Fault, Kind, LinkFault, OwnFault};
+use crate::rule::RuleId;
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
 use crate::world::World;
 use crate::world::reset::Reset;
-use effect::Effect;
 
 pub use stakes::{Stake, Stakes};
 
@@ -79,6 +79,19 @@ pub struct Problem<'a> {
     pub nodes: BTreeSet<&'a NodeName>,
 }
 
+impl Problem<'_> {
+    /// Returns the name under which it is reported. `None` if it only shows as a state.
+    pub fn rule(&self) -> Option<RuleId> {
+        match &self.fault.kind {
+            // A backup server can sleep between jobs.
+            Kind::Storage(_) if self.lost_needs.is_empty() => None,
+            // Ceph warns during each recovery, and `ceph health` is the place for that.
+            Kind::Ceph(CephFault::Complains { .. }) if self.severity == Severity::Info => None,
+            _ => self.fault.rule(),
+        }
+    }
+}
+
 /// The faults of one snapshot, and the elements whose state they lower.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Found {
@@ -104,7 +117,7 @@ impl Found {
             }
 
             if let Some((node, port)) = fault.at.interface()
-                && Effect::of(&fault.kind) == Effect::Cuts(PortFailure::NoTraffic)
+                && fault.kind.effect() == Effect::Cuts(PortFailure::NoTraffic)
             {
                 found.mute_ports.fail(node, port, PortFailure::NoTraffic);
             }
@@ -155,7 +168,7 @@ impl Health<'_> {
             is_recovering: false,
             nodes: BTreeSet::new(),
         };
-        let effect = Effect::of(&fault.kind);
+        let effect = fault.kind.effect();
         if effect.matters() {
             problem.severity = Severity::Warning;
         }

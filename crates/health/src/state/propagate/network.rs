@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
 
-use super::effect::Effect;
 use super::{Problem, Severity};
 use crate::cluster::FreshNode;
 use crate::element::Element;
@@ -13,16 +12,6 @@ use crate::fault::*;
 use crate::state::{Health, State};
 use crate::topology::{Graph, Need};
 use crate::world::{PortSignal, World, configured};
-
-pub(super) fn effect(fault: &NetworkFault) -> Effect {
-    match fault {
-        NetworkFault::Switch(switch) => match switch.symptom {
-            SwitchSymptom::Flaps { .. } | SwitchSymptom::SomeLinksLost { .. } => Effect::Impairs,
-            _ => Effect::Breaks,
-        },
-        _ => Effect::Impairs,
-    }
-}
 
 /// Returns the further elements whose state is lowered by a fault that leaves `at` in this `state`.
 pub(super) fn marks(

@@ -6,7 +6,6 @@ use facts::corosync_conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
-use super::effect::Effect;
 use super::{Problem, Severity};
 use crate::cluster::FreshNode;
 use crate::element::Element;
@@ -18,16 +17,6 @@ use crate::world::knet::links_across;
 use crate::world::membership::{has_member, is_quorate, lacks_quorum, name_of, names};
 use crate::world::place::Place;
 use crate::world::votes::is_just_forced;
-
-impl Effect {
-    pub(super) fn of_presence(fault: &PresenceFault) -> Self {
-        match fault {
-            PresenceFault::ShutdownScheduled(_) | PresenceFault::ShuttingDown(_) => Self::Harmless,
-            PresenceFault::Leaving { .. } | PresenceFault::Left(_) => Self::Breaks,
-            _ => Self::Impairs,
-        }
-    }
-}
 
 /// Returns the elements whose state one of these faults lowers. A node that reports is not broken
 /// itself, only its parts are.

@@ -3,7 +3,7 @@
 use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
-use super::effect::{Effect, ceph_storages};
+use super::effect::ceph_storages;
 use super::{Problem, Severity, host};
 use crate::cluster::FreshNode;
 use crate::element::Element;

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use super::names::*;
-use crate::finding::rule_spec::RuleId;
 use crate::finding::{Finding, Severity};
 use crate::maintenance::{Maintenance, MaintenanceState, ReservedSwitch};
 use crate::rule::with_rule_defaults;
 use crate::scene::Scene;
 use facts::name::{NodeName, enumerated};
 use health::element::Element;
+use health::rule::RuleId;
 use health::world::delay::Delay;
 
 /// How long a maintenance that was ended by force is reported. The list of maintenances keeps the record

@@ -16,15 +16,18 @@ use crate::finding::{Finding, Severity};
 use crate::scene::Scene;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
-use health::fault::{
-    BootFault, Fault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Trouble,
-};
 use health::state::Problem;
 use health::words;
 use health::world::reset::Reset;
 
 pub(crate) use caveats::{BACKUP_DAYS, guests_without_backup};
+pub use health::fault::*;
 pub use names::*;
+
+/// Returns the rules of all problems.
+pub(super) fn all() -> impl Iterator<Item = health::rule::RuleId> + Clone {
+    health::fault::rules().chain(RULES.iter().copied())
+}
 
 /// Returns a finding for each fault that has a name. Of several that show one thing, the most severe
 /// counts, and then the most certain.
@@ -100,7 +103,7 @@ pub(super) fn unexplained_harm(scene: &Scene<'_>, found: &[Finding]) -> Vec<Find
 
 pub(super) fn finding_of(scene: &Scene<'_>, fault: &Fault) -> Option<Finding> {
     let problem = scene.health().problem(fault);
-    let rule = rule_of(&problem)?;
+    let rule = problem.rule()?;
     let lost = problem.lost_needs.iter().map(|(_, need)| *need).collect();
 
     let mut found = finding(problem);

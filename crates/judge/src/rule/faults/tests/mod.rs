@@ -30,15 +30,14 @@ mod watchdogs;
 
 use facts::report::NodeReport;
 
-use super::ALL;
 use crate::finding::Finding;
 use crate::testing::{ClusterFixture, assert_short};
 
 /// Returns the findings without the advice, in the order of their names.
 fn named_faults(fixture: &ClusterFixture) -> Vec<Finding> {
     let mut found = crate::rule::findings(&fixture.scene());
-    found.retain(|found| ALL.contains(&found.rule));
-    found.sort_by_key(|found| ALL.iter().position(|rule| *rule == found.rule));
+    found.retain(|found| super::all().any(|rule| rule == found.rule));
+    found.sort_by_key(|found| super::all().position(|rule| rule == found.rule));
     found.iter().for_each(|found| assert_short(&found.text));
     found
 }

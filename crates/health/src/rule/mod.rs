@@ -1,14 +1,37 @@
 //! The name under which a problem or a piece of advice is reported, and how it counts in alerts.
 
+mod help_page;
+
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
 
 use serde::{Serialize, Serializer};
 
-use crate::finding::help_page::HelpPage;
+pub use help_page::HelpPage;
 
-/// Everything about a rule except the function that evaluates it.
+/// `quorate mute --accept` can turn the rule's warning into a note.
+pub const ACCEPTABLE: bool = true;
+/// No verdict depends on it, or it can get worse unnoticed, or it is about votes or a certain failure.
+pub const BINDING: bool = false;
+
+/// Declares a constant for each row, and `RULES` with all of them. A row has the fields of a [`Rule`].
+#[macro_export]
+macro_rules! rules {
+    ($($id:ident: $name:literal, $page:ident, $urgency:ident, $maintenance:ident, $acceptable:ident, $recovery:literal;)+) => {
+        $(pub const $id: $crate::rule::RuleId = $crate::rule::RuleId::new(&$crate::rule::Rule {
+            name: $name,
+            page: $crate::rule::HelpPage::$page,
+            urgency: $crate::rule::Urgency::$urgency,
+            maintenance: $crate::rule::InMaintenance::$maintenance,
+            acceptable: $crate::rule::$acceptable,
+            recovery: $recovery,
+        });)+
+
+        pub(super) const RULES: &[$crate::rule::RuleId] = &[$($id,)+];
+    };
+}
+
 #[derive(Debug)]
 pub struct Rule {
     /// The rule's name, in lower case with hyphens. Configuration files and stored incidents refer
@@ -26,7 +49,7 @@ pub struct Rule {
 
 impl Rule {
     /// Returns a Markdown list item that says how the rule is sent, and whether it can be accepted.
-    pub(crate) fn list_item(&self) -> String {
+    pub fn list_item(&self) -> String {
         let alert = match self.urgency {
             Urgency::AtOnce => "sent at once",
             Urgency::IfItLasts => "sent if it lasts",
@@ -87,7 +110,7 @@ impl RuleId {
         recovery: "the problem is gone",
     });
 
-    pub(crate) const fn new(rule: &'static Rule) -> Self {
+    pub const fn new(rule: &'static Rule) -> Self {
         Self(rule)
     }
 }
@@ -132,8 +155,7 @@ impl fmt::Debug for RuleId {
     }
 }
 
-/// Serializes the rule's name. `Deserialize` needs the list of all rules, so it is implemented in
-/// the `rule` module.
+/// Serializes the rule's name. Reading it needs the list of all rules, which `judge::rule` has.
 impl Serialize for RuleId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(self.name)

@@ -20,7 +20,7 @@ macro_rules! pages {
                 }
             }
 
-            pub(crate) fn markdown(self) -> &'static str {
+            pub fn markdown(self) -> &'static str {
                 match self {
                     $(Self::$id => include_str!(concat!("../../../../docs/problems/", $name, ".md")),)+
                 }
