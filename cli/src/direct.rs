@@ -150,7 +150,7 @@ impl Survey {
         }
 
         if !unexplained.is_empty() {
-            let nodes = facts::name_list::listed(unexplained);
+            let nodes = facts::name::list::listed(unexplained);
             let note = format!("the last restart of {nodes} (not found in the journal)");
             survey.background.not_checked.push(note);
         }

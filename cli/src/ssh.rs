@@ -8,8 +8,8 @@ use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
-use facts::corosync_conf::{ConfCopy, CorosyncConf, node_names};
-use facts::members::Members;
+use facts::corosync::conf::{ConfCopy, CorosyncConf, node_names};
+use facts::corosync::members::Members;
 use facts::name::NodeName;
 use facts::parse;
 use facts::shell;

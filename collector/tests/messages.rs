@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::report::Family;
 use nix::time::{ClockId, clock_gettime};
 use prost::Message as _;

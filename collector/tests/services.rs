@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use facts::identity::{ClusterId, Identity};
+use facts::name::identity::{ClusterId, Identity};
 use proto::v1;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::query_client::QueryClient;

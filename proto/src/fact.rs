@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use facts::format::BadValue;
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::{Problem, Reading};
+use facts::report::format::BadValue;
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::{Problem, Reading};
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -181,7 +181,7 @@ pub fn family_to_wire(family: Family) -> v1::Family {
 mod tests {
     use std::error::Error as _;
 
-    use facts::reading::Mismatch;
+    use facts::report::reading::Mismatch;
 
     use super::*;
 

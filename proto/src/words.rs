@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use facts::guests::GuestKind;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::guests::GuestKind;
 
 use crate::v1::{
     Answer, ClusterStatus, Harm, HurtGuest, Incident, IncidentFinding, Maintenance,

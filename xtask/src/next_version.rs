@@ -35,12 +35,12 @@ const EDITS: &[(&str, &str, &str)] = &[
         "#];"##,
     ),
     (
-        "crates/facts/src/boot.rs",
+        "crates/facts/src/system/boot.rs",
         "pub network_pending:",
         r#"#[serde(rename = "has_pending_network")] pub network_pending:"#,
     ),
     (
-        "crates/facts/src/report.rs",
+        "crates/facts/src/report/mod.rs",
         "Boot(Boot) every 300 s format ",
         "Boot(Boot) every 300 s format 99",
     ),

@@ -147,7 +147,7 @@ fn status_lines(place: &NodePaths) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use facts::network_tests::Stop;
+    use facts::network::active_tests::Stop;
 
     use super::*;
 

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use facts::reading::Reading;
 use facts::report::NodeReport;
+use facts::report::reading::Reading;
 use facts::text::error_chain;
 
 use crate::command::json_text::json_text;

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use facts::change::{self, Change};
-use facts::power::PowerState;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
+use facts::system::power::PowerState;
 use jiff::Timestamp;
 
 use crate::source::system::power::is_shutting_down;
@@ -97,7 +97,7 @@ impl Hub {
 mod tests {
     use expect_test::expect;
     use facts::corosync::Corosync;
-    use facts::reading::Reading;
+    use facts::report::reading::Reading;
 
     use super::*;
 
@@ -121,7 +121,7 @@ mod tests {
     fn changes_made_while_a_source_was_unreadable_are_reported_afterwards() {
         let mut hub = Hub::new();
         assert!(sentences_for(&mut hub, corosync(true)).is_empty());
-        let failed = Family::Corosync.failed(facts::read_error::ReadError::other("gone"));
+        let failed = Family::Corosync.failed(facts::report::read_error::ReadError::other("gone"));
         assert_eq!(
             sentences_for(&mut hub, failed),
             ["corosync cannot be read: gone"]
@@ -134,7 +134,7 @@ mod tests {
 
     #[test]
     fn shutdown_lasts_until_systemd_denies_it() {
-        use facts::power::{Power, SystemdState};
+        use facts::system::power::{Power, SystemdState};
 
         let mut hub = Hub::new();
         for (state, has_answer, expected) in [

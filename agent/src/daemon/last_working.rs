@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use facts::agent::{Agent, WorkingCard};
-use facts::last_working::remember;
-use facts::port_proof::PortProof;
+use facts::network::port_proof::PortProof;
 use facts::proof::ProofMemory;
+use facts::proof::last_working::remember;
 use facts::report::{Family, NodeReport};
+use facts::system::agent::{Agent, WorkingCard};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};

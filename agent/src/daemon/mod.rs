@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::report::{Fact, NodeReport};
 use facts::text::error_chain;
 use tokio::signal::unix::{SignalKind, signal};

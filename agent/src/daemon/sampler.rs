@@ -6,8 +6,8 @@
 
 use std::time::Duration;
 
-use facts::read_error::ReadError;
-use facts::recheck::Recheck;
+use facts::report::read_error::ReadError;
+use facts::report::recheck::Recheck;
 use facts::report::{Fact, Family, MISSING_EVERY_S};
 use jiff::Timestamp;
 use tokio::sync::mpsc;
@@ -189,7 +189,7 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
     use expect_test::expect;
-    use facts::reading::Reading;
+    use facts::report::reading::Reading;
 
     use super::*;
     use crate::source::Wake;
@@ -274,7 +274,10 @@ mod tests {
         sampler.begin(&HANGING);
         let first = next(&mut news, Family::Ceph).await;
         let error = first.read_state().failed.unwrap();
-        assert_eq!(error.kind, facts::read_error::ReadErrorKind::Timeout);
+        assert_eq!(
+            error.kind,
+            facts::report::read_error::ReadErrorKind::Timeout
+        );
         expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&error.detail);
         assert_eq!(ASKED.load(Ordering::SeqCst), 1);
         drop(release);

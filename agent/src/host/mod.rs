@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use jiff::Timestamp;
 use serde::Serialize;
 use serde::de::DeserializeOwned;

@@ -7,7 +7,9 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationOutcome};
+use facts::proxmox::notification::{
+    MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationOutcome,
+};
 use facts::text::is_unprintable;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixStream;
@@ -106,7 +108,7 @@ mod tests {
     use std::fs;
     use std::process::Command;
 
-    use facts::notification::NotificationSeverity;
+    use facts::proxmox::notification::NotificationSeverity;
 
     use super::*;
 

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

@@ -16,8 +16,8 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use proto::tls::{self, TlsError};
 use proto::token::{Fingerprint, fingerprint};
 use proto::v1;

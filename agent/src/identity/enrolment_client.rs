@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::{Identity, is_uuid};
+use facts::name::identity::{Identity, is_uuid};
 use proto::dial::{DialError, dial, tls_error};
 use proto::hex::to_hex;
 use proto::tls::{self, TlsError};

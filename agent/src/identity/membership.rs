@@ -10,9 +10,9 @@ use std::io;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-use facts::corosync_conf::{CorosyncConf, node_names};
-use facts::identity::ClusterId;
+use facts::corosync::conf::{CorosyncConf, node_names};
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::parse::corosync_conf;
 use facts::text::{BadLine, Unreadable};
 use proto::hex::to_hex;

@@ -325,7 +325,7 @@ pub(crate) fn masked(text: &str) -> String {
             word.replace(value, "ADDRESS")
         } else if value.parse::<jiff::Timestamp>().is_ok() {
             word.replace(value, "TIME")
-        } else if facts::identity::ClusterId::new(value).is_ok() {
+        } else if facts::name::identity::ClusterId::new(value).is_ok() {
             word.replace(value, "ID")
         } else {
             word.to_owned()

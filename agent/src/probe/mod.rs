@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use facts::ceph::{DaemonKind, OkToStop};
 use facts::name::NodeName;
-use facts::network_tests::Step;
-use facts::notification::Notification;
+use facts::network::active_tests::Step;
 use facts::parse::ceph;
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::proxmox::ceph::{DaemonKind, OkToStop};
+use facts::proxmox::notification::Notification;
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Fact, Facts as _, Family};
 use proto::v1;
 use serde_json::{Value, json};

@@ -373,7 +373,7 @@ fn only_reported_daemons_skip_the_lookup() {
     let listed = |what, id: &str| are_daemons_listed(&latest_facts, &what, &[id.to_owned()]);
     assert!(!listed(DaemonKind::Osd, "4"));
     latest_facts.post(ReadFact {
-        fact: Arc::new(Fact::Ceph(facts::reading::Reading::Known {
+        fact: Arc::new(Fact::Ceph(facts::report::reading::Reading::Known {
             value: ceph::parse(NODE_LS).unwrap(),
             at: jiff::Timestamp::UNIX_EPOCH,
             problems: Vec::new(),

@@ -101,8 +101,8 @@ impl LatestFacts {
 #[cfg(test)]
 mod tests {
     use facts::journal::Journal;
-    use facts::reading::Reading;
     use facts::report::Fact;
+    use facts::report::reading::Reading;
     use jiff::Timestamp;
 
     use super::*;

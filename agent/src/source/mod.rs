@@ -17,8 +17,8 @@ pub(crate) mod wakes;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
 use crate::host::{Host, HostCommand};

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::{Problem, Reading};
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::{Problem, Reading};
 use facts::text::{BadLine, Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 

@@ -23,7 +23,7 @@ use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use facts::spool::SpoolState;
+use facts::system::spool::SpoolState;
 use proto::hex::to_hex;
 use tokio::sync::watch;
 

@@ -259,8 +259,8 @@ fn random_bytes() -> [u8; 16] {
 mod tests {
     use std::time::Duration;
 
-    use facts::reading::Reading;
     use facts::report::Fact;
+    use facts::report::reading::Reading;
     use proto::fact::ReadFact;
     use tokio::time::timeout;
 

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::measure::{self, SendDelay};
-use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
+use facts::report::measure::{self, SendDelay};
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use prost::Message as _;
 use proto::fact::{ReadFact, family_to_wire};
 use proto::v1;

@@ -6,9 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use facts::corosync::Corosync;
-use facts::ha::LrmMode;
 use facts::name::{NodeName, enumerated};
-use facts::notification::{Notification, NotificationOutcome, NotificationSeverity};
+use facts::proxmox::ha::LrmMode;
+use facts::proxmox::notification::{Notification, NotificationOutcome, NotificationSeverity};
 use facts::report::{Facts as _, Family};
 use facts::text::error_chain;
 use jiff::Timestamp;

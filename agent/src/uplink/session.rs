@@ -10,7 +10,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use proto::fact::ReadFact;
 use proto::v1;
 use proto::v1::agent_message::Message;

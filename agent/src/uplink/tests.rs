@@ -5,9 +5,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use expect_test::expect;
-use facts::lldp::Neighbour;
-use facts::reading::Reading;
+use facts::network::lldp::Neighbour;
 use facts::report::Fact;
+use facts::report::reading::Reading;
 use jiff::Timestamp;
 use proto::fact::ReadFact;
 use proto::v1;

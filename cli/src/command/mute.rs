@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use facts::identity::short_name;
+use facts::name::identity::short_name;
 use jiff::{Span, SpanRelativeTo, Timestamp};
 use judge::scene::thing::Kind;
 use proto::v1::{self};

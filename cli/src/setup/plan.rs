@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::shell;
 
 use super::machine::SetupError;

@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, is_uuid};
 use facts::text::{error_chain, is_unprintable};
 use jiff::Timestamp;
 use proto::token::JoinToken;

@@ -1,7 +1,7 @@
 //! Finds the clusters that a request refers to, including those that other collectors of the group
 //! (members) handle.
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use proto::v1;
 use tonic::Status;
 

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use prost::Message as _;
 use proto::broken::ConnectionLost;
 use proto::codec::MAX_MESSAGE_BYTES;

@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use facts::identity::Role;
 use facts::name::NodeName;
+use facts::name::identity::Role;
 use facts::text::error_chain;
 use health::element::Element;
 use judge::check::recovery::differences;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use alerts::unplanned::UnplannedShutdown;
 use facts::name::NodeName;
-use facts::power::ShutdownKind;
+use facts::system::power::ShutdownKind;
 use facts::text::is_unprintable;
 use health::element::Element;
 use judge::check::recovery::{Pending, Reboot, differences, missing};

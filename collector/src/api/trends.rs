@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use alerts::incident::{Incidents, MAX_CLOSED};
-use facts::identity::short_name;
 use facts::name::NodeName;
+use facts::name::identity::short_name;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
 use judge::finding::Severity;
 use judge::maintenance::{Maintenance, Maintenances};

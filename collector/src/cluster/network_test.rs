@@ -8,7 +8,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Flow, Step, StepAnswer};
+use facts::network::active_tests::{Flow, Step, StepAnswer};
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::topology::PortId;

@@ -1,8 +1,8 @@
 //! `quorate-collector key add|list|revoke`: keys that give programs read access to the JSON API.
 
 use anyhow::bail;
-use facts::identity::{ClusterId, Identity, Role};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity, Role};
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -23,7 +23,7 @@ pub(crate) mod token;
 use std::path::PathBuf;
 
 use anyhow::Context as _;
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use rusqlite::ErrorCode;
 

@@ -7,8 +7,8 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
-use facts::identity::{ClusterId, Identity, IdentityName, Role};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity, IdentityName, Role};
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use serde::Serialize;
 

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
-use facts::identity::Role;
+use facts::name::identity::Role;
 use serde::{Deserialize, Deserializer};
 
 use super::{Config, WEB_PORT, is_open, parse_optional_address, wildcard_address};

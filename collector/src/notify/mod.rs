@@ -28,7 +28,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alerts::alert::Message;
-use facts::notification::Notification;
+use facts::proxmox::notification::Notification;
 use serde::Deserialize;
 
 use crate::notify::setting::KeyError;

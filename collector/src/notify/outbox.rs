@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use alerts::alert::{Alerts, Message, MessageId, MessageKind, PendingMessage};
 use alerts::incident::Number;
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use judge::finding::Severity;
 
 use crate::cluster::keeper::view::ClusterView;

@@ -277,8 +277,8 @@ fn judged(name: &str, request: &ChatRequest) {
             assert!(!headers.contains("\nBcc"), "{headers}");
         }
         ChatRequest::Node(call) => {
-            assert!(call.notification.title.len() <= facts::notification::MAX_TITLE_BYTES);
-            assert!(call.notification.text.len() <= facts::notification::MAX_TEXT_BYTES);
+            assert!(call.notification.title.len() <= facts::proxmox::notification::MAX_TITLE_BYTES);
+            assert!(call.notification.text.len() <= facts::proxmox::notification::MAX_TEXT_BYTES);
         }
         ChatRequest::Command(command) => {
             let fields: Json = serde_json::from_str(&command.input).unwrap();

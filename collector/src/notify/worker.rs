@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alerts::alert::{AlertInput, AlertStep, Message, MessageId, MessageKind, PendingMessage};
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use health::world::votes;
 use judge::finding::Severity;
 use tokio::sync::watch;

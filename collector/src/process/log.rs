@@ -179,7 +179,7 @@ impl Visit for JournalEntry {
 
 #[cfg(test)]
 mod tests {
-    use facts::identity::Identity;
+    use facts::name::identity::Identity;
     use facts::text::is_unprintable;
     use tracing::subscriber::with_default;
 

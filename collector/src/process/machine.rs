@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use health::topology::CollectorMachine;
 
 /// A node can have an address in hundreds of networks.

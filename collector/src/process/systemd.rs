@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use health::cluster::ConnectionState;
 use systemd_service::Systemd;
 use tokio::sync::watch;

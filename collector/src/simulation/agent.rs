@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
-use facts::reading::Reading;
-use facts::recheck::Recheck;
+use facts::corosync::conf::{CorosyncConf, CorosyncConfFiles};
+use facts::report::reading::Reading;
+use facts::report::recheck::Recheck;
 use facts::report::{Fact, Family};
 use proto::fact::ReadFact;
 use proto::v1;

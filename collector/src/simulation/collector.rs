@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use prost::Message as _;
 use proto::v1;
 use serde_json::Value;

@@ -17,7 +17,7 @@ mod store;
 mod stories;
 mod wire;
 
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use site::{Node, Simulator, Site};
 
 use self::agent::Agent;

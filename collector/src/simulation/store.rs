@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 
 use super::faults::{StoreFault, Timeline};
 use crate::store::ledger::decision::{Decision, KeptEvent, KeptStep, LedgerRecord, Revision};

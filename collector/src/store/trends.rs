@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use health::cluster::{Cluster, Now};
 use health::trend::{FINE_STEP, Minutes, Sampler, Trends, Window, minutes};
@@ -209,10 +209,10 @@ impl Recording {
 
 #[cfg(test)]
 mod tests {
-    use facts::cmap::{Cmap, CmapValue};
+    use facts::corosync::cmap::{Cmap, CmapValue};
     use facts::name::NodeName;
-    use facts::reading::Reading;
     use facts::report::NodeReport;
+    use facts::report::reading::Reading;
     use health::trend::DAY;
     use jiff::Timestamp;
 

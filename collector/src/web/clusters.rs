@@ -4,7 +4,7 @@
 //! node of the same name in another cluster.
 
 use axum::response::Redirect;
-use facts::identity::{ClusterId, Identity};
+use facts::name::identity::{ClusterId, Identity};
 use facts::text::error_chain;
 use proto::v1::Cluster;
 use tonic::Status;

@@ -14,7 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, Uri, Version};
 use axum::middleware::{Next, map_request};
 use axum::response::{IntoResponse as _, Response};
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep, timeout};

@@ -14,7 +14,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderName, StatusCode};
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse as _, Response};
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use proto::v1::Cluster;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::Role;
+use facts::name::identity::Role;
 use proto::v1;
 use tonic::Status;
 use views::html::links::Links;

@@ -19,7 +19,7 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use facts::identity::Role;
+use facts::name::identity::Role;
 use facts::text::error_chain;
 use serde::Deserialize;
 

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use judge::check::{Unavailable, VALID_MS};
 use proto::v1;
 use tokio::sync::watch;

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
-use facts::identity::{Identity, IdentityName};
+use facts::name::identity::{Identity, IdentityName};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use serde::Deserialize;

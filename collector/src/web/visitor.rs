@@ -12,7 +12,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode};
 use axum::response::Response;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use facts::identity::{Identity, IdentityName};
+use facts::name::identity::{Identity, IdentityName};
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::token::fingerprint;

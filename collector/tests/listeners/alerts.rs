@@ -1,6 +1,6 @@
 //! Tests of mutes over real TLS: permissions, results and log lines.
 
-use facts::identity::Role;
+use facts::name::identity::Role;
 use jiff::Timestamp;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;

@@ -1,7 +1,7 @@
 //! Tests of the log lines that say who changed what.
 
 use expect_test::expect;
-use facts::identity::Role;
+use facts::name::identity::Role;
 use jiff::Timestamp;
 use quorate_collector::access::identity::audit::AuditActor;
 

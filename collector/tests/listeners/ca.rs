@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::Role;
+use facts::name::identity::Role;
 use jiff::Timestamp;
 use proto::dial::{DialError, dial};
 use proto::v1;

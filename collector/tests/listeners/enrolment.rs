@@ -130,7 +130,7 @@ async fn cluster_with_replaced_ca_needs_a_token_for_its_new_id() {
     assert!(refused.message().contains(&remedy), "{refused:?}");
     fixture.log.refused(RefusalReason::Cluster).await;
 
-    let id = facts::identity::ClusterId::new(OTHER).unwrap();
+    let id = facts::name::identity::ClusterId::new(OTHER).unwrap();
     let made = fixture
         .identities
         .make_token(Some(&id), 1, HOUR, Timestamp::now())

@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use facts::identity::{ClusterId, Identity, Role};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity, Role};
 use jiff::Timestamp;
 use proto::dial::dial;
 use proto::token::JoinToken;

@@ -201,7 +201,7 @@ async fn enrolment_at_a_second_collector_is_refused() {
 
 #[tokio::test]
 async fn check_answers_unknown_while_an_agent_reports_another_collector() {
-    use facts::identity::Role;
+    use facts::name::identity::Role;
 
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;

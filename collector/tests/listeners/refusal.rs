@@ -4,8 +4,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::{Identity, Role};
 use facts::name::NodeName;
+use facts::name::identity::{Identity, Role};
 use jiff::Timestamp;
 use proto::dial::dial;
 use proto::tls::{ALPN, provider, roots};

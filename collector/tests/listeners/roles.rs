@@ -1,7 +1,7 @@
 //! Tests that the role table in the code matches the docs and is enforced by the listener.
 
 use expect_test::expect;
-use facts::identity::Role;
+use facts::name::identity::Role;
 use proto::role::ON_BEHALF_OF;
 use proto::v1;
 use proto::v1::query_client::QueryClient;

@@ -1,6 +1,6 @@
 //! Tests of what a stolen node key or token can do.
 
-use facts::identity::Role;
+use facts::name::identity::Role;
 use jiff::Timestamp;
 use proto::v1;
 use proto::v1::query_client::QueryClient;

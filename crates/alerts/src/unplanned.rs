@@ -5,7 +5,7 @@
 
 use crate::incident::Incidents;
 use facts::name::NodeName;
-use facts::power::ShutdownKind;
+use facts::system::power::ShutdownKind;
 use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
 use judge::maintenance::{Maintenances, clock};
 
@@ -89,7 +89,7 @@ mod tests {
 
     use super::*;
     use crate::incident::IncidentWatch;
-    use facts::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
+    use facts::system::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
     use health::cluster::ConnectionState;
     use judge::rule;
     use judge::testing::{ClusterFixture, known, name};

@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
+use facts::name::list::listed;
 use facts::name::{NodeName, is_guest_interface};
-use facts::name_list::listed;
 use facts::report::Family;
 use judge::finding::text::format_duration;
 

@@ -14,9 +14,9 @@ use std::fmt::Write as _;
 use std::path::PathBuf;
 
 use expect_test::{Expect, expect};
-use facts::bond::{Bond, BondPort, Churn, Lacp, MiiStatus};
-use facts::hardware_address::HardwareAddress;
 use facts::name::IfaceName;
+use facts::name::hardware_address::HardwareAddress;
+use facts::network::bond::{Bond, BondPort, Churn, Lacp, MiiStatus};
 use facts::parse::bonding;
 
 fn dir() -> PathBuf {

@@ -192,7 +192,7 @@ fn sent_formats_do_not_change_unnoticed() {
         read_declarations(&workspace().join(source), &mut all);
     }
 
-    let table = include_str!("../src/report.rs");
+    let table = include_str!("../src/report/mod.rs");
     let mut formats = Vec::new();
     for &family in Family::ALL {
         let name = format!("{}.{}", family.key(), family.format());

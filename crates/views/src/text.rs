@@ -3,7 +3,7 @@
 use std::fmt::{self, Write};
 
 use askama::filters::Escaper;
-use facts::name_list::{group_by_words, listed};
+use facts::name::list::{group_by_words, listed};
 pub(crate) use facts::text::counted as count;
 use facts::text::is_unprintable;
 use health::words::time_of_day;

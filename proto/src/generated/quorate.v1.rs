@@ -4198,14 +4198,14 @@ pub mod probe {
 /// Passes an alert to Proxmox VE's notification system.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Notify {
-    /// A `Notification` of crates/facts/src/notification.rs. The answer is a `NotificationOutcome`.
+    /// A `Notification` of crates/facts/src/proxmox/notification.rs. The answer is a `NotificationOutcome`.
     #[prost(string, tag = "1")]
     pub notification_json: ::prost::alloc::string::String,
 }
 /// Runs one step of a network test. The results arrive as the family `tests`, before the answer.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct NetworkTestStep {
-    /// A `Step` of crates/facts/src/network_tests.rs. The answer is a `StepAnswer`.
+    /// A `Step` of crates/facts/src/network/active_tests.rs. The answer is a `StepAnswer`.
     #[prost(string, tag = "1")]
     pub step_json: ::prost::alloc::string::String,
 }

@@ -9,7 +9,7 @@ use std::process::Command;
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context as _, Result, ensure};
-use facts::identity::is_uuid;
+use facts::name::identity::is_uuid;
 use proto::token::fingerprint;
 use serde_json::Value;
 

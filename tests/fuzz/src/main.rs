@@ -6,13 +6,13 @@
 
 use std::sync::OnceLock;
 
-use facts::ceph::DaemonKind;
-use facts::guests::GuestKind;
-use facts::kernel::{Card, Naming};
+use facts::proxmox::ceph::DaemonKind;
+use facts::proxmox::guests::GuestKind;
+use facts::system::kernel::{Card, Naming};
 use facts::name::IfaceName;
 use facts::parse;
 use facts::report::Family;
-use facts::units::{Unit, UnitFile, Units};
+use facts::system::units::{Unit, UnitFile, Units};
 use libfuzzer_sys::fuzz_target;
 use prost::Message;
 use proto::fact::ReadFact;
@@ -159,7 +159,7 @@ const PARSERS: &[(&str, Parser)] = &[
         let _ = parse::ha_config::parse_groups(text);
         let _ = parse::ha_config::parse_rules(text);
         let _ = parse::ha_config::parse_datacenter(text);
-        let _ = parse::ha_config::parse_mappings(&facts::guests::DeviceKind::Pci, text);
+        let _ = parse::ha_config::parse_mappings(&facts::proxmox::guests::DeviceKind::Pci, text);
     }),
     ("interfaces", |text| {
         let _ = parse::interfaces::parse("interfaces", text);

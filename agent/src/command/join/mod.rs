@@ -4,8 +4,8 @@ use std::io::{self, BufRead as _, BufReader, IsTerminal as _, Read, Write as _};
 use std::process::ExitCode;
 
 use anyhow::Context as _;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use proto::token::JoinToken;
 
 use crate::identity::enrolled::NodeEnrolment;

@@ -9,8 +9,8 @@ mod pmxcfs;
 use std::io;
 use std::time::{Duration, Instant};
 
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use tokio::sync::mpsc;

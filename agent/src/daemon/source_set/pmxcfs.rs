@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 

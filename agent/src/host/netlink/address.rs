@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::link::Address;
+use facts::network::link::Address;
 use facts::parse::ip::MAX_PER_LINK;
 use netlink_packet_core::{Parseable as _, parse_u32};
 use netlink_packet_route::address::AddressAttribute;

@@ -1,9 +1,9 @@
 //! Type-specific link details: of a bond, bridge or VLAN (`IFLA_INFO_DATA`), and of a bond or
 //! bridge port (`IFLA_INFO_SLAVE_DATA`).
 
-use facts::bond::{BondMode, LacpRate};
-use facts::link::{BridgePortState, Link};
 use facts::name::VlanId;
+use facts::network::bond::{BondMode, LacpRate};
+use facts::network::link::{BridgePortState, Link};
 use netlink_packet_core::Parseable as _;
 use netlink_packet_route::link::{InfoBond, InfoBondPort, InfoBridge, InfoBridgePort, InfoVlan};
 

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::bridge::{Silence, Stations};
+use facts::network::bridge::{Silence, Stations};
 use facts::proof::Traffic;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;

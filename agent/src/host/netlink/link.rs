@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use facts::hardware_address::HardwareAddress;
-use facts::link::{Address, Link, OperState};
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, is_guest_interface};
+use facts::network::link::{Address, Link, OperState};
 use facts::parse::ip::{MAX_LINKS, MAX_PER_LINK};
 use netlink_packet_core::{NlasIterator, parse_u16, parse_u32};
 use netlink_packet_route::link::Stats64;

@@ -30,10 +30,10 @@ mod vlan;
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bridge::{PortVlans, VlanRange};
-use facts::hardware_address::HardwareAddress;
-use facts::link::Link;
 use facts::name::IfaceName;
+use facts::name::hardware_address::HardwareAddress;
+use facts::network::bridge::{PortVlans, VlanRange};
+use facts::network::link::Link;
 use facts::text::error_chain;
 
 pub(crate) use dump::NetlinkError;

@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use netlink_packet_core::parse_u16;
 use nix::libc;
 

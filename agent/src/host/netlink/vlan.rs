@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use facts::bridge::{PortVlans, VlanRange};
 use facts::name::{IfaceName, is_guest_interface};
+use facts::network::bridge::{PortVlans, VlanRange};
 use facts::parse::bridge_vlan::MAX_PORTS;
 use netlink_packet_core::Parseable as _;
 use netlink_packet_route::link::{AfSpecBridge, BridgeVlanInfo, BridgeVlanInfoFlags};

@@ -292,7 +292,7 @@ async fn moved_or_renamed_node_joins_again() {
     let mut fixture = JoinFixture::start().await;
     fixture.enrolled().await;
 
-    fixture.member.cluster = facts::identity::ClusterId::new(OTHER).unwrap();
+    fixture.member.cluster = facts::name::identity::ClusterId::new(OTHER).unwrap();
     assert_eq!(fixture.enrolled().await.cluster.as_str(), OTHER);
 
     fixture.member.node = facts::name::NodeName::new("pve-02").unwrap();

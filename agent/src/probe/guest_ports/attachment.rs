@@ -5,11 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use facts::bridge::VlanRange;
-use facts::guest_ports::{Attachment, GuestPort};
-use facts::link::{BridgePortState, Link};
 use facts::name::{IfaceName, VlanId};
-use facts::ovs::Ovs;
+use facts::network::bridge::VlanRange;
+use facts::network::guest_ports::{Attachment, GuestPort};
+use facts::network::link::{BridgePortState, Link};
+use facts::network::ovs::Ovs;
 
 use crate::host::netlink::{self, NetlinkError};
 
@@ -152,8 +152,8 @@ fn check_enabled(link: &Link) -> Result<(), Attachment> {
 
 #[cfg(test)]
 mod tests {
-    use facts::guest_ports::Answers;
-    use facts::ovs::{OvsBridge, OvsPort};
+    use facts::network::guest_ports::Answers;
+    use facts::network::ovs::{OvsBridge, OvsPort};
 
     use super::*;
     use Attachment::{Attached, Gone, Loose, NoVlan};

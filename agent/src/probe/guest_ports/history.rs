@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use facts::guest_ports::Answers;
+use facts::network::guest_ports::Answers;
 
 use super::counter::Counts;
 

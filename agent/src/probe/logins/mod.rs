@@ -11,9 +11,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::logins::{Login, Logins};
 use facts::name::NodeName;
-use facts::reading::Reading;
+use facts::proxmox::logins::{Login, Logins};
+use facts::report::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
 use proto::v1::TestLogins;
@@ -255,7 +255,7 @@ fn migration_targets(facts: &Snapshot) -> Option<BTreeMap<NodeName, Target>> {
 mod tests {
     use std::path::Path;
 
-    use facts::logins::{FailureKind, LoginFailure};
+    use facts::proxmox::logins::{FailureKind, LoginFailure};
     use proto::fact::ReadFact;
 
     use super::*;
@@ -266,7 +266,7 @@ mod tests {
         {"name":"c","online":false,"ip":"10.0.0.3"}]}"#;
 
     fn start(dir: &Path, has_guest: bool) -> (LoginTester, LoginHandle) {
-        let mut guests = facts::guests::Guests::default();
+        let mut guests = facts::proxmox::guests::Guests::default();
         if has_guest {
             guests
                 .here

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use facts::logins::{Login, PAUSE_MINUTES, REUSE_MINUTES};
+use facts::proxmox::logins::{Login, PAUSE_MINUTES, REUSE_MINUTES};
 use serde::{Deserialize, Serialize};
 
 /// The shortest pause between two logins. A result counts as fresh for that long.
@@ -120,7 +120,7 @@ impl Peer {
 
 #[cfg(test)]
 mod tests {
-    use facts::logins::{FailureKind, LoginFailure};
+    use facts::proxmox::logins::{FailureKind, LoginFailure};
 
     use super::*;
 

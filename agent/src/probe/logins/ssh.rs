@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use facts::logins::{FailureKind, LoginFailure};
 use facts::name::NodeName;
 use facts::parse::ssh;
+use facts::proxmox::logins::{FailureKind, LoginFailure};
 use facts::text::error_chain;
 use ipnet::IpNet;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, NodeName, VlanId};
 use facts::network::PortId;
-use facts::network::endpoints::Endpoint;
-use facts::network_tests::{Arrival, Delivery, Flow};
+use facts::network::active_tests::{Arrival, Delivery, Flow};
+use facts::proof::endpoints::Endpoint;
 use ring::{digest, hmac};
 
 use super::profile::PARTNERS;
@@ -324,7 +324,7 @@ fn partner_ports(
 
 #[cfg(test)]
 mod tests {
-    use facts::network::endpoints::NetworkName;
+    use facts::proof::endpoints::NetworkName;
 
     use super::*;
 

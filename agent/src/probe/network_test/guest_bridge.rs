@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::guests::GuestNet;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
-use facts::network::endpoints;
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
+use facts::proof::endpoints;
+use facts::proxmox::guests::GuestNet;
 use facts::report::Facts;
 
 use super::profile::{self, Profile, Profiles};

@@ -21,14 +21,14 @@ use std::sync::mpsc::{self, Receiver, RecvTimeoutError, SyncSender};
 use std::time::{Duration, Instant};
 use std::{io, thread};
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 use facts::network::PortId;
-use facts::network::endpoints::{self, Endpoint, LinkLocal, Server};
-use facts::network_tests::{
+use facts::network::active_tests::{
     Arrival, Echo, FrameTests, NetworkTests, Step, StepAnswer, Stop, TestPort,
 };
-use facts::reading::Reading;
+use facts::proof::endpoints::{self, Endpoint, LinkLocal, Server};
+use facts::report::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use facts::text::error_chain;
 use ipnet::IpNet;

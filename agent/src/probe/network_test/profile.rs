@@ -6,10 +6,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
-use facts::network::endpoints::{Endpoint, GuestNetworks};
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
+use facts::network::link::Link;
+use facts::proof::endpoints::{Endpoint, GuestNetworks};
 use serde::{Deserialize, Serialize};
 
 use super::guest_bridge::Cards;

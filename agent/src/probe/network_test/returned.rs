@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use facts::guests::GuestNet;
-use facts::hardware_address::HardwareAddress;
-use facts::link::Link;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, VlanId};
+use facts::network::link::Link;
+use facts::proxmox::guests::GuestNet;
 use facts::report::Facts;
 
 use crate::host::netlink::routing::Kernel;

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, LinkNumber};
 use facts::network::PortId;
-use facts::network::endpoints::Endpoint;
-use facts::network_tests::Stop;
+use facts::network::active_tests::Stop;
+use facts::proof::endpoints::Endpoint;
 use facts::report::{Facts as _, Family};
 
 use super::frames::Frame;

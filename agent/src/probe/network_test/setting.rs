@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use facts::name::IfaceName;
-use facts::network_tests::{Arrival, Stop};
+use facts::network::active_tests::{Arrival, Stop};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use facts::name::{IfaceName, NodeName};
 use facts::network::PortId;
-use facts::network::endpoints::MAX_ENDPOINTS;
-use facts::network_tests::{Arrival, Delivery, Flow, Stop};
+use facts::network::active_tests::{Arrival, Delivery, Flow, Stop};
+use facts::proof::endpoints::MAX_ENDPOINTS;
 use facts::text::error_chain;
 
 use super::frames::{self, BURSTS, Frame, FrameMaker, SMALL_BYTES};

@@ -1,11 +1,11 @@
 //! Reads each network card's driver and the origin of its name, now and at the next boot.
 
-use facts::hardware_address::HardwareAddress;
-use facts::kernel::{Card, Naming, NextDriver};
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, is_guest_interface};
 use facts::parse::modules::{self, Modules, Policy};
 use facts::parse::net_class;
 use facts::parse::unit_file::{self, LinkFile};
+use facts::system::kernel::{Card, Naming, NextDriver};
 use jiff::Timestamp;
 
 use super::files::{Files, file_name};

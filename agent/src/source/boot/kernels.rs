@@ -3,9 +3,9 @@
 
 use std::io::Read as _;
 
-use facts::kernel::{Esp, Kernels, Loader, LoaderKind, NextKernel, version_numbers};
 use facts::parse::grub;
 use facts::parse::modules::Modules;
+use facts::system::kernel::{Esp, Kernels, Loader, LoaderKind, NextKernel, version_numbers};
 
 use super::cards;
 use super::files::Files;

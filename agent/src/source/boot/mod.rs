@@ -7,9 +7,9 @@ pub(super) mod firewall;
 mod kernels;
 mod units;
 
-use facts::boot::{Boot, FileSystem, RequiredMount};
 use facts::parse::mounts;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
+use facts::system::boot::{Boot, FileSystem, RequiredMount};
 use facts::text::Parsed;
 use jiff::Timestamp;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use facts::parse::{mounts, unit_file};
-use facts::units::{Unit, UnitFile, Units, WATCHED};
+use facts::system::units::{Unit, UnitFile, Units, WATCHED};
 
 use super::files::{Files, file_name};
 use crate::source::reading_builder::{NotRead, ReadingBuilder};

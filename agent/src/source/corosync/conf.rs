@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use std::io::Read as _;
 use std::sync::Mutex;
 
-use facts::corosync_conf::{
+use facts::corosync::conf::{
     ConfCopy, CorosyncConf, CorosyncConfFiles, Draft, HostName, KeyFile, KeyState, NextStart,
     QDEVICE_DATABASE, encryption, link_endpoint, setting,
 };
 use facts::parse::{corosync_conf, corosync_test, proc};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use ring::digest::{SHA256, digest};

@@ -11,10 +11,10 @@ pub(crate) mod tool;
 #[cfg(test)]
 mod tests;
 
-use facts::cmap::Cmap;
 use facts::corosync::Corosync;
+use facts::corosync::cmap::Cmap;
 use facts::parse::{cmapctl, quorumtool};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 
 use crate::host::{Host, HostCommand};

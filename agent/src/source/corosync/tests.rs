@@ -2,7 +2,7 @@ use expect_test::expect;
 use std::fs;
 
 use facts::corosync::LinkPeer;
-use facts::reading::Problem;
+use facts::report::reading::Problem;
 use tempfile::TempDir;
 
 use super::*;

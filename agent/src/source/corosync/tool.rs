@@ -5,7 +5,7 @@
 
 use facts::corosync::Corosync;
 use facts::parse::quorumtool;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;

@@ -4,7 +4,7 @@ pub(crate) mod follow;
 
 use facts::journal::Journal;
 use facts::parse::journal::{self, FIELDS};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;

@@ -3,10 +3,10 @@
 //! The kernel shows LACP partners only to readers with CAP_NET_ADMIN. Without it, a problem is
 //! reported.
 
-use facts::bond::{Bond, BondMode};
 use facts::name::IfaceName;
+use facts::network::bond::{Bond, BondMode};
 use facts::parse::bonding;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::{BadLine, Line, Unreadable};
 
 use crate::host::{Host, RawText};

@@ -7,11 +7,13 @@
 
 use std::collections::{HashMap, HashSet};
 
-use facts::bridge::{Bridge, BridgePort, LearntAddresses, PortVlans, Silence, Stations, VlanRange};
-use facts::link::Link;
 use facts::name::{IfaceName, VlanId, is_guest_interface};
+use facts::network::bridge::{
+    Bridge, BridgePort, LearntAddresses, PortVlans, Silence, Stations, VlanRange,
+};
+use facts::network::link::Link;
 use facts::parse::bridge_vlan;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 use jiff::Timestamp;
 

@@ -5,9 +5,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
-use facts::interfaces::{Configuration, IncludeLine, Interfaces, LastApplied};
+use facts::network::interfaces::{Configuration, IncludeLine, Interfaces, LastApplied};
 use facts::parse::interfaces::parse_onto;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::{BadLine, Line};
 use jiff::Timestamp;
 
@@ -226,7 +226,7 @@ fn refuse_include(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str)
 mod tests {
     use std::fs;
 
-    use facts::reading::Problem;
+    use facts::report::reading::Problem;
 
     use super::*;
 

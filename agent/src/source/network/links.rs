@@ -9,10 +9,10 @@
 
 use std::collections::HashSet;
 
-use facts::link::Link;
 use facts::name::{IfaceName, is_guest_interface};
+use facts::network::link::Link;
 use facts::parse::{ip, net_class};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::{Parsed, Unreadable};
 use jiff::Timestamp;
 
@@ -248,7 +248,7 @@ fn means_value_unavailable(error: &HostError) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use facts::bond::Duplex;
+    use facts::network::bond::Duplex;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! LLDP neighbours, from lldpd where it runs. Its socket is open only to root and the group `_lldpd`.
 
-use facts::lldp::Neighbour;
+use facts::network::lldp::Neighbour;
 use facts::parse::lldpcli;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 
 use crate::host::{Host, HostCommand};

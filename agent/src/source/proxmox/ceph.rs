@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use facts::ceph::{Ceph, DaemonKind, LocalCeph};
 use facts::name::NodeName;
 use facts::parse::ceph;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::proxmox::ceph::{Ceph, DaemonKind, LocalCeph};
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 use jiff::Timestamp;
 use serde_json::{Value, json};
@@ -259,7 +259,7 @@ fn rank_among_hosts(host: &Host, ceph: &Ceph) -> Option<(u64, u64)> {
 mod tests {
     use std::os::unix::fs::PermissionsExt as _;
 
-    use facts::ceph::{CephHealth, Daemon, DownOsd, HealthStatus, PgMap};
+    use facts::proxmox::ceph::{CephHealth, Daemon, DownOsd, HealthStatus, PgMap};
 
     use super::*;
     use crate::host::Timeouts;

@@ -1,9 +1,9 @@
 //! The certificates of a Proxmox VE node, read with `openssl`: their expiry dates and the cluster's
 //! identity. The identity is the organisational unit in the subject of the cluster's CA.
 
-use facts::certificate::Certificate;
 use facts::parse::openssl_x509;
-use facts::reading::Reading;
+use facts::proxmox::certificate::Certificate;
+use facts::report::reading::Reading;
 
 use crate::host::{Host, HostCommand, HostError};
 use crate::source::reading_builder::ReadingBuilder;

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use facts::guests::DeviceKind;
-use facts::ha::{Ha, LrmStatus, ManagerStatus, is_old};
-use facts::ha_config::{DeviceMapping, HaConfig};
 use facts::name::NodeName;
 use facts::parse::{ha_config, lrm_status};
-use facts::reading::Reading;
+use facts::proxmox::guests::DeviceKind;
+use facts::proxmox::ha::{Ha, LrmStatus, ManagerStatus, is_old};
+use facts::proxmox::ha_config::{DeviceMapping, HaConfig};
+use facts::report::reading::Reading;
 use facts::text::{BadLine, Line, Parsed, Unreadable};
 use jiff::Timestamp;
 
@@ -204,7 +204,7 @@ fn parse_lrm(name: &str, text: &RawText) -> Result<Parsed<(NodeName, LrmStatus)>
 mod tests {
     use std::fs;
 
-    use facts::ha::{Armed, LrmState};
+    use facts::proxmox::ha::{Armed, LrmState};
 
     use super::*;
 

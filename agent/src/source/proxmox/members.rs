@@ -1,10 +1,10 @@
 //! Reads the cluster's member list from pmxcfs, Proxmox VE's cluster file system. The list is
 //! correct even without quorum, because pmxcfs answers from memory.
 
-use facts::members::Members;
+use facts::corosync::members::Members;
 use facts::name::NodeName;
 use facts::parse::members;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 
 use crate::host::Host;
 use crate::source::reading_builder::ReadingBuilder;

@@ -3,10 +3,10 @@
 
 use std::io::{self, BufRead};
 
-use facts::packages::Packages;
 use facts::parse::dpkg_status::{DpkgParser, MAX_LINE_BYTES};
 use facts::parse::pkgupdates::{self, OfferedUpdate};
-use facts::reading::Reading;
+use facts::proxmox::packages::Packages;
+use facts::report::reading::Reading;
 use jiff::Timestamp;
 
 use crate::host::Host;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use facts::ceph::LocalCeph;
 use facts::parse::pve_version;
-use facts::pve_version::PveVersion;
-use facts::read_error::ReadError;
+use facts::proxmox::ceph::LocalCeph;
+use facts::proxmox::pve_version::PveVersion;
+use facts::report::read_error::ReadError;
 use jiff::Timestamp;
 use tokio::sync::{Notify, watch};
 

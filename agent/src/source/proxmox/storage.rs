@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::parse::{mounts, storage};
-use facts::reading::Reading;
-use facts::storage::{ReplicationJob, Storage, StorageConfig, StorageKind, StorageSeen};
+use facts::proxmox::storage::{ReplicationJob, Storage, StorageConfig, StorageKind, StorageSeen};
+use facts::report::reading::Reading;
 use jiff::Timestamp;
 
 use crate::host::Host;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{BufRead as _, Read as _};
 
 use facts::parse::tasks;
-use facts::tasks::{
+use facts::proxmox::tasks::{
     Backups, EndedTask, FailedMigration, MigrationError, Task, TaskKind, TaskOutcome,
 };
 

@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::parse::tasks;
-use facts::reading::Reading;
-use facts::tasks::{EndedTask, Task, TaskKind, Tasks};
+use facts::proxmox::tasks::{EndedTask, Task, TaskKind, Tasks};
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 
 use crate::host::Host;
@@ -154,7 +154,7 @@ fn is_alive(host: &Host, task: &Task, builder: &mut ReadingBuilder) -> Option<bo
 mod tests {
     use std::fs;
 
-    use facts::tasks::Backups;
+    use facts::proxmox::tasks::Backups;
 
     use super::*;
 

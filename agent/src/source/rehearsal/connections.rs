@@ -10,8 +10,8 @@ use std::os::fd::AsFd as _;
 use std::time::{Duration, Instant};
 
 use facts::parse::proc::{TcpConnection, tcp_connections};
-use facts::rehearsal::{BlockedConnection, Service};
-use facts::storage::{StorageConfig, StorageKind};
+use facts::proxmox::storage::{StorageConfig, StorageKind};
+use facts::system::rehearsal::{BlockedConnection, Service};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 

@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use facts::logins::REUSE_MINUTES;
 use facts::name::NodeName;
-use facts::reading::{Problem, Reading};
-use facts::rehearsal::{BlockedConnection, Rehearsal, Rejection, Tester};
+use facts::proxmox::logins::REUSE_MINUTES;
+use facts::report::reading::{Problem, Reading};
+use facts::system::rehearsal::{BlockedConnection, Rehearsal, Rejection, Tester};
 use jiff::Timestamp;
 
 use crate::host::{Host, is_denial};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use facts::parse::mounts::{self, Mount};
 use facts::parse::systemctl::{MOUNT_PROPERTIES, is_mounted_at_boot};
-use facts::rehearsal::LostMount;
-use facts::storage::{StorageConfig, StorageKind};
+use facts::proxmox::storage::{StorageConfig, StorageKind};
+use facts::system::rehearsal::LostMount;
 
 use crate::host::Host;
 use crate::source::boot;

@@ -1,8 +1,8 @@
 //! Reads data about the agent itself: its resource usage, and what it cannot see.
 
-use facts::agent::{Agent, AgentCost};
 use facts::parse::own_cost;
-use facts::reading::Reading;
+use facts::report::reading::Reading;
+use facts::system::agent::{Agent, AgentCost};
 use jiff::Timestamp;
 
 use crate::host::Host;

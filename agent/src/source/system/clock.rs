@@ -6,9 +6,9 @@
 //! The kernel's clock state (adjtimex(2)) is in no file, and no established crate reads it without
 //! `unsafe` at the caller. chrony and timedated report the same state.
 
-use facts::clock::Clock;
 use facts::parse::{chronyc, timedatectl};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
+use facts::system::clock::Clock;
 
 use crate::host::{Host, HostCommand};
 use crate::source::reading_builder::ReadingBuilder;

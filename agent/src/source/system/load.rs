@@ -1,10 +1,10 @@
 //! The node's load, read with the sysinfo crate, pressure stall information, which sysinfo lacks,
 //! and the traffic of its ports.
 
-use facts::host::{HostLoad, LoadAverage, Memory, PortTraffic, Pressure};
 use facts::name::{IfaceName, is_guest_interface};
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
+use facts::system::host::{HostLoad, LoadAverage, Memory, PortTraffic, Pressure};
 use jiff::Timestamp;
 use sysinfo::{MemoryRefreshKind, System};
 

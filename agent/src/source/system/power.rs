@@ -4,8 +4,8 @@
 use std::sync::Mutex;
 
 use facts::parse::{proc, shutdown, systemctl};
-use facts::power::{Jobs, Power, PowerState, SystemdState};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
+use facts::system::power::{Jobs, Power, PowerState, SystemdState};
 use facts::text::Parsed;
 use jiff::{SignedDuration, Timestamp};
 

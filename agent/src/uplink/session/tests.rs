@@ -6,11 +6,11 @@ mod lossy;
 use std::sync::Arc;
 
 use expect_test::expect;
-use facts::host::{HostLoad, Memory};
-use facts::lldp::Neighbour;
-use facts::members::Members;
-use facts::reading::Reading;
+use facts::corosync::members::Members;
+use facts::network::lldp::Neighbour;
 use facts::report::Fact;
+use facts::report::reading::Reading;
+use facts::system::host::{HostLoad, Memory};
 use jiff::Timestamp;
 use serde_json::Value;
 

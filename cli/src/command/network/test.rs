@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anstyle::Style;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::counted;
 use proto::v1::{self, FrameTestState};
 use views::layout::network;

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use facts::guests::Guest;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
+use facts::proxmox::guests::Guest;
 use facts::report::Fact;
 use proto::fact::ReadFact;
 use proto::v1;

@@ -1,6 +1,6 @@
 //! Formats a rollout for the terminal.
 
-use facts::identity::short_name;
+use facts::name::identity::short_name;
 use proto::v1::{self, RolloutNodeState, RolloutState};
 use views::convert::HasText;
 use views::convert::RolloutExt;

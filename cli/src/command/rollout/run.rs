@@ -15,7 +15,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::shell;
 use facts::text::error_chain;
 use proto::v1::{self, GuestFate, RolloutNodeState as State};

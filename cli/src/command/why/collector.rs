@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 use alerts::alert::format_duration;
 use alerts::unseen::{self, StoredChange};
 use facts::journal::JournalEvent;
+use facts::journal::past::Past;
 use facts::name::NodeName;
-use facts::past::Past;
 use facts::report::Fact;
 use facts::shell;
 use jiff::Timestamp;
@@ -152,7 +152,7 @@ fn fetch_corosync_ids(
             && let Fact::CorosyncConf(files) = &*read.fact
         {
             let conf = files.known()?.local.as_ref()?;
-            return Some(facts::corosync_conf::names_by_id(conf));
+            return Some(facts::corosync::conf::names_by_id(conf));
         }
     }
     None

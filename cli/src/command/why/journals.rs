@@ -7,9 +7,9 @@ use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use facts::journal::JournalEvent;
+use facts::journal::past::{NodePast, Past};
 use facts::parse::journal::FIELDS;
 use facts::parse::past::{self, tagged};
-use facts::past::{NodePast, Past};
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;

@@ -11,8 +11,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use facts::journal::past::Past;
 use facts::name::NodeName;
-use facts::past::Past;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -292,7 +292,7 @@ fn journal_nodes(args: &Args) -> Result<Vec<Node>, NoJournal> {
 
 fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
     if let Ok(conf) = ssh::read_corosync_conf() {
-        past.ids.extend(facts::corosync_conf::names_by_id(&conf));
+        past.ids.extend(facts::corosync::conf::names_by_id(&conf));
     }
     journals::read(nodes, question.read_since(), past);
 }

@@ -12,7 +12,7 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use proto::tls::SERVER_NAME;

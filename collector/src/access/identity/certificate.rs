@@ -6,9 +6,9 @@ use std::collections::{BTreeSet, HashSet};
 use std::fmt;
 use std::time::Duration;
 
-use facts::identity::{Identity, Role};
+use facts::name::identity::{Identity, Role};
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::text::shell_command::ShellCommand;
 use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
 use rusqlite::params;

@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
-use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity};
 use facts::shell;
 use jiff::Timestamp;
 use proto::token::{JoinToken, fingerprint};

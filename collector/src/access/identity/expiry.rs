@@ -3,7 +3,7 @@
 //! They cover people's certificates and long-lived tokens that expire within 30 days, and an
 //! outdated backup.
 
-use facts::identity::{ClusterId, Identity};
+use facts::name::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
 use rusqlite::params;
 

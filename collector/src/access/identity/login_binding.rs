@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use facts::identity::{Identity, IdentityName};
+use facts::name::identity::{Identity, IdentityName};
 use facts::shell;
 use rusqlite::params;
 

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity};
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use rusqlite::params;

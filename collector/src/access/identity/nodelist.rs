@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
 use rusqlite::params;
 

@@ -6,7 +6,7 @@
 use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 use rusqlite::params;
 
 use super::ca::{self, CaError};

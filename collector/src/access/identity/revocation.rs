@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::identity::{ClusterId, Identity};
+use facts::name::identity::{ClusterId, Identity};
 use health::cluster::IdentityRecords;
 use jiff::Timestamp;
 use rusqlite::params;

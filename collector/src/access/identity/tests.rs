@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use facts::identity::{ClusterId, Identity};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Identity};
 use rusqlite::Connection;
 
 use super::token::NewToken;
@@ -55,7 +55,7 @@ fn enrol(
 fn generated_id_is_a_uuid() {
     for _ in 0..100 {
         let id = random_uuid().unwrap();
-        assert!(facts::identity::is_uuid(&id), "{id}");
+        assert!(facts::name::identity::is_uuid(&id), "{id}");
         assert_eq!(id.as_bytes()[14], b'4');
         assert!(b"89ab".contains(&id.as_bytes()[19]), "{id}");
     }

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use proto::token::{BadToken, JoinToken, fingerprint};

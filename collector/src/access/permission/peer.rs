@@ -5,7 +5,7 @@
 
 use std::net::SocketAddr;
 
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 use tonic::{Request, Status};
 
 /// A client with a valid certificate.

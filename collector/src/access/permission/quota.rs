@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Status};
 

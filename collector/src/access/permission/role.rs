@@ -3,8 +3,8 @@
 //! Methods that are not in the table are denied. docs/reference/security.md repeats the table; a test checks
 //! that the two match.
 
-use facts::identity::{ClusterId, Role};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, Role};
 use proto::role::{ON_BEHALF_OF, ROOT};
 use tonic::Status;
 use tonic::codegen::http::HeaderMap;

@@ -11,8 +11,8 @@ pub(crate) mod shown;
 
 use std::time::Duration;
 
-use facts::ceph::OkToStop;
 use facts::name::NodeName;
+use facts::proxmox::ceph::OkToStop;
 use facts::report::Family;
 use health::cluster::witness::NEEDED;
 use judge::check::{

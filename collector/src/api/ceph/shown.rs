@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use facts::ceph::Ceph;
+use facts::proxmox::ceph::Ceph;
 use facts::report::Facts as _;
 use health::cluster::witness;
 use judge::check::{Action, CephAnswer, Request};

@@ -3,8 +3,8 @@
 use std::sync::{Arc, Mutex as Shared};
 
 use expect_test::expect;
-use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, MgrMap, Mon, MonMap, OsdMap, PgMap};
-use facts::read_error::ReadError;
+use facts::proxmox::ceph::{Ceph, Daemon, DaemonKind, FsMap, MgrMap, Mon, MonMap, OsdMap, PgMap};
+use facts::report::read_error::ReadError;
 use judge::check::{Action, ReasonKind, Request};
 use v1::agent_message::Message as FromAgent;
 use v1::collector_message::Message;

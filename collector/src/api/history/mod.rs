@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use alerts::history::HistoryLine;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use prost::Message as _;
 use proto::v1;
 use proto::v1::event::Event as Kind;

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use facts::logins::Login;
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::proxmox::logins::Login;
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 use judge::check::Request;
 use proto::v1::{CheckGuests, EtcPve, Rehearse, TestLogins, probe::Question};

@@ -1,8 +1,8 @@
 //! Tests of the `/etc/pve` check with simulated agents, in virtual time.
 
 use expect_test::expect;
-use facts::read_error::ReadError;
 use facts::report::Family::Members;
+use facts::report::read_error::ReadError;
 use judge::check::ReasonKind;
 use proto::v1::agent_message::Message as FromAgent;
 use proto::v1::collector_message::Message;

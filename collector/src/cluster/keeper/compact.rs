@@ -5,8 +5,8 @@
 
 use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
-use facts::cmap::CmapPool;
-use facts::reading::Reading;
+use facts::corosync::cmap::CmapPool;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 
 static POOL: LazyLock<Mutex<CmapPool>> = LazyLock::new(Mutex::default);

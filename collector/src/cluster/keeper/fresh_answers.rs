@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use facts::ceph::Ceph;
 use facts::name::NodeName;
-use facts::read_error::ReadError;
+use facts::proxmox::ceph::Ceph;
+use facts::report::read_error::ReadError;
 use judge::check::{CephAnswer, CephDaemons, CephQuestion};
 use judge::finding::Finding;
 use judge::rule::{late_guests_on, no_answer_from, pmxcfs_hangs_on};

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use alerts::alert::{AlertStep, MuteRequest, Policy};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use health::cluster::IdentityRecords;
 use jiff::Timestamp;
 use proto::v1;

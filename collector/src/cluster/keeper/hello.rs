@@ -1,7 +1,7 @@
 //! Validates Hello, the first message of a stream.
 
-use facts::identity::{ClusterId, is_uuid};
 use facts::name::NodeName;
+use facts::name::identity::{ClusterId, is_uuid};
 use facts::text::is_unprintable;
 use proto::v1;
 use serde::{Deserialize, Serialize};

@@ -10,8 +10,8 @@
 use std::error::Error as _;
 use std::sync::Arc;
 
-use facts::read_error::{ReadError, ReadErrorKind};
 use facts::report::Family;
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use prost::Message as _;
 use proto::fact::{BadFact, ReadFact};
 use proto::v1;

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use std::time::Duration;
 use std::{fs, io};
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 
 use super::Now;

@@ -27,7 +27,7 @@ impl LateEventKind {
             return None;
         };
         // What is not understood comes from a newer agent. The event is still stored unchanged.
-        let (line, _) = facts::format::parse::<JournalEvent>(json).ok()?;
+        let (line, _) = facts::report::format::parse::<JournalEvent>(json).ok()?;
         let (what, written_unix_ms) = reportable_event(&line)?;
         let program = line.identifier.as_deref().unwrap_or("journal");
         Some(Self {

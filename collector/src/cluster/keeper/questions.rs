@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use proto::v1;
 
 use super::{ANSWER_WITHIN_MS, MAX_QUESTIONS, Now, StreamId};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use alerts::incident::{FaultId, Incidents};
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use judge::finding::Severity;
 use prost::Message as _;
 

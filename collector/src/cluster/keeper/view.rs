@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use alerts::alert::Alerts;
 use alerts::incident::{FaultId, Incidents};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::report::Family;
 use health::cluster::ConnectionState;
 use health::cluster::{Cluster, HeldFact};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alerts::alert::Policy;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use proto::v1;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use rusqlite::params;
 
 use crate::store::sql::postgres::lock_key;

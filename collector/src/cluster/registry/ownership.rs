@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};

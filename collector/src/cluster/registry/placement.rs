@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use proto::v1;
 use tokio::time::Instant;
 

@@ -1,9 +1,9 @@
 use std::collections::BTreeMap;
 
 use facts::corosync::Corosync;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
-use facts::reading::Reading;
+use facts::name::identity::ClusterId;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::HeldFact;

@@ -119,7 +119,7 @@ mod tests {
     use std::sync::Arc;
 
     use alerts::alert::Policy;
-    use facts::identity::ClusterId;
+    use facts::name::identity::ClusterId;
     use health::element::pattern::Pattern;
     use tokio::sync::watch;
 

@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
-use facts::notification::{MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationSeverity};
+use facts::proxmox::notification::{
+    MAX_TEXT_BYTES, MAX_TITLE_BYTES, Notification, NotificationSeverity,
+};
 use judge::finding::Severity;
 use serde::Deserialize;
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use alerts::alert::cut;
 use facts::name::NodeName;
-use facts::notification::{Notification, NotificationOutcome};
+use facts::proxmox::notification::{Notification, NotificationOutcome};
 use facts::text::escape_unprintable;
 use health::cluster::ConnectionState;
 use proto::v1::{EtcPve, Notify, probe::Question};
@@ -189,8 +189,8 @@ fn printable_error(text: &str) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use facts::notification::NotificationSeverity;
-    use facts::read_error::ReadError;
+    use facts::proxmox::notification::NotificationSeverity;
+    use facts::report::read_error::ReadError;
     use proto::v1::probe_answer::Answer;
     use tokio::time::Instant;
 

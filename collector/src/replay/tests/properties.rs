@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Facts as _, Family, NodeReport};
 use health::element::Element;
 use health::element::purpose::Purpose;

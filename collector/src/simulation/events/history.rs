@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alerts::incident::{Fault, FaultId};
-use facts::bond::MiiStatus;
+use facts::network::bond::MiiStatus;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::element::Element;

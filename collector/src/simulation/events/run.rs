@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use alerts::incident::Incidents;
-use facts::lldp::Neighbour;
 use facts::name::IfaceName;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::network::lldp::Neighbour;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use fastrand::Rng;
 use prost::Message as _;

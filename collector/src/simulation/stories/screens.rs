@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use facts::name_list::listed;
+use facts::name::list::listed;
 use jiff::Timestamp;
 use proto::v1;
 use quorate_tests::Browser;

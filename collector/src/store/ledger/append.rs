@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use alerts::incident::FIRST_PROVISIONAL;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use rusqlite::params;
 
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use judge::maintenance::Maintenance;
 use rusqlite::{Connection, OpenFlags};
 

@@ -11,7 +11,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use health::trend::Minutes;
 use tokio::sync::{Semaphore, mpsc, oneshot};

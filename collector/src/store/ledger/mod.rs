@@ -36,8 +36,8 @@ mod tests;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 
 use crate::store::sql::transaction::DatabaseError;
 use decision::{Decision, KeptEvent, KeptStep, LedgerRecord, LedgerState, Revision};

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use health::trend::Minutes;
 use tokio::sync::{Mutex, watch};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use alerts::incident::IncidentTransition;
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 
 use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
 use super::{

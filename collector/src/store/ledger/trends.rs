@@ -6,7 +6,7 @@
 use std::io::{Read as _, Write as _};
 use std::ops::Range;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::PathBuf;
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{io, thread};
 
-use facts::identity::ClusterId;
+use facts::name::identity::ClusterId;
 use serde::Serialize;
 use tokio::sync::{mpsc, oneshot};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::http::StatusCode;
 use axum::response::Response;
-use facts::identity::{BadIdentity, Identity, IdentityName, Role};
+use facts::name::identity::{BadIdentity, Identity, IdentityName, Role};
 use facts::shell;
 use facts::text::error_chain;
 use jiff::Timestamp;

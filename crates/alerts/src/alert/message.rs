@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::{Fault, FaultId, Number};
-use facts::name_list::{group_by_words, listed};
+use facts::name::list::{group_by_words, listed};
 use facts::text::is_unprintable;
 use health::words::exact_time;
 use health::world::votes::PartitionVotes;

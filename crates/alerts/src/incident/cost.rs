@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use facts::guests::Guest;
-use facts::ha::Armed;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::guests::Guest;
+use facts::proxmox::ha::Armed;
 use facts::report::{Facts as _, Family};
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
@@ -404,8 +404,8 @@ fn is_reset_due(node: &FreshNode<'_>) -> bool {
 mod tests {
     use super::*;
     use expect_test::expect;
-    use facts::guests::{GuestKind, Guests};
     use facts::journal::{Journal, JournalEvent, Meaning};
+    use facts::proxmox::guests::{GuestKind, Guests};
     use health::cluster::ConnectionState;
     use judge::testing::{ClusterFixture, known, name};
 

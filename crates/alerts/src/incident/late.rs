@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
 use facts::journal::{JournalEvent, Meaning};

@@ -1,8 +1,8 @@
 use super::*;
-use facts::bond::MiiStatus;
-use facts::ha::{Disarm, FencingState, ServiceState};
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::network::bond::MiiStatus;
+use facts::proxmox::ha::{Disarm, FencingState, ServiceState};
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing;
 use judge::finding::Finding;
@@ -417,7 +417,7 @@ fn incident_keeps_what_it_touched_for_a_moment() {
     let mut worse = switch.clone().causing([nas.clone()]);
     let guest = health::state::Guest {
         id: 101,
-        kind: facts::guests::GuestKind::Container,
+        kind: facts::proxmox::guests::GuestKind::Container,
         name: None,
         node: name("pve-01"),
     };
@@ -498,11 +498,11 @@ fn flood_from_one_node_takes_only_its_own_share() {
     let unmonitored = |count: usize| {
         move |report: &mut facts::report::NodeReport| {
             let bonds = value(&mut report.bonds);
-            let template = facts::bond::Bond {
+            let template = facts::network::bond::Bond {
                 mii_polling_ms: Some(0),
                 ..bonds[0].clone()
             };
-            bonds.extend((1..=count).map(|nth| facts::bond::Bond {
+            bonds.extend((1..=count).map(|nth| facts::network::bond::Bond {
                 name: iface(&format!("bond{nth}")),
                 ..template.clone()
             }));
@@ -620,7 +620,7 @@ fn files_of_the_cluster_count_only_with_pmxcfs_or_quorum() {
         assert_eq!(watched.open().len(), 1, "{id}");
         // The cluster is dissolved.
         watched.fixture.edit_all(|_, report| {
-            report.members = known(facts::members::Members::default());
+            report.members = known(facts::corosync::members::Members::default());
             report.corosync_conf = Reading::Absent;
         });
         watched.found_for_s(60, &[]);

@@ -9,8 +9,8 @@ use alerts::alert::{
     Policy, Route,
 };
 use alerts::incident::{Fault, FaultId, IncidentWatch, Incidents};
-use facts::ceph::OkToStop;
-use facts::measure::{SendDelay, send_delay};
+use facts::proxmox::ceph::OkToStop;
+use facts::report::measure::{SendDelay, send_delay};
 use facts::report::{Fact, Family};
 use health::cluster::{Cluster, ConnectionState, HeldFact, NodeFacts, Now};
 use health::element::Element;

@@ -1,10 +1,10 @@
 //! Describes changes of bonds and their ports.
 
-use crate::bond::{Bond, BondPort, MiiStatus};
 use crate::change::pair::{ItemChange, pair_by_key};
 use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
-use crate::hardware_address::HardwareAddress;
+use crate::name::hardware_address::HardwareAddress;
+use crate::network::bond::{Bond, BondPort, MiiStatus};
 use crate::report::Family;
 use crate::text::counted;
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::bridge::{Bridge, BridgePort, VlanRange};
 use crate::change::pair::{ItemChange, pair_by_key};
 use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
+use crate::network::bridge::{Bridge, BridgePort, VlanRange};
 use crate::report::Family;
 
 /// Fields to ignore: learnt addresses change with the traffic.

@@ -3,7 +3,7 @@
 use crate::change::pair::{ItemChange, pair_by_key};
 use crate::change::sentence::{join_clauses, value_change_clause};
 use crate::change::{Change, differences};
-use crate::link::{Address, Link, Statistics};
+use crate::network::link::{Address, Link, Statistics};
 use crate::report::Family;
 use crate::text::counted;
 

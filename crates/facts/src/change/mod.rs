@@ -7,6 +7,7 @@
 mod bond;
 mod bridge;
 mod corosync;
+mod counterparts;
 mod link;
 mod pair;
 mod power;
@@ -17,9 +18,9 @@ mod value;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::measure;
-use crate::read_error::ReadError;
-use crate::reading::Reading;
+use crate::report::measure;
+use crate::report::read_error::ReadError;
+use crate::report::reading::Reading;
 use crate::report::{Fact, Family};
 
 pub use value::Difference;

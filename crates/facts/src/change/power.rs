@@ -1,8 +1,8 @@
 //! Describes changes of the power state.
 
 use crate::change::{Change, differences};
-use crate::power::{Power, PowerState, ShutdownKind};
 use crate::report::Family;
+use crate::system::power::{Power, PowerState, ShutdownKind};
 
 pub(super) fn changes(before: &Power, after: &Power) -> Vec<Change> {
     if before.state == after.state {
@@ -24,9 +24,9 @@ mod tests {
     use jiff::Timestamp;
 
     use crate::change::changes;
-    use crate::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
-    use crate::reading::Reading;
     use crate::report::Fact;
+    use crate::report::reading::Reading;
+    use crate::system::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
 
     fn sentences(before: &Power, after: &Power) -> Vec<String> {
         let fact = |power: &Power| {

@@ -2,8 +2,8 @@
 
 use crate::change::Change;
 use crate::change::pair::{ItemChange, pair_by_key};
+use crate::proxmox::tasks::{Task, TaskOutcome, Tasks};
 use crate::report::Family;
-use crate::tasks::{Task, TaskOutcome, Tasks};
 use crate::text::counted;
 
 pub(super) fn changes(before: &Tasks, after: &Tasks) -> Vec<Change> {

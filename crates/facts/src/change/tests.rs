@@ -4,11 +4,11 @@ use expect_test::{Expect, expect};
 use jiff::Timestamp;
 
 use super::*;
-use crate::bond::Bond;
-use crate::bridge::Bridge;
 use crate::corosync::Corosync;
-use crate::link::{Address, Link};
 use crate::name::IfaceName;
+use crate::network::bond::Bond;
+use crate::network::bridge::Bridge;
+use crate::network::link::{Address, Link};
 
 fn known<T>(value: T) -> Reading<T> {
     Reading::Known {
@@ -226,7 +226,7 @@ fn read_failure_is_reported_once() {
 #[track_caller]
 #[test]
 fn generic_change_hides_raw_values() {
-    use crate::lldp::Neighbour;
+    use crate::network::lldp::Neighbour;
     let with_neighbour = |switch: Option<&str>| {
         let neighbour = |port: &str, switch: Option<&str>| {
             let mut neighbour = Neighbour {

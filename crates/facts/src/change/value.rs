@@ -5,7 +5,7 @@ use std::fmt;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::counterparts::index_both_by_key;
+use crate::change::counterparts::index_both_by_key;
 
 /// The maximum length of a value in a sentence.
 const MAX_VALUE_CHARS: usize = 80;

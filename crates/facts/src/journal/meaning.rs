@@ -1,6 +1,6 @@
 //! The kinds of journal entries that the monitoring rules look for.
 
-use crate::word::words;
+use crate::text::word::words;
 
 words! {
     /// The classification of a journal entry, worst first. Details are in the entry's text.

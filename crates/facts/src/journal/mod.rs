@@ -7,6 +7,7 @@ mod distress;
 mod ending;
 mod exit;
 mod meaning;
+pub mod past;
 mod record;
 mod returned_frame;
 mod standing;

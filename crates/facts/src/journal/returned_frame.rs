@@ -1,8 +1,8 @@
 //! The kernel's line about a bridge that received a frame with its own source address.
 
-use crate::hardware_address::HardwareAddress;
-use crate::link::Link;
+use crate::name::hardware_address::HardwareAddress;
 use crate::name::{IfaceName, is_guest_interface};
+use crate::network::link::Link;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReturnedFrame {

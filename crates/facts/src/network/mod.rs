@@ -1,8 +1,19 @@
-//! The network inside one node: how traffic gets through VLANs, bridges and bonds to its ports.
+//! The network inside one node: its facts, what its files would build ([`planned`]), and how traffic
+//! gets through VLANs, bridges and bonds to its ports ([`stack`]).
 //!
 //! The agent chooses what to test with it, and `health` builds the cluster's graph on it.
 
-pub mod endpoints;
+pub mod active_tests;
+pub mod bond;
+pub mod bridge;
+pub mod guest_ports;
+pub mod interfaces;
+pub mod link;
+pub mod lldp;
+pub mod ovs;
+pub mod planned;
+pub mod port_proof;
+pub mod routes;
 pub mod signal;
 pub mod stack;
 pub mod view;

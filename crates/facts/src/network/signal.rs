@@ -1,10 +1,10 @@
 //! The link of a port, as the kernel and the port's bond report it.
 
 use super::view::NodeView;
-use crate::bond::{Bond, BondMode, BondPort, MiiStatus, is_passing};
-use crate::link::Link;
 use crate::name::IfaceName;
-use crate::ovs::Ovs;
+use crate::network::bond::{Bond, BondMode, BondPort, MiiStatus, is_passing};
+use crate::network::link::Link;
+use crate::network::ovs::Ovs;
 
 use super::PathState;
 

@@ -7,11 +7,11 @@ use std::fmt;
 use super::PathState;
 use super::signal::{Signal, is_dropped_by_lacp};
 use super::view::NodeView;
-use crate::bond::{Bond, BondMode, LacpRate};
-use crate::bridge::VlanRange;
-use crate::link::{BridgePortState, Link};
 use crate::name::{IfaceName, NodeName, VlanId};
-use crate::ovs::{OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
+use crate::network::bond::{Bond, BondMode, LacpRate};
+use crate::network::bridge::VlanRange;
+use crate::network::link::{BridgePortState, Link};
+use crate::network::ovs::{OvsBondMode, OvsBridge, OvsInterfaceKind, OvsLacpStatus, OvsPort};
 
 /// The maximum number of interfaces visited for one stack. It also ends cycles.
 const MAX_STEPS: usize = 64;

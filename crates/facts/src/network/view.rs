@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use ipnet::IpNet;
 
-use crate::bond::Bond;
-use crate::bridge::Bridge;
-use crate::interfaces::{Configuration, Interface};
-use crate::link::{Address, Link};
 use crate::name::{IfaceName, is_guest_interface};
-use crate::ovs::{Ovs, OvsBond};
-use crate::planned::Running;
-use crate::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
+use crate::network::bond::Bond;
+use crate::network::bridge::Bridge;
+use crate::network::interfaces::{Configuration, Interface};
+use crate::network::link::{Address, Link};
+use crate::network::ovs::{Ovs, OvsBond};
+use crate::network::planned::Running;
+use crate::network::routes::{MAX_ROUTES, NeighbourEntry, NextHop, Route, RouteOrigin, Routes};
 
 /// A node's network as it runs, or as its files would make it.
 #[derive(Debug)]

@@ -4,9 +4,11 @@
 //! addresses, the active aggregator and the ports' PDUs are shown only with CAP_NET_ADMIN. Without
 //! it those fields are unknown, which does not mean "no partner".
 
-use crate::bond::{Bond, BondMode, BondPort, Churn, Duplex, HashPolicy, LacpRate, MiiStatus};
-use crate::hardware_address::HardwareAddress;
 use crate::name::IfaceName;
+use crate::name::hardware_address::HardwareAddress;
+use crate::network::bond::{
+    Bond, BondMode, BondPort, Churn, Duplex, HashPolicy, LacpRate, MiiStatus,
+};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// Parses one bond. Fails only if no line is recognised.

@@ -3,8 +3,8 @@
 
 use serde::Deserialize;
 
-use crate::bridge::{PortVlans, VlanRange};
 use crate::name::{IfaceName, VlanId};
+use crate::network::bridge::{PortVlans, VlanRange};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
 /// The maximum number of ports, so that garbage input cannot inflate a report.

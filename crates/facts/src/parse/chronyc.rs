@@ -1,7 +1,7 @@
 //! `chronyc -c tracking` (chrony, client.c): one line of fourteen values. Their order has not
 //! changed since chrony 3.0 added `-c`. More values may follow.
 
-use crate::clock::{Chrony, Clock};
+use crate::system::clock::{Chrony, Clock};
 use crate::text::{BadLines, Line, Parsed, Unreadable, lines};
 
 /// The column indices of the values used.

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::cmap::{Cmap, CmapValue};
+use crate::corosync::cmap::{Cmap, CmapValue};
 use crate::text::{BadLine, BadLines, Line, Parsed, SECRET, Unreadable, lines};
 
 /// The maximum number of keys; the rest are only counted. 32 nodes with 8 links have about 10,000.

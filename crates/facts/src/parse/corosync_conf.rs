@@ -5,8 +5,8 @@
 
 use std::str::FromStr;
 
-use crate::cmap::Cmap;
-use crate::corosync_conf::{
+use crate::corosync::cmap::Cmap;
+use crate::corosync::conf::{
     ConfNode, CorosyncConf, DeviceSection, QuorumSection, Totem, TotemInterface,
 };
 use crate::name::LinkNumber;

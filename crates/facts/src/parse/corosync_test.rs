@@ -3,7 +3,7 @@
 //! The test exits before it takes corosync's lock, binds a socket or writes state. But it does set
 //! up logging and read the key, so it gets a copy of the file in which these are turned off.
 
-use crate::corosync_conf::ConfCopy;
+use crate::corosync::conf::ConfCopy;
 use crate::text::lines;
 
 /// The path under which the test reads its standard input.

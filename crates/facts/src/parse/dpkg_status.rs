@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use super::pkgupdates::OfferedUpdate;
-use crate::packages::{DpkgState, Packages, UnsettledPackage};
+use crate::proxmox::packages::{DpkgState, Packages, UnsettledPackage};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
 /// The longest line that is read into memory. All needed fields are shorter.

@@ -3,13 +3,13 @@
 //! `/etc/pve/datacenter.cfg` (pve-cluster, PVE/DataCenterConfig.pm), and the resource mappings in
 //! `/etc/pve/mapping` (pve-guest-common, PVE/Mapping).
 
-use crate::guests::DeviceKind;
-use crate::ha_config::{
+use crate::name::NodeName;
+use crate::parse::section_config::{Section, flag, properties, property, sections};
+use crate::proxmox::guests::DeviceKind;
+use crate::proxmox::ha_config::{
     Affinity, Datacenter, DeviceMapping, HaGroup, HaResource, HaRule, HaRuleKind, RequestedState,
     ShutdownPolicy,
 };
-use crate::name::NodeName;
-use crate::parse::section_config::{Section, flag, properties, property, sections};
 use crate::text::{BadLine, BadLines, Line, MAX_BAD_LINE_CHARS, Parsed, Unreadable, lines};
 
 /// The keys of `datacenter.cfg` that are read; others can hold a password.

@@ -6,11 +6,11 @@ use core::net::IpAddr;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::bond::{BondMode, LacpRate};
-use crate::link::{
+use crate::name::{IfaceName, VlanId};
+use crate::network::bond::{BondMode, LacpRate};
+use crate::network::link::{
     Address, BondDetails, BondPortDetails, BridgePortState, Link, OperState, Statistics,
 };
-use crate::name::{IfaceName, VlanId};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable};
 
 /// The maximum number of interfaces, so that garbage input cannot inflate a report.

@@ -3,8 +3,8 @@
 
 use serde::Deserialize;
 
-use crate::lldp::{Chassis, Neighbour};
 use crate::name::{IfaceName, VlanId, is_guest_interface};
+use crate::network::lldp::{Chassis, Neighbour};
 use crate::text::Unreadable;
 
 #[derive(Deserialize)]

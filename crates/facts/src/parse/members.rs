@@ -7,7 +7,7 @@ use core::net::IpAddr;
 
 use serde_json::{Map, Value};
 
-use crate::members::{MemberNode, Members, MembersCluster};
+use crate::corosync::members::{MemberNode, Members, MembersCluster};
 use crate::name::NodeId;
 use crate::parse::json::{Fields, parse_object};
 use crate::text::{BadLines, Parsed, Unreadable};

@@ -1,7 +1,7 @@
 //! Looks up kernel modules in the indexes that depmod(8) writes, and reads modprobe.d(5) and the
 //! kernel's command line.
 
-use crate::kernel::{Card, NextDriver};
+use crate::system::kernel::{Card, NextDriver};
 
 /// The longest alias that is matched. Those of network cards are far shorter.
 const MAX_ALIAS_BYTES: usize = 200;

@@ -4,7 +4,7 @@
 use core::net::IpAddr;
 use std::path::Path;
 
-use crate::boot::{FileSystem, RequiredMount};
+use crate::system::boot::{FileSystem, RequiredMount};
 use crate::text::{Parsed, Unreadable, lines};
 
 /// A line of the mount table, or of `/etc/fstab`.

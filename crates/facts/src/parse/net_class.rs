@@ -4,7 +4,7 @@
 //! knows no speed, and some drivers with -1 or, before kernel 4.19, with 4294967295. All of these
 //! mean "unknown now", and are no error.
 
-use crate::bond::Duplex;
+use crate::network::bond::Duplex;
 use crate::text::{BadLine, Line, Parsed, Unreadable};
 
 /// Speeds from this value up are negative in the kernel, which uses -1 for SPEED_UNKNOWN.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
-use crate::certificate::Certificate;
+use crate::proxmox::certificate::Certificate;
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
 /// Parses the output for the certificate file `name`.

@@ -5,7 +5,7 @@
 //! version 2.15, members were called slaves. Countdowns (`next rebalance`) and hash details are
 //! skipped.
 
-use crate::ovs::{OvsBond, OvsBondMember, OvsBondMode, OvsLacpStatus};
+use crate::network::ovs::{OvsBond, OvsBondMember, OvsBondMode, OvsLacpStatus};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// The maximum number of bonds to parse, above any real setup. Further ones become bad lines.

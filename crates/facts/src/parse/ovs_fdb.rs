@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::bridge::{LearntAddresses, Silence, Stations};
-use crate::hardware_address::HardwareAddress;
+use crate::name::hardware_address::HardwareAddress;
 use crate::name::{IfaceName, VlanId};
+use crate::network::bridge::{LearntAddresses, Silence, Stations};
 use crate::text::{Unreadable, lines};
 
 /// Counts the addresses that were learnt from frames on `ports`, which are given by their OpenFlow

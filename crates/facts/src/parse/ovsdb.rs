@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use crate::ovs::{Ovs, OvsBridge, OvsInterface, OvsInterfaceKind, OvsPort};
+use crate::network::ovs::{Ovs, OvsBridge, OvsInterface, OvsInterfaceKind, OvsPort};
 use crate::text::Unreadable;
 
 pub const DATABASE: &str = "Open_vSwitch";

@@ -16,10 +16,10 @@ use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 
 use super::{journal, tasks};
+use crate::journal::past::{Boot, Detail, Fold, NodePast, PackageChange, PastTask};
 use crate::journal::{JournalEvent, Meaning};
 use crate::name::NodeName;
-use crate::past::{Boot, Detail, Fold, NodePast, PackageChange, PastTask};
-use crate::tasks::TaskOutcome;
+use crate::proxmox::tasks::TaskOutcome;
 
 const TRACE_PHRASES: [&str; 10] = [
     "Tainted: ",

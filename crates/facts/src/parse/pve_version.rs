@@ -7,7 +7,7 @@
 use serde_json::Value;
 
 use crate::parse::json::{invalid_value_line, parse_object};
-use crate::pve_version::PveVersion;
+use crate::proxmox::pve_version::PveVersion;
 use crate::text::{BadLines, Parsed, Unreadable};
 
 /// How many counters are kept; pmxcfs has about fifty.

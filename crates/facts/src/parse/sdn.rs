@@ -4,8 +4,8 @@
 use serde_json::Value;
 
 use crate::name::{IfaceName, NodeName};
+use crate::network::routes::RoutedZone;
 use crate::parse::json::parse_object;
-use crate::routes::RoutedZone;
 use crate::text::{Parsed, Unreadable};
 
 /// The maximum number of zones, and of the vnets and exit nodes of each.

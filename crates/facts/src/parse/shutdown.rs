@@ -4,7 +4,7 @@
 use jiff::Timestamp;
 
 use super::assignments::{Assignment, assignments};
-use crate::power::{ScheduledShutdown, ShutdownMode};
+use crate::system::power::{ScheduledShutdown, ShutdownMode};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// The maximum length of the message that announces the shutdown.

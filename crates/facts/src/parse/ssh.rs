@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 
-use crate::logins::{FailureKind, LoginFailure};
+use crate::proxmox::logins::{FailureKind, LoginFailure};
 
 /// The first phrase that occurs decides.
 const PHRASES: &[(&str, FailureKind)] = &[

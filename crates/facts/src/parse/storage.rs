@@ -10,7 +10,9 @@ use jiff::Timestamp;
 use crate::name::NodeName;
 use crate::parse::json::{Fields, parse_object};
 use crate::parse::section_config::{Section, properties, sections};
-use crate::storage::{ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen};
+use crate::proxmox::storage::{
+    ReplicationJob, ReplicationState, StorageConfig, StorageKind, StorageSeen,
+};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, escape_unprintable, lines};
 
 /// The maximum number of storage entries to parse.

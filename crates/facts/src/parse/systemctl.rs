@@ -2,7 +2,7 @@
 //! src/systemctl).
 
 use super::assignments::assignments;
-use crate::power::{JobState, JobVerb, Jobs, SystemState, SystemdJob, SystemdState};
+use crate::system::power::{JobState, JobVerb, Jobs, SystemState, SystemdJob, SystemdState};
 use crate::text::{BadLine, BadLines, Parsed, Unreadable, lines};
 
 /// The maximum number of systemd jobs to list. At boot, a big node queues a few hundred.
@@ -129,7 +129,7 @@ fn systemctl_error(text: &str) -> Unreadable {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::power::{PowerState, ShutdownMode};
+    use crate::system::power::{PowerState, ShutdownMode};
 
     const STARTING: &str = include_str!("../../fixtures/systemctl/lab-257-show-starting");
     const RUNNING: &str = include_str!("../../fixtures/systemctl/lab-257-show-running");

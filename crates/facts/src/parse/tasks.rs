@@ -11,7 +11,9 @@ mod tests;
 use jiff::Timestamp;
 
 use crate::name::NodeName;
-use crate::tasks::{EndedTask, MigrationError, RunningTask, Task, TaskKind, TaskOutcome, Tasks};
+use crate::proxmox::tasks::{
+    EndedTask, MigrationError, RunningTask, Task, TaskKind, TaskOutcome, Tasks,
+};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// How many running and how many ended tasks are kept; Proxmox VE itself keeps the running ones and

@@ -2,7 +2,7 @@
 //! src/timedate/timedatectl.c).
 
 use super::assignments::assignments;
-use crate::clock::Clock;
+use crate::system::clock::Clock;
 use crate::text::{BadLine, BadLines, Parsed, Unreadable};
 
 /// Parses the output. The value is `None` if systemd is not this node's init.

@@ -1,8 +1,8 @@
 //! Parses systemd's unit files and link files (systemd.syntax(7)). Like systemd, it ignores lines
 //! that it does not understand.
 
-use crate::hardware_address::HardwareAddress;
-use crate::units::UnitFile;
+use crate::name::hardware_address::HardwareAddress;
+use crate::system::units::UnitFile;
 
 /// Calls `visit` with the section, key and value of each setting.
 fn for_each_setting(text: &str, mut visit: impl FnMut(&str, &str, &str)) {

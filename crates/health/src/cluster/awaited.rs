@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::guests::Guests;
+use facts::proxmox::guests::Guests;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@
 
 use std::num::NonZeroU64;
 
-use facts::host::PortTraffic;
+use facts::system::host::PortTraffic;
 use serde::{Deserialize, Serialize};
 
 use super::Now;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 
 use crate::cluster::testing::{ClusterFixture, known, node_name};
-use facts::ha::{
+use facts::proxmox::ha::{
     Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
 

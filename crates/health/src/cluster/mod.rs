@@ -47,12 +47,12 @@ pub use past::{
 };
 
 use facts::journal::Symptom;
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
 use facts::network::signal::Signal;
-use facts::power::PowerState;
+use facts::proxmox::tasks::Task;
 use facts::report::{Fact, Facts, Family, NodeReport};
-use facts::tasks::Task;
+use facts::system::power::PowerState;
 
 /// The maximum number of nodes stored. A corosync cluster has far fewer.
 pub const MAX_NODES: usize = 256;

@@ -10,18 +10,18 @@ use core::net::IpAddr;
 
 pub use crate::cluster::testing::{ClusterFixture, iface, known, mac, value};
 use crate::topology::DeclaredSwitch;
-use facts::guests::GuestNet;
-use facts::ha::{HaService, ServiceState};
-use facts::ha_config::HaResource;
-use facts::ha_config::{Datacenter, ShutdownPolicy};
-use facts::interfaces::Configuration;
-use facts::link::Link;
-use facts::lldp::{Chassis, Neighbour};
 use facts::name::NodeName;
 use facts::name::VlanId;
+use facts::network::interfaces::Configuration;
+use facts::network::link::Link;
+use facts::network::lldp::{Chassis, Neighbour};
+use facts::network::routes::{Lookup, NeighbourEntry, NextHop};
+use facts::proxmox::guests::GuestNet;
+use facts::proxmox::ha::{HaService, ServiceState};
+use facts::proxmox::ha_config::HaResource;
+use facts::proxmox::ha_config::{Datacenter, ShutdownPolicy};
+use facts::proxmox::storage::StorageConfig;
 pub use facts::report::NodeReport;
-use facts::routes::{Lookup, NeighbourEntry, NextHop};
-use facts::storage::StorageConfig;
 
 pub const GATEWAY: &str = "10.10.0.254";
 pub const NAS: &str = "10.40.0.200";
@@ -286,7 +286,7 @@ pub fn pull(fixture: &mut ClusterFixture, node: &str, port: &str) {
             .iter_mut()
             .flat_map(|bond| &mut bond.slaves);
         for slave in slaves.filter(|slave| slave.name.as_str() == port) {
-            slave.mii_status = Some(facts::bond::MiiStatus::Down);
+            slave.mii_status = Some(facts::network::bond::MiiStatus::Down);
         }
     });
 }

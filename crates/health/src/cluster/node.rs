@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{GoingDown, NodePast, Now};
 use crate::cluster::ConnectionState;
-use facts::bond::BondMode;
 use facts::name::{IfaceName, NodeName};
+use facts::network::bond::BondMode;
 use facts::report::{Fact, Facts, Family, NodeReport};
 
 /// A fact that a node reported, with the time at which it was read.

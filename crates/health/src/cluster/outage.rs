@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{NodeFacts, NodePast, Now};
 use facts::name::is_guest_interface;
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 use facts::report::{Facts as _, Family};
 
 /// The maximum number of servers that are remembered for one port.

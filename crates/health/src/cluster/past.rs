@@ -15,19 +15,19 @@ use super::settings::{self, SettingChange};
 use super::talk::Talks;
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
-use facts::bond::{Bond, BondMode};
-use facts::bridge::Bridge;
-use facts::ceph::Ceph;
-use facts::cmap::Cmap;
-use facts::ha::{Ha, HaNodeState, LrmState};
-use facts::hardware_address::HardwareAddress;
-use facts::host::{HostLoad, PortTraffic};
-use facts::link::Link;
-use facts::lldp::Neighbour;
+use facts::corosync::cmap::Cmap;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
-use facts::power::{PowerState, ShutdownKind};
-use facts::read_error::ReadErrorKind;
+use facts::network::bond::{Bond, BondMode};
+use facts::network::bridge::Bridge;
+use facts::network::link::Link;
+use facts::network::lldp::Neighbour;
+use facts::proxmox::ceph::Ceph;
+use facts::proxmox::ha::{Ha, HaNodeState, LrmState};
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
+use facts::system::host::{HostLoad, PortTraffic};
+use facts::system::power::{PowerState, ShutdownKind};
 
 /// The maximum number of interfaces, of bonds and of corosync keys in a node's history. A limit is
 /// needed because guest interfaces come and go.
@@ -300,7 +300,7 @@ impl PortPast {
             .is_none_or(|link| link.carrier != Some(false))
         {
             let neighbours = seen.lldp().map_or(&[][..], Vec::as_slice);
-            self.lacks_lldp = facts::lldp::chassis_on(neighbours, name).is_none();
+            self.lacks_lldp = facts::network::lldp::chassis_on(neighbours, name).is_none();
         }
     }
 
@@ -1011,7 +1011,7 @@ impl NodePast {
             .filter_map(|neighbour| neighbour.interface.as_ref())
             .collect();
         for port in ports {
-            if let Some((id, name)) = facts::lldp::chassis_on(neighbours, port)
+            if let Some((id, name)) = facts::network::lldp::chassis_on(neighbours, port)
                 && let Some(past) = self.port_mut(port)
             {
                 let switch = neighbours.iter().find(|neighbour| {

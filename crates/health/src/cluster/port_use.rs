@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::{NodeFacts, NodePast, Now};
+use facts::network::routes::RouteOrigin;
 use facts::report::Facts as _;
-use facts::routes::RouteOrigin;
 
 /// A port that has a link but no route for this long is no longer part of a routed mesh.
 const RETIRED_MS: u64 = 300_000;

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use facts::bridge::{Bridge, VlanRange};
-use facts::link::{Address, Link};
 use facts::name::is_guest_interface;
-use facts::ovs::Ovs;
+use facts::network::bridge::{Bridge, VlanRange};
+use facts::network::link::{Address, Link};
+use facts::network::ovs::Ovs;
 use facts::report::{Fact, Family};
 use serde::{Deserialize, Serialize};
 

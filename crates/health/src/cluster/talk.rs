@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use facts::guest_ports::Answers;
 use facts::name::{IfaceName, guest_of_interface};
+use facts::network::guest_ports::Answers;
 use facts::report::Facts;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,7 @@
 
 use super::network_testing::{ClusterFixture, iface, ip, known, mac, number_of, vlan};
 use super::testing::node_name;
-use facts::network_tests::{Arrival, Delivery, Echo, Flow, FrameTests, TestPort};
+use facts::network::active_tests::{Arrival, Delivery, Echo, Flow, FrameTests, TestPort};
 
 /// The VLANs of the trunk with their MTUs. 0 is untagged, and no guest runs in 31.
 const VLANS: [(u64, u32); 5] = [

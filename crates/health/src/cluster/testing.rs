@@ -23,14 +23,14 @@ use super::{Cluster, HeldFact, NodeFacts, Now};
 use crate::cluster::ConnectionState;
 use crate::topology::{DeclaredSwitch, PortPattern, Site};
 use crate::world::thresholds::Thresholds;
-use facts::cmap::CmapValue;
 use facts::corosync::Corosync;
 use facts::corosync::Qdevice;
-use facts::corosync_conf::DeviceSection;
-use facts::guests::{Guest, GuestConfig, GuestKind, GuestNet};
-use facts::hardware_address::HardwareAddress;
+use facts::corosync::cmap::CmapValue;
+use facts::corosync::conf::DeviceSection;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeId, NodeName, VlanId};
-use facts::reading::Reading;
+use facts::proxmox::guests::{Guest, GuestConfig, GuestKind, GuestNet};
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
 
 /// Whether the cache repeats the searches that it would skip. The first simulated site sets it. The

@@ -15,10 +15,10 @@ use std::cmp::Reverse;
 
 use super::{Cluster, FreshNode, Node};
 use crate::cluster::ConnectionState;
-use facts::ceph::{Ceph, DaemonKind};
-use facts::corosync_conf::CorosyncConf;
-use facts::ha::Ha;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
+use facts::proxmox::ceph::{Ceph, DaemonKind};
+use facts::proxmox::ha::Ha;
 use facts::report::{Fact, Facts as _, Family};
 
 /// The number of witnesses that good news needs.
@@ -347,7 +347,10 @@ impl Topic {
                     .filter(|daemon| daemon.kind != DaemonKind::Mgr)
                     .collect();
                 let osds = ceph.osdmap.as_ref().map(|map| map.num_osds);
-                let mds = ceph.fsmap.as_ref().map(facts::ceph::FsMap::num_daemons);
+                let mds = ceph
+                    .fsmap
+                    .as_ref()
+                    .map(facts::proxmox::ceph::FsMap::num_daemons);
                 Some((daemons, osds, mds, &ceph.monmap, &ceph.networks))
             })),
             Self::CephHealth => Dispute::among(accounts(witnesses, |node| {

@@ -6,9 +6,9 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::hardware_address::HardwareAddress;
-use facts::link::Link;
 use facts::name::NodeName;
+use facts::name::hardware_address::HardwareAddress;
+use facts::network::link::Link;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::Node;

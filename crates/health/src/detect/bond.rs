@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bond::{BondPort, Churn, Duplex, is_passing};
 use facts::name::IfaceName;
+use facts::network::bond::{BondPort, Churn, Duplex, is_passing};
 use facts::network::signal::{Signal, lacp_states};
 use facts::report::{Facts as _, Family};
 

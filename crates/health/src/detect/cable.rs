@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 

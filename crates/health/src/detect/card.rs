@@ -4,12 +4,12 @@
 
 use std::collections::BTreeSet;
 
-use facts::agent::WorkingCard;
-use facts::last_working::{own_mac, physical};
-use facts::link::Link;
 use facts::name::IfaceName;
+use facts::network::link::Link;
 use facts::network::signal::Signal;
+use facts::proof::last_working::{own_mac, physical};
 use facts::report::{Facts as _, Family};
+use facts::system::agent::WorkingCard;
 
 use crate::cluster::FreshNode;
 use crate::fault::{ChangedCard, Fault, Kind, NetworkFault};

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ceph::{Ceph, DaemonKind, HealthStatus};
 use facts::name::NodeName;
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
+use facts::proxmox::ceph::{Ceph, DaemonKind, HealthStatus};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::witness;

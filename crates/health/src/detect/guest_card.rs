@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::guest_ports::{Answers, Attachment, GuestPort};
+use facts::network::guest_ports::{Answers, Attachment, GuestPort};
 use facts::proof::Readings;
 use facts::report::{Facts as _, Family};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use facts::ha::ServiceState;
 use facts::journal::Meaning;
+use facts::proxmox::ha::ServiceState;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::witness;

@@ -1,10 +1,10 @@
 //! The faults of a node as a machine: its journal, its clock, its certificates, its corosync.conf, and
 //! reports that contradict those of the others.
 
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use facts::journal::{Certainty, Symptom, SymptomKind};
+use facts::proxmox::tasks::TaskKind;
 use facts::report::{Facts as _, Family};
-use facts::tasks::TaskKind;
 
 use crate::cluster::FreshNode;
 use crate::cluster::witness::{self, Topic};

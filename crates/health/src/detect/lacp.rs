@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use facts::bond::{Bond, BondMode};
 use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::network::bond::{Bond, BondMode};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode, Node};

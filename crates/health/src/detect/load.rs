@@ -3,8 +3,8 @@
 //! Pressure alone proves little: one container at its limit, or one copy, raises it on an idle node.
 //! So the load or the free memory must agree.
 
+use facts::proxmox::tasks::TaskKind;
 use facts::report::{Facts as _, Family};
-use facts::tasks::TaskKind;
 
 use crate::cluster::FreshNode;
 use crate::fault::{Fault, HostFault, Kind, Shortage};

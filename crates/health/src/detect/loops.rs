@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::ReturnedFrame;
 use facts::name::{IfaceName, NodeName, guest_of_interface, is_guest_interface};
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode};

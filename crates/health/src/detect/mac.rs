@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::hardware_address::HardwareAddress;
-use facts::link::Link;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
 use facts::report::{Facts as _, Family};
 use ipnet::IpNet;
 
@@ -164,7 +164,7 @@ fn guests_with_same_mac(
 fn has_rival_card(
     world: &World<'_>,
     host: &NodeName,
-    guest: &facts::guests::Guest,
+    guest: &facts::proxmox::guests::Guest,
     own: &Endpoint<'_>,
     endpoints: &[Endpoint<'_>],
 ) -> bool {

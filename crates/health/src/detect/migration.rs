@@ -1,9 +1,9 @@
 //! Finds guests whose migration keeps failing.
 
-use facts::guests::Guest as GuestReport;
-use facts::ha::{Ha, ServiceState};
+use facts::proxmox::guests::Guest as GuestReport;
+use facts::proxmox::ha::{Ha, ServiceState};
+use facts::proxmox::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS, Tasks};
 use facts::report::{Facts as _, Family};
-use facts::tasks::{FailedMigration, MAX_RETRY_PAUSE_MS, Tasks};
 
 use crate::cluster::FreshNode;
 use crate::element::guest::Guest;

@@ -4,8 +4,8 @@
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;

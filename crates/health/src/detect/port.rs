@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use facts::bond::Duplex;
 use facts::journal::Meaning;
-use facts::link::Link;
 use facts::name::IfaceName;
+use facts::network::bond::Duplex;
+use facts::network::link::Link;
 use facts::network::signal::Signal;
 use facts::report::{Facts as _, Family};
 

@@ -2,8 +2,8 @@
 
 use facts::journal::Daemon;
 use facts::name::{IfaceName, NodeName};
-use facts::power::{PowerState, ShutdownKind};
 use facts::report::{Facts as _, Family};
+use facts::system::power::{PowerState, ShutdownKind};
 
 use crate::cluster::{FreshNode, Node, RememberedValue, witness};
 use crate::element::Element;

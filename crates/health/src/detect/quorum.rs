@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::{Daemon, Meaning};
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 use super::watchdog::may_be_restarting;

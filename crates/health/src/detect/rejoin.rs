@@ -7,12 +7,12 @@ use core::net::IpAddr;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::cmap::Cmap;
-use facts::corosync::{Corosync, LinkStatus};
-use facts::corosync_conf::{
+use facts::corosync::cmap::Cmap;
+use facts::corosync::conf::{
     ConfCopy, ConfNode, CorosyncConf, CorosyncConfFiles, KeyState, NextStart, encryption,
     link_endpoint, setting,
 };
+use facts::corosync::{Corosync, LinkStatus};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts as _, Family};
 use quorum::config::QuorumConfig;

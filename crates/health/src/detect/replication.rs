@@ -1,7 +1,7 @@
 //! Finds replication jobs that fail again and again, or no longer run.
 
+use facts::proxmox::storage::ReplicationJob;
 use facts::report::{Facts as _, Family};
-use facts::storage::ReplicationJob;
 
 use crate::cluster::FreshNode;
 use crate::element::guest::Guest;

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bridge::Bridge;
-use facts::interfaces::Interface;
 use facts::name::IfaceName;
+use facts::network::bridge::Bridge;
+use facts::network::interfaces::Interface;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;

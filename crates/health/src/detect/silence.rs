@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use super::cable::{relay_node, was_routed};

@@ -1,8 +1,8 @@
 //! Finds the guests that a boot should have started, and that are still down. HA has faults of its own.
 
-use facts::power::PowerState;
+use facts::proxmox::tasks::Start;
 use facts::report::{Facts as _, Family};
-use facts::tasks::Start;
+use facts::system::power::PowerState;
 
 use crate::cluster::{FreshNode, RememberedValue};
 use crate::element::guest::Guest;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use facts::ha::LrmState;
 use facts::journal::{Daemon, Meaning};
+use facts::proxmox::ha::LrmState;
 use facts::report::Family;
 
 use crate::cluster::FreshNode;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use facts::guests::GuestKind;
 use facts::name::{NodeName, first_few};
+use facts::proxmox::guests::GuestKind;
 use serde::{Deserialize, Serialize};
 
 use crate::element::Element;
@@ -27,7 +27,7 @@ pub struct Guest {
 }
 
 impl Guest {
-    pub fn new(node: &NodeName, guest: &facts::guests::Guest) -> Self {
+    pub fn new(node: &NodeName, guest: &facts::proxmox::guests::Guest) -> Self {
         let config = guest.config.as_ref();
         Self {
             id: guest.id,

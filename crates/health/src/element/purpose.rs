@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use facts::name::list;
 use facts::name::{IfaceName, LinkNumber};
-use facts::name_list;
 
 /// The purpose of a need. Messages list purposes in this order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -99,8 +99,7 @@ pub fn names<'a>(purposes: impl IntoIterator<Item = &'a Purpose>) -> Vec<String>
     for run in purposes.chunk_by(|purpose, next| are_vlans_of_one_bridge(purpose, next)) {
         match run {
             [Purpose::Guests { bridge, .. }, _, ..] => {
-                let vlans =
-                    name_list::listed(run.iter().filter_map(|purpose| purpose.guest_vlan()));
+                let vlans = list::listed(run.iter().filter_map(|purpose| purpose.guest_vlan()));
                 names.push(format!("guest VLANs {vlans} on {bridge}"));
             }
             _ => names.extend(run.iter().map(|purpose| purpose.to_string())),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::guest_ports::{Attachment, GuestPort};
+use facts::network::guest_ports::{Attachment, GuestPort};
 
 use crate::element::Element;
 use crate::element::guest::Guest;

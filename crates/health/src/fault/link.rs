@@ -1,6 +1,6 @@
 //! The faults of ports and bonds.
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
 use super::Effect;

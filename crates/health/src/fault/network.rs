@@ -3,10 +3,10 @@
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use facts::agent::WorkingCard;
-use facts::bond::BondMode;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId};
+use facts::network::bond::BondMode;
+use facts::system::agent::WorkingCard;
 
 use super::Effect;
 use crate::element::Element;

@@ -2,8 +2,8 @@
 
 use facts::journal::Daemon;
 use facts::name::{IfaceName, NodeName};
-use facts::power::ShutdownKind;
 use facts::report::Facts as _;
+use facts::system::power::ShutdownKind;
 use jiff::Timestamp;
 
 use super::Effect;

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 
 use crate::rule::RuleId;
-use facts::corosync_conf::{ConfCopy, KeyState};
+use facts::corosync::conf::{ConfCopy, KeyState};
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Family;
 use quorum::config::BadQuorumConfig;

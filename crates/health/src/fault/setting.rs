@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::Stop;
+use facts::network::active_tests::Stop;
 
 use super::Effect;
 use super::VLAN_MISSING;

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
-use facts::storage::ReplicationJob;
+use facts::proxmox::storage::ReplicationJob;
 
 use crate::element::guest::Guest;
 use crate::world::delay::Delay;

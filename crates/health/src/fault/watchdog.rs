@@ -1,6 +1,6 @@
 //! The faults of the daemons that keep a node's HA watchdog from expiring.
 
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::read_error::{ReadError, ReadErrorKind};
 
 use super::ExitReason;
 use crate::rule::RuleId;

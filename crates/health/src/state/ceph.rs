@@ -1,7 +1,7 @@
 //! What the nodes see of Ceph and its daemons. Whatever is wrong with them is a fault.
 
-use facts::ceph::{Ceph, DaemonKind, HealthStatus};
 use facts::name::NodeName;
+use facts::proxmox::ceph::{Ceph, DaemonKind, HealthStatus};
 use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use facts::ha::{HaNodeState, HaService, LrmMode, LrmState, ServiceState};
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::ha::{HaNodeState, HaService, LrmMode, LrmState, ServiceState};
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 

@@ -87,7 +87,7 @@ impl Health<'_> {
         })
     }
 
-    fn reported_guest(&self, id: u32) -> Option<&facts::guests::Guest> {
+    fn reported_guest(&self, id: u32) -> Option<&facts::proxmox::guests::Guest> {
         let mut guests = self.world.nodes.iter().flat_map(|node| node.known_guests());
         guests.find(|guest| guest.id == id)
     }

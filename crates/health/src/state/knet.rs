@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts, Family};
 

@@ -1,6 +1,6 @@
 //! The latency, loss and error counters of interfaces and corosync links.
 
-use facts::cmap::{RECENT_LATENCY, RECENT_LOSS};
+use facts::corosync::cmap::{RECENT_LATENCY, RECENT_LOSS};
 use facts::name::{IfaceName, LinkNumber, NodeName};
 use facts::report::Facts as _;
 

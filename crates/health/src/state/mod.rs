@@ -29,8 +29,8 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
+use facts::system::power::PowerState;
 
 use crate::cluster::{Cluster, FreshNode, Now};
 use crate::detect;

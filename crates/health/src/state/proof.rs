@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use facts::bridge::{Bridge, Silence, Stations};
 use facts::name::{IfaceName, VlanId};
-use facts::network::endpoints;
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
+use facts::network::bridge::{Bridge, Silence, Stations};
+use facts::proof::endpoints;
 use facts::proof::{Readings, Traffic};
 use facts::report::{Facts as _, Family};
 use jiff::{SignedDuration, Timestamp};

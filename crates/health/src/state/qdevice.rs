@@ -1,6 +1,6 @@
 //! The health of the QDevice. Each node gets its vote by itself.
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 
 use super::{Health, State, Status};

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use facts::ceph::{Ceph, DaemonKind};
-use facts::link::Link;
 use facts::name::is_guest_interface;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
+use facts::proxmox::ceph::{Ceph, DaemonKind};
 use facts::report::Facts as _;
 use serde::{Deserialize, Serialize};
 
@@ -176,7 +176,9 @@ impl CephCounts {
     }
 }
 
-fn running_guests<'a>(node: &'a FreshNode<'_>) -> impl Iterator<Item = &'a facts::guests::Guest> {
+fn running_guests<'a>(
+    node: &'a FreshNode<'_>,
+) -> impl Iterator<Item = &'a facts::proxmox::guests::Guest> {
     let here = node.known_guests();
     here.filter(|guest| guest.running == Some(true))
 }

@@ -1,5 +1,5 @@
 use expect_test::expect;
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use site::{Event, NotSimulated, Simulator, Site};
 
 use super::*;

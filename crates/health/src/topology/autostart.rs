@@ -1,8 +1,8 @@
 //! Which guests are meant to run after a boot.
 
-use facts::guests::Guest;
-use facts::ha::{HaService, ServiceState};
-use facts::ha_config::RequestedState;
+use facts::proxmox::guests::Guest;
+use facts::proxmox::ha::{HaService, ServiceState};
+use facts::proxmox::ha_config::RequestedState;
 use facts::report::Facts;
 
 /// Whether HA keeps the service running. One that it has given up on is an element of its own.

@@ -11,9 +11,9 @@ use super::graph::{Network, Reporter};
 use super::{Basis, Failover, FarEnd, Graph, GraphNode, Need, PathState, PortGrouping, PortId};
 use super::{Stack, StackPort};
 use crate::element::purpose::Purpose;
-use facts::hardware_address::HardwareAddress;
-use facts::lldp::chassis_on;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network::lldp::chassis_on;
 use facts::network::view::NodeView;
 use facts::report::Facts as _;
 

@@ -12,10 +12,10 @@ use super::{
     Stack,
 };
 use crate::element::purpose::Purpose;
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId, enumerated};
+use facts::network::link::Link;
+use facts::network::planned::Doubt;
 use facts::network::view::NodeView;
-use facts::planned::Doubt;
 
 /// The effect of applying a node's network files, by `ifreload -a` or at a boot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -12,14 +12,14 @@ use super::graph::Reporter;
 use crate::cluster::{FreshNode, witness};
 use crate::element::purpose::Purpose;
 use crate::topology::ha_rules::HaRules;
-use facts::ceph::{CephNetworks, DaemonKind};
-use facts::guests::{Guest, GuestNet};
-use facts::ha_config::RequestedState;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, LinkNumber, NodeName, VlanId, guest_of_interface};
+use facts::network::routes::NeighbourEntry;
 use facts::network::view::NodeView;
+use facts::proxmox::ceph::{CephNetworks, DaemonKind};
+use facts::proxmox::guests::{Guest, GuestNet};
+use facts::proxmox::ha_config::RequestedState;
 use facts::report::{Facts as _, Family};
-use facts::routes::NeighbourEntry;
 
 /// The maximum number of networks between nodes. A node can report any number of them.
 const MAX_NETWORKS: usize = 32;
@@ -310,7 +310,7 @@ fn address_owners(nodes: Nodes<'_, '_>) -> BTreeMap<IpAddr, Option<NodeName>> {
 /// else from the agreed nodelist.
 fn corosync_networks(
     nodes: Nodes<'_, '_>,
-    conf: Option<&facts::corosync_conf::CorosyncConf>,
+    conf: Option<&facts::corosync::conf::CorosyncConf>,
 ) -> Vec<PeerNetwork> {
     let mut links: BTreeMap<LinkNumber, BTreeMap<NodeName, Option<IpAddr>>> = BTreeMap::new();
     for entry in conf.into_iter().flat_map(|conf| &conf.nodes) {

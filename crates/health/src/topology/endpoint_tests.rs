@@ -1,7 +1,7 @@
 //! Tests the endpoints of whole simulated nodes.
 
 use facts::name::{IfaceName, VlanId};
-use facts::network::endpoints::*;
+use facts::proof::endpoints::*;
 
 use crate::cluster::network_testing::{self, ClusterFixture, iface, vlan};
 use crate::cluster::testing::name;

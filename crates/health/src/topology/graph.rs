@@ -12,18 +12,18 @@ use super::{Need, PathState, Stack, cables};
 use crate::cluster::ConnectionState;
 use crate::cluster::{Cluster, Derived, FreshNode, HeldFact, Node, Now, limit_ms};
 use crate::element::purpose::Purpose;
-use facts::boot::Boot;
-use facts::ceph::Ceph;
-use facts::hardware_address::HardwareAddress;
-use facts::interfaces::Configuration;
-use facts::kernel::Naming;
-use facts::link::Link;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName, is_guest_interface};
+use facts::network::interfaces::Configuration;
+use facts::network::link::Link;
+use facts::network::planned::{Planned, Running, plan};
 use facts::network::stack::{is_port, is_veth, port_state};
 use facts::network::view::NodeView;
-use facts::packages::Packages;
-use facts::planned::{Planned, Running, plan};
+use facts::proxmox::ceph::Ceph;
+use facts::proxmox::packages::Packages;
 use facts::report::{Fact, Facts, Family};
+use facts::system::boot::Boot;
+use facts::system::kernel::Naming;
 
 /// The maximum number of cards considered per node. SR-IOV can create hundreds.
 const MAX_CARDS: usize = 1_024;
@@ -680,8 +680,8 @@ fn usable_fact(node: &Node, family: Family, now: Now) -> Option<&Arc<Fact>> {
 /// Whether two readings give the same graph. These facts change often in parts that it ignores.
 fn have_same_structure(one: &Fact, other: &Fact) -> bool {
     fn both_known_and<T>(
-        one: &facts::reading::Reading<T>,
-        other: &facts::reading::Reading<T>,
+        one: &facts::report::reading::Reading<T>,
+        other: &facts::report::reading::Reading<T>,
         is_same: impl Fn(&T, &T) -> bool,
     ) -> bool {
         let pair = one.known().zip(other.known());

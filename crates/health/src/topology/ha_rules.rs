@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ha::Ha;
-use facts::ha_config::{Affinity, HaRuleKind};
 use facts::name::NodeName;
+use facts::proxmox::ha::Ha;
+use facts::proxmox::ha_config::{Affinity, HaRuleKind};
 
 /// The ids of HA services, such as `vm:100`.
 type Services<'a> = BTreeSet<&'a str>;

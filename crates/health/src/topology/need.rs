@@ -7,7 +7,7 @@ use super::{Stack, StackPort};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use facts::name::{IfaceName, NodeName};
-use facts::routes::{NeighbourEntry, Routes};
+use facts::network::routes::{NeighbourEntry, Routes};
 
 /// Something that one node needs the network for.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::PortPattern;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
 
 /// `[[switch]]` and `[[dependency]]` of collector.toml, and the collector's machine.

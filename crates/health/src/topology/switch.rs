@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FarEnd, PortId, Site, Topology};
 use crate::cluster::{Cluster, FreshNode, Now};
-use facts::lldp::chassis_on;
 use facts::name::IfaceName;
+use facts::network::lldp::chassis_on;
 use facts::network::signal::bond_of;
 use facts::report::Facts as _;
 

@@ -4,8 +4,8 @@ use super::*;
 use crate::cluster::testing::{ClusterFixture, iface, name, value};
 use crate::element::purpose::Purpose;
 use expect_test::expect;
-use facts::bond::MiiStatus;
-use facts::link::Link;
+use facts::network::bond::MiiStatus;
+use facts::network::link::Link;
 
 const SW_A: &str = "00:1c:73:aa:01:10";
 const SW_B: &str = "00:1c:73:aa:01:11";
@@ -205,8 +205,9 @@ fn missing_card_or_address_is_a_defect_and_silent_node_is_unknown() {
 #[test]
 fn graph_is_rebuilt_only_when_its_inputs_change() {
     let mut fixture = ClusterFixture::healthy();
-    fixture
-        .edit_all(|_, report| report.ha = crate::cluster::testing::known(facts::ha::Ha::default()));
+    fixture.edit_all(|_, report| {
+        report.ha = crate::cluster::testing::known(facts::proxmox::ha::Ha::default())
+    });
     let graph = |fixture: &ClusterFixture| fixture.cluster.graph(fixture.now);
     let first = graph(&fixture);
     fixture.advance_s(60);

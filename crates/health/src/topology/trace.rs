@@ -8,14 +8,14 @@ use super::graph::Reporter;
 use super::{Basis, Defect, Host, Need, Path, Stack};
 use crate::element::purpose::Purpose;
 use crate::topology::autostart::starts_at_boot;
-use facts::guests::{Guest, GuestNet};
 use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network::routes::{NextHop, RoutedZone};
 use facts::network::stack::{is_loopback, is_vlan_unaware_bridge};
 use facts::network::view::{NodeView, RouteChoice, covers};
+use facts::proxmox::guests::{Guest, GuestNet};
+use facts::proxmox::storage::{StorageConfig, StorageKind};
+use facts::proxmox::tasks::Tasks;
 use facts::report::Facts;
-use facts::routes::{NextHop, RoutedZone};
-use facts::storage::{StorageConfig, StorageKind};
-use facts::tasks::Tasks;
 
 /// The maximum number of paths of one need.
 const MAX_PATHS: usize = 64;

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use facts::cmap::{Cmap, RECENT_LATENCY, RECENT_LOSS};
-use facts::host::HostLoad;
-use facts::link::{Link, Statistics};
+use facts::corosync::cmap::{Cmap, RECENT_LATENCY, RECENT_LOSS};
 use facts::name::NodeName;
+use facts::network::link::{Link, Statistics};
+use facts::proxmox::tasks::{Task, TaskKind, Tasks};
 use facts::report::{Fact, Facts, Family};
-use facts::tasks::{Task, TaskKind, Tasks};
+use facts::system::host::HostLoad;
 
 use super::{FINE_STEP, Metric, Minutes, NodeTrends, Origin, Trends, minutes, step_start};
 use crate::cluster::settings::{self, BOOT_SETTLES_MS};

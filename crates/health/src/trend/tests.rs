@@ -1,11 +1,11 @@
-use facts::cmap::{Cmap, CmapValue};
-use facts::host::{HostLoad, PortTraffic};
-use facts::link::Statistics;
+use facts::corosync::cmap::{Cmap, CmapValue};
 use facts::name::VlanId;
-use facts::reading::Problem;
-use facts::reading::Reading;
+use facts::network::link::Statistics;
+use facts::proxmox::tasks::{EndedTask, RunningTask, Task, TaskKind, Tasks};
 use facts::report::NodeReport;
-use facts::tasks::{EndedTask, RunningTask, Task, TaskKind, Tasks};
+use facts::report::reading::Problem;
+use facts::report::reading::Reading;
+use facts::system::host::{HostLoad, PortTraffic};
 use jiff::Timestamp;
 
 use super::*;
@@ -232,7 +232,7 @@ fn settings_are_changes_but_states_are_not() {
         move |report: &mut NodeReport| {
             let bridge = &mut value(&mut report.bridges)[0];
             bridge.vlan_filtering = Some(true);
-            bridge.ports[0].vlans = Some(vec![facts::bridge::VlanRange {
+            bridge.ports[0].vlans = Some(vec![facts::network::bridge::VlanRange {
                 first: VlanId::new(2).unwrap(),
                 last: VlanId::new(last).unwrap(),
                 pvid: false,

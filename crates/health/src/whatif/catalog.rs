@@ -9,8 +9,8 @@ use crate::element::purpose::Purpose;
 use crate::topology::{Failures, PortFailure, PortId, SwitchBasis, SwitchId, SwitchOf, Topology};
 use crate::world::World;
 use facts::name::{NodeName, is_guest_interface};
+use facts::proxmox::storage::StorageConfig;
 use facts::report::Facts as _;
-use facts::storage::StorageConfig;
 
 /// The maximum number of links between switches that are listed.
 const MAX_SWITCH_LINKS: usize = 64;

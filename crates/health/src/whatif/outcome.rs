@@ -3,8 +3,8 @@
 use super::mask::NodeMask;
 use super::play::PlayResult;
 use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
-use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeName};
+use facts::proxmox::ha::Armed;
 
 /// The severity of an outcome, from best to worst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -12,7 +12,7 @@ use super::reach::{self, ReachableGroup};
 use super::{Certainty, WhatIf};
 use crate::element::Element;
 use crate::topology::ServicePlace;
-use facts::ha::Armed;
+use facts::proxmox::ha::Armed;
 use quorum::qnetd;
 
 /// Nodes that end up in one partition, with their vote count and quorum state.

@@ -8,8 +8,8 @@ use crate::cluster::{FreshNode, witness};
 use crate::world::World;
 
 use facts::corosync::Corosync;
-use facts::ha::Armed;
 use facts::name::{LinkNumber, NodeId, NodeName};
+use facts::proxmox::ha::Armed;
 use facts::report::Facts as _;
 use quorum::cluster::Voters;
 use quorum::config::{BadQuorumConfig, QuorumConfig};

@@ -11,8 +11,8 @@ use crate::element::Element;
 use crate::element::purpose::{self, Purpose};
 use crate::state::Guest;
 use crate::topology::{Need, ServicePlace, SwitchId, SwitchOf};
-use facts::ha::Armed;
 use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
+use facts::proxmox::ha::Armed;
 use facts::report::Facts as _;
 use quorum::partition::QuorumReason;
 
@@ -348,7 +348,7 @@ impl WhatIf {
         match names.as_slice() {
             [] => "nobody".to_owned(),
             _ if *nodes == all && many > 2 => format!("all {} nodes", number_in_words(many)),
-            _ if many > MAX_NAMES => facts::name_list::listed(&names),
+            _ if many > MAX_NAMES => facts::name::list::listed(&names),
             _ => enumerated(names),
         }
     }
@@ -662,7 +662,7 @@ impl WhatIf {
             }
         }
         if !unread.is_empty() {
-            let nodes = facts::name_list::listed(unread);
+            let nodes = facts::name::list::listed(unread);
             lines.push(format!(
                 "the guests and storages of {nodes}, which are not all known"
             ));

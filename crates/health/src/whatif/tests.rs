@@ -8,9 +8,9 @@ use crate::cluster::testing::{
     ClusterFixture, declared, iface, known, name, node_name, token, value, with_qdevice,
 };
 use crate::topology::{Dependency, Site};
-use facts::bond::{BondMode, LacpRate};
-use facts::ha::{Armed, Ha, LrmMode, LrmState, LrmStatus};
-use facts::reading::Reading;
+use facts::network::bond::{BondMode, LacpRate};
+use facts::proxmox::ha::{Armed, Ha, LrmMode, LrmState, LrmStatus};
+use facts::report::reading::Reading;
 
 mod properties;
 

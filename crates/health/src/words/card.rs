@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use facts::guest_ports::Attachment;
-use facts::guests::GuestKind;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::network::guest_ports::Attachment;
+use facts::proxmox::guests::GuestKind;
 use facts::report::Family;
 use facts::shell;
 

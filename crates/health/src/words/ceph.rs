@@ -2,7 +2,7 @@
 
 use facts::name::enumerated;
 use facts::name::first_few;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::counted;
 
 use super::Words;

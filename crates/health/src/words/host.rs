@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use facts::journal::{Certainty, Meaning, Mishap, RECORD_DAYS, RecordEntry, Symptom, SymptomKind};
+use facts::name::list::listed;
 use facts::name::{NodeName, enumerated};
-use facts::name_list::listed;
 use facts::report::Family;
 use facts::shell;
 use facts::text::counted;

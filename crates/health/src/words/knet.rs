@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::Family;
 use facts::shell;
 use facts::text::counted;

@@ -1,7 +1,7 @@
 //! The words for Quorate's own faults.
 
 use facts::name::enumerated;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::shell;
 use facts::text::counted;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::enumerated;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::shell;
 
 use super::{VlanSet, Words};

@@ -1,8 +1,8 @@
 //! The words for a node that is silent, out of the cluster, or going down.
 
 use facts::name::enumerated;
-use facts::name_list::listed;
-use facts::power::PowerState;
+use facts::name::list::listed;
+use facts::system::power::PowerState;
 
 use super::{Words, clock};
 use crate::element::Element;

@@ -1,6 +1,6 @@
 //! The words for a QDevice that casts no vote.
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 use super::Words;
 use crate::fault::QdeviceFault;

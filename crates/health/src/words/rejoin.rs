@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use facts::corosync_conf::{ConfCopy, KeyState, QDEVICE_DATABASE};
-use facts::name_list::listed;
+use facts::corosync::conf::{ConfCopy, KeyState, QDEVICE_DATABASE};
+use facts::name::list::listed;
 
 use super::Words;
 use crate::fault::{RejoinFault, RejoinProblem};

@@ -1,7 +1,7 @@
 //! The words for network settings.
 
 use facts::name::enumerated;
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 use super::Words;
 use crate::element::Element;

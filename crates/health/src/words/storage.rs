@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::shell;
 
 use super::Words;

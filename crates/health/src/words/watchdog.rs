@@ -1,8 +1,8 @@
 //! The words for a stalled daemon, and for the reset that follows.
 
 use facts::name::enumerated;
-use facts::name_list::listed;
-use facts::read_error::ReadErrorKind;
+use facts::name::list::listed;
+use facts::report::read_error::ReadErrorKind;
 
 use super::{Words, time_of_day};
 use crate::element::Element;

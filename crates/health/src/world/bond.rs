@@ -1,8 +1,8 @@
 //! The bonds of a node, those of Linux and of Open vSwitch alike.
 
-use facts::bond::{BondMode, BondPort, LacpRate, MiiStatus};
 use facts::name::IfaceName;
-use facts::ovs::{OvsBond, OvsBondMode, OvsLacpStatus};
+use facts::network::bond::{BondMode, BondPort, LacpRate, MiiStatus};
+use facts::network::ovs::{OvsBond, OvsBondMode, OvsLacpStatus};
 use facts::report::{Facts, Family};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Bond {
         self.ports.iter().find(|port| port.name == *name)
     }
 
-    fn of_linux(bond: &facts::bond::Bond) -> Self {
+    fn of_linux(bond: &facts::network::bond::Bond) -> Self {
         let lacp = bond.lacp.clone().unwrap_or_default();
         Self {
             name: bond.name.clone(),

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ceph::{Ceph, DaemonKind, HealthCheck, HealthStatus};
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::proxmox::ceph::{Ceph, DaemonKind, HealthCheck, HealthStatus};
+use facts::proxmox::storage::{StorageConfig, StorageKind};
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
-use facts::storage::{StorageConfig, StorageKind};
 
 use super::World;
 use super::ha::pmxcfs_failure;

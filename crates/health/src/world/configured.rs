@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use facts::interfaces::{Configuration, Interface};
-use facts::link::Link;
 use facts::name::IfaceName;
+use facts::network::interfaces::{Configuration, Interface};
+use facts::network::link::Link;
 use facts::report::Facts;
 
 /// Finds an interface by its name or one of its alternative names.

@@ -1,8 +1,8 @@
 //! HA's state and pmxcfs. The nodes of the quorate partition are the witnesses.
 
-use facts::ha::Ha;
 use facts::name::NodeName;
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::proxmox::ha::Ha;
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, witness};

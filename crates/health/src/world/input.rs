@@ -6,8 +6,8 @@
 use std::fmt;
 
 use crate::cluster::FreshNode;
-use facts::read_error::ReadError;
-use facts::reading::{Mismatch, Problem};
+use facts::report::read_error::ReadError;
+use facts::report::reading::{Mismatch, Problem};
 use facts::report::{Facts as _, Family};
 
 /// How much a verdict depends on one reading of one node.

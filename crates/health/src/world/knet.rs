@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::corosync::conf::CorosyncConf;
 use facts::corosync::{Corosync, LinkPeer};
-use facts::corosync_conf::CorosyncConf;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::{Facts, Family};
 

@@ -1,9 +1,9 @@
 //! Corosync's nodelist and membership, as the nodes report them.
 
 use facts::corosync::Member;
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::witness::has_quorum;

@@ -30,11 +30,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, OnceLock};
 
-use facts::bridge::{Bridge, BridgePort};
-use facts::corosync_conf::CorosyncConf;
-use facts::ha::Armed;
-use facts::link::Link;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::{IfaceName, NodeName};
+use facts::network::bridge::{Bridge, BridgePort};
+use facts::network::link::Link;
+use facts::proxmox::ha::Armed;
 use facts::report::Facts as _;
 
 use crate::cluster::{Cluster, ConnectionState, FreshNode, Node, Now, witness};

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
+use facts::network::routes::NeighbourEntry;
 use facts::report::Facts as _;
-use facts::routes::NeighbourEntry;
 
 use super::World;
 use crate::cluster::FreshNode;

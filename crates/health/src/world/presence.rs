@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::report::{Facts as _, Family};
+use facts::system::power::PowerState;
 
 use super::World;
 use super::membership::{agreed_membership, id_of, names, peers_that_miss, reforming_ms};

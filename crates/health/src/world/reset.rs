@@ -1,10 +1,10 @@
 //! When a node's HA watchdog resets it, and why.
 
-use facts::ha::{Armed, Ha, LrmState};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::proxmox::ha::{Armed, Ha, LrmState};
 use facts::report::Facts as _;
+use facts::report::read_error::ReadErrorKind;
 use jiff::Timestamp;
 
 use super::World;

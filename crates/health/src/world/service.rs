@@ -16,9 +16,9 @@ use crate::topology::{
     CollectorMachine, GraphNode, Need, Path, ServicePlace, SharedService, cards, running_guests,
 };
 use crate::world::World;
-use facts::guests::Guest;
-use facts::hardware_address::HardwareAddress;
 use facts::name::NodeName;
+use facts::name::hardware_address::HardwareAddress;
+use facts::proxmox::guests::Guest;
 use facts::report::Facts as _;
 
 /// Returns the node that hosts the service, `External`, or `None` if that is unknown.
@@ -113,7 +113,7 @@ fn has_guest_at_destination(node: &FreshNode<'_>, paths: &[&Path]) -> bool {
 /// Returns whether every node sends to qnetd through a neighbour whose hardware address belongs to
 /// no node and no guest. If that is a router, it must not be able to lead back to a guest.
 fn is_qnetd_outside(world: &World<'_>) -> bool {
-    let names = world.nodelist().and_then(facts::corosync_conf::node_names);
+    let names = world.nodelist().and_then(facts::corosync::conf::node_names);
     let Some(names) = names else {
         return false;
     };
@@ -216,10 +216,10 @@ mod tests {
     use super::*;
     use crate::cluster::testing::{ClusterFixture, known, name, value};
     use crate::topology::{Dependency, Site};
-    use facts::corosync_conf::DeviceSection;
-    use facts::guests::{Guest, GuestKind, Guests};
+    use facts::corosync::conf::DeviceSection;
     use facts::parse::guests::config;
-    use facts::power::Power;
+    use facts::proxmox::guests::{Guest, GuestKind, Guests};
+    use facts::system::power::Power;
     use std::collections::BTreeSet;
 
     fn qnetd_at(fixture: &mut ClusterFixture, host: &str) {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use facts::bond::BondMode;
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::bond::BondMode;
+use facts::network::link::Link;
 use facts::network::signal::{Signal, bond_of};
 use facts::report::Facts as _;
 

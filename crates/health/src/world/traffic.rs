@@ -1,8 +1,8 @@
 //! When a port last carried traffic, and for how long it could have.
 
-use facts::guest_ports::GuestPort;
 use facts::name::{IfaceName, VlanId};
-use facts::port_proof::PortProof;
+use facts::network::guest_ports::GuestPort;
+use facts::network::port_proof::PortProof;
 use facts::proof::Readings;
 use facts::report::Facts as _;
 use jiff::{SignedDuration, Timestamp};

@@ -1,8 +1,8 @@
 //! The backups and migrations that share a port with a corosync link.
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::proxmox::tasks::{RunningTask, TaskKind};
 use facts::report::Facts as _;
-use facts::tasks::{RunningTask, TaskKind};
 
 use super::{World, port};
 use crate::element::purpose::Purpose;

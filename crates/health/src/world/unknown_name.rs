@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 /// The maximum number of names suggested one by one. If more are equally close, the error lists
 /// them as ranges.

@@ -1,7 +1,7 @@
 //! Which tests cover the uplinks of guests.
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 use facts::report::Facts as _;
 
 use super::World;

@@ -1,7 +1,7 @@
 //! Whether anything uses an interface.
 
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Link;
 use facts::report::Facts as _;
 
 use super::{World, configured, linux_bond_of};

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use facts::corosync::Corosync;
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{Cluster, FreshNode, Now, witness};
@@ -324,8 +324,8 @@ mod tests {
     fn no_spare_nodes_while_pmxcfs_hangs() {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.edit("pve-02", |report| {
-            let error = facts::read_error::ReadError::timeout("did not answer");
-            report.members = facts::reading::Reading::Failed(error);
+            let error = facts::report::read_error::ReadError::timeout("did not answer");
+            report.members = facts::report::reading::Reading::Failed(error);
         });
         expect!["OK, 3 of 3 votes, 2 needed"]
             .assert_eq(&partitions(&fixture.cluster, fixture.now)[0].to_string());

@@ -1,8 +1,8 @@
 //! Whether a node's HA watchdog is armed, so that it resets the node a minute after quorum is lost.
 
-use facts::ha::{Armed, Ha};
 use facts::name::NodeName;
-use facts::read_error::ReadErrorKind;
+use facts::proxmox::ha::{Armed, Ha};
+use facts::report::read_error::ReadErrorKind;
 use facts::report::{Facts as _, Family};
 
 use super::membership::{corosync_failure, is_quorate};
@@ -63,12 +63,12 @@ fn reported(ha: &Ha, name: &NodeName, own: Option<&FreshNode<'_>>) -> Armed {
 
 #[cfg(test)]
 mod tests {
-    use facts::power::{JobState, JobVerb, SystemdJob};
-    use facts::reading::Reading;
+    use facts::report::reading::Reading;
+    use facts::system::power::{JobState, JobVerb, SystemdJob};
 
-    use facts::ha::{LrmMode, ServiceState};
-    use facts::power::PowerState;
-    use facts::read_error::ReadError;
+    use facts::proxmox::ha::{LrmMode, ServiceState};
+    use facts::report::read_error::ReadError;
+    use facts::system::power::PowerState;
 
     use super::*;
     use crate::cluster::ha_testing::with_ha;

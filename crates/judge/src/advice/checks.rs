@@ -4,11 +4,11 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use facts::corosync_conf::CorosyncConf;
-use facts::link::Link;
-use facts::logins::Login;
+use facts::corosync::conf::CorosyncConf;
+use facts::name::list::listed;
 use facts::name::{LinkNumber, NodeName};
-use facts::name_list::listed;
+use facts::network::link::Link;
+use facts::proxmox::logins::Login;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;

@@ -1,6 +1,6 @@
 //! Simulates a crash of each node, and finds the HA guests that would not come back.
 
-use facts::ha::HaNodeState;
+use facts::proxmox::ha::HaNodeState;
 use facts::report::Facts as _;
 use health::element::Element;
 use health::element::purpose::Purpose;

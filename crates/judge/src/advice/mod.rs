@@ -6,7 +6,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::Family;
 use health::world::input::Gap;
 use health::world::membership::names;

@@ -1,11 +1,11 @@
 //! The recommendations, on simulated sites.
 
 use expect_test::expect;
-use facts::corosync_conf::CorosyncConf;
-use facts::corosync_conf::DeviceSection;
-use facts::logins::{FailureKind, Login, LoginFailure};
-use facts::read_error::ReadError;
-use facts::reading::{Problem, Reading};
+use facts::corosync::conf::CorosyncConf;
+use facts::corosync::conf::DeviceSection;
+use facts::proxmox::logins::{FailureKind, Login, LoginFailure};
+use facts::report::read_error::ReadError;
+use facts::report::reading::{Problem, Reading};
 
 use super::*;
 use crate::finding::Severity;
@@ -399,12 +399,12 @@ fn bonds_below_corosync() {
     let slow = edited(ClusterFixture::with_nodes(2), |fixture| {
         fixture.edit("pve-01", |report| {
             value(&mut report.bonds)[0].lacp.as_mut().unwrap().rate =
-                Some(facts::bond::LacpRate::Slow)
+                Some(facts::network::bond::LacpRate::Slow)
         });
     });
     let balanced = edited(with_one_link(2), |fixture| {
         fixture.edit_all(|_, report| {
-            value(&mut report.bonds)[0].mode = Some(facts::bond::BondMode::BalanceRr)
+            value(&mut report.bonds)[0].mode = Some(facts::network::bond::BondMode::BalanceRr)
         });
     });
     check(
@@ -457,11 +457,11 @@ fn old_token_coefficient() {
             let keys = [("token", token), ("consensus", consensus)].map(|(key, ms)| {
                 (
                     format!("runtime.config.totem.{key}"),
-                    facts::cmap::CmapValue::U32(ms),
+                    facts::corosync::cmap::CmapValue::U32(ms),
                 )
             });
             fixture.edit("pve-01", |report| {
-                report.cmap = known(facts::cmap::Cmap::from_iter(keys))
+                report.cmap = known(facts::corosync::cmap::Cmap::from_iter(keys))
             });
         })
     };

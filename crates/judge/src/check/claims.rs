@@ -11,9 +11,9 @@ use super::verdict::Reason;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
-use facts::kernel::LoaderKind;
 use facts::name::enumerated;
 use facts::report::Facts as _;
+use facts::system::kernel::LoaderKind;
 use facts::text::counted;
 
 /// Which checks have returned their proofs.

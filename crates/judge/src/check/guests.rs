@@ -13,8 +13,8 @@ use crate::forecast::placement::{
 use crate::request::Action;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
-use facts::guests::Guest;
 use facts::name::{NodeName, first_few};
+use facts::proxmox::guests::Guest;
 use facts::report::{Facts as _, Family};
 use facts::shell;
 use health::cluster::FreshNode;

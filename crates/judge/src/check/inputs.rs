@@ -8,7 +8,7 @@ use crate::finding::text::Text;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use facts::name::enumerated;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;

@@ -4,11 +4,11 @@ use super::case::Case;
 use super::verdict::Reason;
 use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
-use facts::guests::GuestLock;
 use facts::name::NodeName;
+use facts::proxmox::guests::GuestLock;
+use facts::proxmox::tasks::RunningTask;
 use facts::report::{Facts as _, Family};
 use facts::shell;
-use facts::tasks::RunningTask;
 use health::cluster::FreshNode;
 use health::element::Element;
 

@@ -1,7 +1,7 @@
 //! Detects a Proxmox VE that is newer than the one whose behaviour Quorate predicts.
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 

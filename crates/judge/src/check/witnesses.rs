@@ -50,7 +50,7 @@ pub(super) fn with_dispute(mut reason: Reason, dispute: &Dispute<'_>) -> Reason 
         None => {
             let mut names: Vec<&NodeName> = dispute.sides.iter().flatten().copied().collect();
             names.sort_unstable();
-            format!("the reports of {} differ", facts::name_list::listed(names))
+            format!("the reports of {} differ", facts::name::list::listed(names))
         }
     };
     reason.text = reason.text.and(&clause);

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use health::element::Element;
 
 use crate::finding::text::Text;

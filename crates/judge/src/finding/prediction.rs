@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::text::Text;

@@ -7,7 +7,7 @@
 
 use std::fmt;
 
-use facts::identity::short_name;
+use facts::name::identity::short_name;
 use health::state::{Guest, Harm, HurtGuest};
 use serde::{Deserialize, Serialize};
 
@@ -245,13 +245,13 @@ pub fn numbered(steps: &[String]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
-    use facts::guests::{GuestConfig, GuestKind};
+    use facts::proxmox::guests::{GuestConfig, GuestKind};
 
     use super::*;
     use crate::testing::name;
 
     fn hurt(id: u32, guest_name: &str, harm: Harm) -> HurtGuest {
-        let report = facts::guests::Guest {
+        let report = facts::proxmox::guests::Guest {
             id,
             kind: GuestKind::Machine,
             running: Some(true),

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use crate::forecast::placement::{Fate, GuestOutcome, Obstacle, Placement, unknown_settings};
 use crate::scene::Scene;
-use facts::ha::{Ha, ServiceState};
 use facts::name::NodeName;
+use facts::proxmox::ha::{Ha, ServiceState};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;

@@ -1,10 +1,10 @@
 //! Tests forecasts for three nodes, which run vm:101, vm:102 and vm:103 under HA.
 
 use expect_test::expect;
-use facts::ha::{Disarm, FencingState, ServiceState};
 use facts::parse::storage::parse_replication;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::proxmox::ha::{Disarm, FencingState, ServiceState};
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::whatif::Hypothesis;
 use health::whatif::risks::{self, Depth};

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use facts::bond::BondMode;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName};
+use facts::network::bond::BondMode;
 use health::element::Element;
 use health::state::CephCounts;
 use health::topology::PortId;

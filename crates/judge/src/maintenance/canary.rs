@@ -3,16 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use facts::kernel::version_numbers;
 use facts::report::Facts as _;
+use facts::system::kernel::version_numbers;
 use health::cluster::FreshNode;
 use serde::{Deserialize, Serialize};
 
 use super::Number;
 use crate::finding::text::Text;
 use crate::request::Action;
-use facts::kernel::Kernels;
 use facts::name::NodeName;
+use facts::system::kernel::Kernels;
 
 /// The maximum number of regressions that are remembered. The newest are kept.
 pub(super) const MAX_REGRESSIONS: usize = 16;

@@ -17,11 +17,11 @@ use crate::finding::text::{Attribution, PersonAction, Text};
 use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
 use canary::{MAX_REGRESSIONS, Regression};
-use facts::identity::short_name;
+use facts::name::identity::short_name;
 use facts::name::{NodeName, enumerated};
-use facts::power::ShutdownKind;
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::system::power::ShutdownKind;
+use facts::text::shell_command::ShellCommand;
 use health::element::Element;
 use rollout::{Rollout, RolloutStep};
 

@@ -76,14 +76,14 @@ fn people_and_rest(steps: &[&MaintenanceStep], is_forced: bool) -> (String, Stri
     (format!("{people:?}"), format!("{found:?} {verdicts:?}"))
 }
 
-fn one_guest() -> facts::guests::Guests {
-    let guest = facts::guests::Guest {
+fn one_guest() -> facts::proxmox::guests::Guests {
+    let guest = facts::proxmox::guests::Guest {
         id: 100,
-        kind: facts::guests::GuestKind::Machine,
+        kind: facts::proxmox::guests::GuestKind::Machine,
         running: Some(true),
         config: None,
     };
-    facts::guests::Guests {
+    facts::proxmox::guests::Guests {
         here: vec![guest],
         ..Default::default()
     }

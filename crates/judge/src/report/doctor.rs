@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
-use facts::corosync_conf::CorosyncConf;
+use facts::corosync::conf::CorosyncConf;
 use facts::journal::Ending;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 use facts::text::counted;
 use health::state::Stake;
@@ -527,9 +527,9 @@ mod tests {
     use std::sync::Arc;
 
     use expect_test::expect;
-    use facts::read_error::ReadError;
-    use facts::reading::{Problem, Reading};
     use facts::report::NodeReport;
+    use facts::report::read_error::ReadError;
+    use facts::report::reading::{Problem, Reading};
 
     use super::*;
     use crate::testing::{ClusterFixture, name};

@@ -7,10 +7,10 @@ use crate::finding::cause::Causes;
 use crate::rule;
 use crate::rule::faults;
 use crate::scene::Scene;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
+use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName};
-use facts::name_list::listed;
-use facts::network_tests::{Delivery, FrameTests};
+use facts::network::active_tests::{Delivery, FrameTests};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -308,7 +308,7 @@ fn has_port_without_arrivals(frames: &FrameTests) -> bool {
 mod tests {
     use super::*;
     use crate::testing::network::{ACTIVE_BACKUP, ClusterFixture, iface, pull, trunk, value};
-    use facts::network_tests::Stop;
+    use facts::network::active_tests::Stop;
     use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
 
     fn edit(fixture: &mut ClusterFixture, change: impl FnOnce(&mut FrameTests)) {

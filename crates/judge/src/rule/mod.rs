@@ -117,7 +117,7 @@ mod tests {
 
     use std::collections::BTreeSet;
 
-    use facts::network_tests::Delivery;
+    use facts::network::active_tests::Delivery;
     use health::cluster::tested_testing::{bad_port, test_frames};
 
     use super::*;

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use facts::ceph::{DaemonKind, OkToStop};
 use facts::name::{NodeName, first_few};
+use facts::proxmox::ceph::{DaemonKind, OkToStop};
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of ids listed in a sentence.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 
 use crate::maintenance::{Maintenance, Maintenances};
 use facts::name::NodeName;
-use facts::power::PowerState;
 use facts::report::Facts as _;
+use facts::system::power::PowerState;
 use health::cluster::{Cluster, FreshNode, Now};
 use health::state::Health;
 use health::topology::Site;

@@ -1,10 +1,10 @@
 //! A node with a healthy boot, for tests. It is not based on a real boot.
 
 use crate::testing::{ClusterFixture, iface, known, value};
-use facts::kernel::{Card, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
-use facts::packages::Packages;
+use facts::proxmox::packages::Packages;
 use facts::report::NodeReport;
-use facts::units::{UnitStart, Units};
+use facts::system::kernel::{Card, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
+use facts::system::units::{UnitStart, Units};
 
 pub(crate) const TARGET: &str = "pve-03";
 

@@ -9,7 +9,7 @@
 use crate::finding::cause::Causes;
 use crate::rule::{self, RuleId};
 use crate::testing::network::{ClusterFixture, known, separate, value};
-use facts::ceph::{
+use facts::proxmox::ceph::{
     Ceph, CephHealth, CephNetworks, Daemon, DaemonKind, DownOsd, FsMap, HealthStatus, Mon, MonMap,
     OsdMap, PgMap,
 };

@@ -1,8 +1,8 @@
 //! Forecasts as messages.
 
 use super::IntoMessage as _;
-use facts::guests::GuestKind;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::guests::GuestKind;
 use health::whatif::{Certainty, Outcome};
 use judge::forecast::{Effect, Forecast, GuestForecast};
 use proto::v1::{self, GuestEffect};

@@ -3,7 +3,7 @@
 use super::IntoMessage;
 use super::{FromModel, saturating_u32};
 use facts::name::NodeName;
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 use facts::report::Facts as _;
 use health::element::Element;
 use judge::report::network::{

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::IntoMessage as _;
-use facts::guests::GuestKind;
 use facts::name::{IfaceName, NodeName};
+use facts::proxmox::guests::GuestKind;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -274,7 +274,7 @@ fn uplink_name(node: &Reporter<'_>, stack: &Stack, port: &IfaceName) -> Option<S
 /// Returns the median round-trip time to the node's peers.
 fn median_latency_us(node: &FreshNode<'_>) -> Option<u64> {
     // knet reports 0 for the node itself, and for a link that never worked.
-    let statistics = knet::statistics(node, facts::cmap::RECENT_LATENCY);
+    let statistics = knet::statistics(node, facts::corosync::cmap::RECENT_LATENCY);
     let mut all = Vec::from_iter(statistics.map(|(.., us)| us).filter(|us| *us > 0));
 
     all.sort_unstable();

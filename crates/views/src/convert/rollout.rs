@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::ReasonExt;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use judge::finding::merge::{self, OtherNodes};
 use judge::request::kind::ReasonKind;
 

@@ -1,6 +1,6 @@
 //! Conversions between the model's texts and the fields of messages.
 
-use facts::guests::GuestKind;
+use facts::proxmox::guests::GuestKind;
 use health::state::Harm;
 use judge::finding::text::{Attribution, PersonAction, Text};
 

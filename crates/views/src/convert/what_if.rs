@@ -1,7 +1,7 @@
 //! The outcomes of simulated failures as messages.
 
-use facts::ha::Armed;
 use facts::name::NodeName;
+use facts::proxmox::ha::Armed;
 use health::whatif::risks::FailureMargin;
 use health::whatif::{
     Certainty, Fencing, NeedLoss, NetworkLoss, Outcome, Partition, Rank, Reforming,

@@ -1,6 +1,6 @@
 //! Describes a maintenance in words.
 
-use facts::identity::short_name;
+use facts::name::identity::short_name;
 use proto::v1::Maintenance;
 
 /// Describes who holds a maintenance and why: `anna works on pve-03: new kernel`.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use judge::finding::merge;
 use proto::v1::failure::Part;
 use proto::v1::{Failure, Overview, Rank, Risk};

@@ -3,7 +3,7 @@
 
 use std::cmp::Reverse;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use proto::v1::purpose::Kind;
 use proto::v1::{
     AgentState, ClusterStatus, Incident, NodeStatus, PartitionVotes, State, Subsystem, subject,

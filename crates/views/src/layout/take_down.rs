@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use judge::finding::merge;
 use judge::rule::{self, Urgency};
 use proto::v1::{Answer, Reason, Verdict};

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use askama::Template;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use jiff::Timestamp;
 use proto::v1::{
     ClusterStatus, GetTrendsResponse, Incident, SettingChange, TrendMark, TrendMarkKind,

@@ -1,7 +1,7 @@
 //! The login page and the error page.
 
 use askama::Template;
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 
 use crate::html::parts;
 use crate::html::region::{Layout, Page, PageContext, Region};

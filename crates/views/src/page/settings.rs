@@ -1,7 +1,7 @@
 //! The Settings page: the receivers of alerts, and the visitor's account.
 
 use askama::Template;
-use facts::identity::Identity;
+use facts::name::identity::Identity;
 use proto::v1::Receiver;
 
 use crate::html::parts::{self, Html, Symbol};

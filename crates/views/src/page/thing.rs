@@ -2,7 +2,7 @@
 
 use askama::Template;
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::text::shell_command::ShellCommand;
 use proto::v1::failure::Part;
 use proto::v1::{Answer, GuestForecast, HistoryEntry, Overview};
 

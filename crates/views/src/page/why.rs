@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use askama::Template;
 use askama::filters::Safe;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::escape_unprintable;
 use judge::report::why::{Line, PostMortem};
 

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
-use facts::read_error::ReadError;
 use facts::report::Family;
+use facts::report::read_error::ReadError;
 use health::cluster::ConnectionState;
 use health::element::Element;
 use judge::check::{self, Action, ReasonKind, Request};

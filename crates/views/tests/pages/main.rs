@@ -229,7 +229,7 @@ impl Gallery<'_> {
                 ..Default::default()
             }],
             can_test: context.can_act,
-            account: &facts::identity::Identity::collector_root(),
+            account: &facts::name::identity::Identity::collector_root(),
             has_password: context.can_act,
             result: "",
             is_done: true,

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use facts::network_tests::StepAnswer;
-use facts::read_error::ReadError;
+use facts::network::active_tests::StepAnswer;
+use facts::report::read_error::ReadError;
 use nix::time::{ClockId, clock_gettime};
 use proto::dial::dial;
 use proto::hex::to_hex;

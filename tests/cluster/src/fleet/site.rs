@@ -212,7 +212,7 @@ impl DemoNode {
                 }
                 update.events.push(json.to_string());
             }
-            if facts::measure::send_delay(&before, &after).is_some() {
+            if facts::report::measure::send_delay(&before, &after).is_some() {
                 update.changed.extend(to_wire(after));
             }
         }

@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use proto::dial::dial;
 use proto::role::{ON_BEHALF_OF, ROOT};
 use proto::v1;

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 use alerts::incident::{IncidentTransition, Incidents};
 use anyhow::{Result, ensure};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use health::trend::{DAY, Minutes, Trends, minutes, step_start, unix_ms};
 use jiff::Timestamp;
 use judge::check::Action;

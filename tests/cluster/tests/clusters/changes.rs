@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use facts::change::{self, Change};
 use facts::corosync::Corosync;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use quorate_tests::{Agent, Rack, TIMEOUT, wait_until};
 use serde_json::Value;

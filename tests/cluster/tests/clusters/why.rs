@@ -179,7 +179,7 @@ fn storms_of_lines_hide_no_outage() {
         "why read {nodes} nodes with {lines} lines each in {:.1?}",
         began.elapsed()
     );
-    let all = facts::name_list::listed(rack.nodes());
+    let all = facts::name::list::listed(rack.nodes());
     let headline = format!("{all} were fenced after losing quorum");
     assert_eq!(headlines(&report), [&headline; 4], "{report:#}");
     assert!(!report.to_string().contains("Cannot read"), "{report:#}");

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use facts::bond::{Bond, BondMode};
-use facts::bridge::{Bridge, BridgePort, VlanRange};
 use facts::name::IfaceName;
-use facts::ovs::{OvsBridge, OvsPort};
+use facts::network::bond::{Bond, BondMode};
+use facts::network::bridge::{Bridge, BridgePort, VlanRange};
+use facts::network::ovs::{OvsBridge, OvsPort};
 
 use super::Simulator;
 use super::machine::{Card, Machine};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ha_config::ShutdownPolicy;
+use facts::proxmox::ha_config::ShutdownPolicy;
 
 use super::Simulator;
 use super::clock::Delayed;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use facts::bridge::{Bridge, Silence};
+use facts::network::bridge::{Bridge, Silence};
 use facts::proof::{ProofMemory, TAKEOVER};
 use facts::report::{Family, NodeReport};
 

@@ -2,7 +2,7 @@
 //!
 //! The simulator knows nothing of rules or predictions. It floods frames through cables, switches,
 //! bonds and bridges, and everything else follows from which packets arrive. It shares four things
-//! with the product: the parsers, the effect of an interfaces file (`facts::planned`), the choice of
+//! with the product: the parsers, the effect of an interfaces file (`facts::network::planned`), the choice of
 //! the bridges that an agent tests, and the counting of votes (the `quorum` crate).
 
 mod clock;

@@ -5,14 +5,14 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use anyhow::{Context as _, Result};
-use facts::bond::{Bond, BondMode, Duplex, LacpRate};
-use facts::bridge::{Bridge, VlanRange};
-use facts::interfaces::Configuration;
-use facts::link::{Address, Link, OperState};
 use facts::name::{IfaceName, VlanId};
+use facts::network::bond::{Bond, BondMode, Duplex, LacpRate};
+use facts::network::bridge::{Bridge, VlanRange};
+use facts::network::interfaces::Configuration;
+use facts::network::link::{Address, Link, OperState};
+use facts::network::planned::{self, Planned, Running};
+use facts::network::routes::{NextHop, Route, RouteOrigin, Routes};
 use facts::parse::interfaces;
-use facts::planned::{self, Planned, Running};
-use facts::routes::{NextHop, Route, RouteOrigin, Routes};
 use ipnet::IpNet;
 
 use super::Simulator;
@@ -21,7 +21,7 @@ use crate::description::{Edits, Node, Port, Site};
 
 const INCLUDED: &str = "/etc/network/interfaces.d/";
 const FRR_CONF: &str = "/etc/frr/frr.conf";
-/// `facts::planned` predicts a change, so a boot is a change from this file.
+/// `facts::network::planned` predicts a change, so a boot is a change from this file.
 const BEFORE_BOOT: &str = "auto unconfigured\niface unconfigured\n bridge-ports none\n";
 
 #[derive(Debug, Clone)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use facts::link::Link;
+use facts::network::link::Link;
 
 use super::Simulator;
 use super::clock::{Clock, Delayed};

@@ -8,9 +8,9 @@
 use std::net::IpAddr;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use facts::link::Link;
 use facts::name::IfaceName;
-use facts::routes::{NextHop, Route, RouteOrigin};
+use facts::network::link::Link;
+use facts::network::routes::{NextHop, Route, RouteOrigin};
 use ipnet::IpNet;
 use quorum::event::Event as QuorumEvent;
 use serde_json::json;

@@ -1,5 +1,5 @@
-use facts::cmap::RECENT_LOSS;
-use facts::network_tests::{Delivery, Echo};
+use facts::corosync::cmap::RECENT_LOSS;
+use facts::network::active_tests::{Delivery, Echo};
 use facts::report::Family;
 
 use super::*;

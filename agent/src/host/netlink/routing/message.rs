@@ -2,9 +2,9 @@
 
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use facts::hardware_address::HardwareAddress;
 use facts::name::IfaceName;
-use facts::routes::RouteOrigin;
+use facts::name::hardware_address::HardwareAddress;
+use facts::network::routes::RouteOrigin;
 use ipnet::IpNet;
 use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;

@@ -7,7 +7,7 @@ mod message;
 use core::net::IpAddr;
 use std::io;
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use netlink_packet_core::{
     Emitable as _, NLM_F_REQUEST, NLMSG_ERROR, NetlinkBuffer, NetlinkHeader, parse_i32,
 };

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 use std::time::Instant;
 
-use facts::link::BridgePortState;
+use facts::network::link::BridgePortState;
 
 use super::*;
 use crate::testing::{in_namespace, run, wait_until};
@@ -117,7 +117,7 @@ fn learnt_addresses_are_counted_for_the_given_ports() {
             .value
             .iter()
             .map(|(place, traffic)| {
-                assert!(traffic.silence < facts::bridge::Silence::Long);
+                assert!(traffic.silence < facts::network::bridge::Silence::Long);
                 let count = traffic.addresses;
                 format!("{} {} {count}", names[&place.bridge], names[&place.port])
             })

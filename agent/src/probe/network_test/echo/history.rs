@@ -6,7 +6,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
-use facts::network_tests::EchoRound;
+use facts::network::active_tests::EchoRound;
 
 const MAX_ROUNDS: usize = 24;
 /// The fewest and the most packets over which loss is measured.

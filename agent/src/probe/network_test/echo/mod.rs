@@ -13,7 +13,7 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use path::Path;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use std::os::fd::{AsFd as _, BorrowedFd};
 use std::time::{Duration, Instant};
 
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 
 use super::history::{History, MtuBottleneck, Packet};
 use super::target::{RESPONDER_PORT, SENDER_PORTS, Target};

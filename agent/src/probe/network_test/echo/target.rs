@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, SocketAddrV6};
 
 use facts::name::{IfaceName, NodeName};
-use facts::network::endpoints::{LinkLocal, Server};
+use facts::proof::endpoints::{LinkLocal, Server};
 use ipnet::IpNet;
 
 use crate::probe::network_test::profile::{PARTNERS, Profile};

@@ -1,7 +1,7 @@
 use std::net::{IpAddr, TcpListener};
 
 use facts::name::NodeName;
-use facts::network::endpoints::Server;
+use facts::proof::endpoints::Server;
 use fastrand::Rng;
 use ipnet::IpNet;
 

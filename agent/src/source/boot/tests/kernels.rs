@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use facts::kernel::{Kernels, LoaderKind, Naming, NextDriver};
+use facts::system::kernel::{Kernels, LoaderKind, Naming, NextDriver};
 
 use super::{Host, Reading, collect, known};
 use crate::host::Timeouts;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use expect_test::expect;
-use facts::units::{UnitStart, Units};
+use facts::system::units::{UnitStart, Units};
 
 use super::{Host, collect, known};
 

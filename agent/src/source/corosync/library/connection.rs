@@ -11,10 +11,10 @@ use std::os::fd::RawFd;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use facts::cmap::Cmap;
 use facts::corosync::Corosync;
-use facts::read_error::ReadError;
-use facts::reading::{Problem, Reading};
+use facts::corosync::cmap::Cmap;
+use facts::report::read_error::ReadError;
+use facts::report::reading::{Problem, Reading};
 use jiff::Timestamp;
 use rust_corosync::{CsError, DispatchFlags, NodeId, TrackFlags, cfg, cmap, quorum, votequorum};
 

@@ -1,6 +1,6 @@
 //! Errors from querying corosync.
 
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use facts::text::error_chain;
 use rust_corosync::CsError;
 

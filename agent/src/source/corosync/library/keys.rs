@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::thread;
 use std::time::Duration;
 
-use facts::cmap::CmapValue;
-use facts::reading::Problem;
+use facts::corosync::cmap::CmapValue;
+use facts::report::reading::Problem;
 use rust_corosync::{CsError, cmap};
 
 use super::error::CorosyncError;

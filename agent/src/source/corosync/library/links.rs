@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::cmap::{Cmap, CmapValue};
+use facts::corosync::cmap::{Cmap, CmapValue};
 use rust_corosync::cfg::NodeStatus;
 
 use super::keys::PeerLink;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use facts::cmap::Cmap;
+use facts::corosync::cmap::Cmap;
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member};
 use facts::name::LinkNumber;
 

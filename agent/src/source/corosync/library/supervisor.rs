@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use facts::report::{Fact, Family};
 use mio::{Poll, Waker};
 

@@ -2,10 +2,10 @@
 
 pub(crate) mod map;
 
-use facts::cmap::Cmap;
+use facts::corosync::cmap::Cmap;
 use facts::corosync::Corosync;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 
 use crate::host::Host;
 

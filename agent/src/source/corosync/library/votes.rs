@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::corosync::{Corosync, Member, Qdevice};
-use facts::reading::Problem;
+use facts::report::reading::Problem;
 use rust_corosync::votequorum::{NodeInfo, NodeInfoFlags};
 
 use super::connection::RingMembership;

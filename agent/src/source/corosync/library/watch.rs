@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use facts::corosync::Corosync;
-use facts::reading::Reading;
 use facts::report::Fact;
+use facts::report::reading::Reading;
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
 

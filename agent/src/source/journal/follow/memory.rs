@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use facts::journal::{Digest, Journal, JournalEvent, LastEntries, track_standing};
-use facts::read_error::ReadError;
-use facts::reading::{Problem, Reading};
+use facts::report::read_error::ReadError;
+use facts::report::reading::{Problem, Reading};
 use jiff::Timestamp;
 
 /// Maximum number of journal events kept in memory. Older ones are only in the on-disk queue.

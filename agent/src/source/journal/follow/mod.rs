@@ -36,7 +36,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use facts::journal::{Journal, JournalEvent};
 use facts::parse::journal::{OneOrMany, attribute_volume, parse_line};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::Unreadable;
 
 use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};

@@ -7,11 +7,11 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use facts::bridge::LearntAddresses;
 use facts::name::{IfaceName, is_guest_interface};
-use facts::ovs::{Ovs, OvsBond, OvsBridge};
+use facts::network::bridge::LearntAddresses;
+use facts::network::ovs::{Ovs, OvsBond, OvsBridge};
 use facts::parse::{ovs_bond, ovs_fdb, ovsdb};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 use serde_json::{Value, json};
 

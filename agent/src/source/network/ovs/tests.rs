@@ -10,9 +10,9 @@ use std::process::{Child, Command as Process, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use facts::ovs::{OvsBondMode, OvsLacpStatus};
-use facts::read_error::ReadErrorKind;
-use facts::reading::ReadingState;
+use facts::network::ovs::{OvsBondMode, OvsLacpStatus};
+use facts::report::read_error::ReadErrorKind;
+use facts::report::reading::ReadingState;
 
 use super::*;
 use crate::host::Timeouts;

@@ -4,12 +4,12 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use facts::corosync_conf::CorosyncConf;
-use facts::ha_config::Datacenter;
-use facts::members::Members;
+use facts::corosync::conf::CorosyncConf;
+use facts::corosync::members::Members;
+use facts::network::routes::RoutedZone;
 use facts::parse;
-use facts::routes::RoutedZone;
-use facts::storage::StorageConfig;
+use facts::proxmox::ha_config::Datacenter;
+use facts::proxmox::storage::StorageConfig;
 use facts::text::{Parsed, Unreadable};
 use ipnet::IpNet;
 

@@ -18,12 +18,12 @@ use std::sync::{Arc, LazyLock, Mutex, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, is_guest_interface};
-use facts::read_error::ReadError;
-use facts::reading::Reading;
-use facts::routes::{Lookup, MAX_ROUTES, NeighbourEntry, NextHop, Route, Routes};
-use facts::storage::without_port;
+use facts::network::routes::{Lookup, MAX_ROUTES, NeighbourEntry, NextHop, Route, Routes};
+use facts::proxmox::storage::without_port;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use ipnet::IpNet;
 use jiff::Timestamp;
 

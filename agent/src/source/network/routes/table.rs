@@ -5,7 +5,7 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use facts::routes::{MAX_ROUTES, RouteOrigin};
+use facts::network::routes::{MAX_ROUTES, RouteOrigin};
 use facts::text::error_chain;
 use ipnet::IpNet;
 

@@ -1,9 +1,9 @@
 //! Looks for the volumes that the guests of another node expect to find on this one.
 
-use facts::guests::{Guest, GuestConfig, GuestKind, GuestList};
 use facts::name::NodeName;
 use facts::parse::guests;
-use facts::storage::StorageConfig;
+use facts::proxmox::guests::{Guest, GuestConfig, GuestKind, GuestList};
+use facts::proxmox::storage::StorageConfig;
 
 use super::{LIST, MAX_GUESTS, start_files};
 use crate::host::Host;

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use facts::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
 use facts::parse::guests;
-use facts::reading::Reading;
+use facts::proxmox::guests::{Guest, GuestConfig, GuestKind, GuestList, Guests};
+use facts::report::reading::Reading;
 use facts::text::Parsed;
 use jiff::Timestamp;
 

@@ -6,7 +6,7 @@
 
 use core::net::IpAddr;
 
-use facts::guests::Guests;
+use facts::proxmox::guests::Guests;
 
 use crate::host::Host;
 use crate::host::netlink;

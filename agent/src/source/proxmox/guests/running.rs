@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use facts::guests::GuestKind;
 use facts::parse::guests;
+use facts::proxmox::guests::GuestKind;
 
 use super::GuestFile;
 use crate::host::Host;

@@ -4,8 +4,8 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use facts::guests::{Guest, StartFile};
-use facts::storage::{StorageConfig, StorageKind};
+use facts::proxmox::guests::{Guest, StartFile};
+use facts::proxmox::storage::{StorageConfig, StorageKind};
 
 use super::devices::Devices;
 use crate::host::Host;
@@ -150,8 +150,8 @@ mod tests {
     use std::os::unix::fs::symlink;
     use std::time::Duration;
 
-    use facts::guests::GuestKind;
     use facts::parse;
+    use facts::proxmox::guests::GuestKind;
 
     use super::*;
     use crate::host::Timeouts;

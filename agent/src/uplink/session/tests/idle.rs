@@ -1,10 +1,10 @@
 //! Measures the traffic from an idle node to the collector over one simulated hour. The node is one
 //! of eight, with three links to each peer, and only its measurements fluctuate.
 
-use facts::cmap::{Cmap, CmapValue};
-use facts::ha::Ha;
-use facts::link::{Link, Statistics};
+use facts::corosync::cmap::{Cmap, CmapValue};
 use facts::name::IfaceName;
+use facts::network::link::{Link, Statistics};
+use facts::proxmox::ha::Ha;
 use facts::report::Family;
 use serde_json::json;
 
@@ -39,7 +39,7 @@ fn cmap(second: u64) -> Fact {
         // The latency is nearly constant, but occasionally jumps by more than a tenth.
         let strays = u64::from(wavering(second, series) == 0) * 60;
         set(
-            key(facts::cmap::RECENT_LATENCY),
+            key(facts::corosync::cmap::RECENT_LATENCY),
             300 + wavering(second, series) / 5 + strays,
         );
         for counter in ["tx_ping_packets", "rx_pong_packets"] {

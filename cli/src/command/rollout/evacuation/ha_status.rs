@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use facts::ha::{HaNodeState, ServiceState};
 use facts::name::NodeName;
+use facts::proxmox::ha::{HaNodeState, ServiceState};
 use serde::Deserialize;
 
 use super::GuestId;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::text::shell_command::ShellCommand;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 

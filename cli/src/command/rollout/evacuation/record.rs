@@ -4,7 +4,7 @@ use std::path::Path;
 
 use facts::name::NodeName;
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::text::shell_command::ShellCommand;
 use serde::{Deserialize, Serialize};
 
 use super::GuestId;

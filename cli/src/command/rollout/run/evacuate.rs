@@ -4,7 +4,7 @@
 //! the reboot get new verdicts on the empty node.
 
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::error_chain;
 use proto::v1::{self, RolloutNodeState as State};
 

@@ -1,7 +1,7 @@
 //! Snapshots of the status without colours, on simulated sites.
 
 use expect_test::{expect, expect_file};
-use facts::reading::Reading;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::network_testing::{disconnect, pull};
 use judge::testing::{ClusterFixture, START_UNIX_MS, name};

@@ -9,7 +9,7 @@ use std::io::{self, Write};
 use std::ops::ControlFlow;
 use std::process::ExitCode;
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 use proto::v1;
 
 use super::Args;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use alerts::alert::{Mute, MuteRequest};
 use alerts::incident::{Incidents, Number};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use health::cluster::{Cluster, IdentityRecords};
 use health::whatif::Failure;
 use judge::check::Request;

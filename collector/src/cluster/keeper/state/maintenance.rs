@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::identity::short_name;
 use facts::name::NodeName;
+use facts::name::identity::short_name;
 use facts::report::Facts as _;
 use health::element::Element;
 use judge::check::recovery::{Reboot, before};

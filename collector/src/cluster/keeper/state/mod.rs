@@ -12,8 +12,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ::alerts::alert::{self, Policy};
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use health::cluster::IdentityRecords;
 use jiff::Timestamp;
 use proto::v1;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use health::cluster::ConnectionState;
 use judge::check::{Action, Request};
 use proto::v1;

@@ -6,7 +6,7 @@ use alerts::alert::{
     AlertStep, Alerts, Grouping, MessageKind, MuteRequest, NewMute, Policy, Route,
 };
 use expect_test::expect;
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use judge::finding::Severity;
 
 use super::*;

@@ -125,7 +125,7 @@ fn crash_with_the_collector_is_recorded_once() {
             until: None,
             quote: String::new(),
         });
-        let power = facts::power::Power {
+        let power = facts::system::power::Power {
             booted_at: Some(ago(booted_s_ago)),
             ..Default::default()
         };

@@ -1,8 +1,8 @@
 //! Tests of the limits against an attacker with an agent's stolen key.
 
 use expect_test::expect;
-use facts::read_error::ReadError;
 use facts::report::Fact;
+use facts::report::read_error::ReadError;
 
 use super::*;
 use crate::cluster::keeper::fact_limits::{MAX_CLUSTER_BYTES, MAX_NODE_BYTES};

@@ -13,9 +13,9 @@ mod maintenances;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use facts::identity::ClusterId;
-use facts::lldp::Neighbour;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
+use facts::network::lldp::Neighbour;
 use facts::report::Family;
 use health::cluster::AgentRecord;
 use health::cluster::ConnectionState;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use facts::name::NodeName;
-use facts::name_list::listed;
-use facts::reading::Reading;
+use facts::name::list::listed;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family};
 use facts::shell;
 use health::cluster::ConnectionState;
@@ -140,7 +140,7 @@ fn reported_nodelist(node: &NodeView, now: Now) -> Option<(u64, BTreeSet<NodeNam
         return None;
     };
     let conf = value.cluster.as_ref().filter(|_| problems.is_empty())?;
-    let listed = facts::corosync_conf::node_names(conf)?;
+    let listed = facts::corosync::conf::node_names(conf)?;
     let names: BTreeSet<NodeName> = listed.iter().cloned().collect();
     // A list with duplicate names is invalid.
     let is_understood = (1..=MAX_NODES).contains(&names.len()) && names.len() == listed.len();

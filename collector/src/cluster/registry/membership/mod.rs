@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use jiff::Timestamp;
 use tokio::time::MissedTickBehavior;
@@ -176,7 +176,7 @@ impl MembershipTracker {
             tracing::warn!(
                 "{} left the cluster {cluster}: most nodes no longer list it. The collector ignores it now, and \
                  revokes it in a day. If this is a mistake, put it back into /etc/pve/corosync.conf",
-                facts::name_list::listed(&left)
+                facts::name::list::listed(&left)
             );
         }
     }

@@ -9,8 +9,8 @@ mod tests;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use facts::identity::ClusterId;
 use facts::name::IfaceName;
+use facts::name::identity::ClusterId;
 use facts::report::Facts as _;
 use health::cluster::Node;
 use health::element::Element;

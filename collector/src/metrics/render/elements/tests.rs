@@ -1,10 +1,10 @@
 use std::sync::Arc;
 
-use facts::cmap::{CmapValue, RECENT_LOSS};
-use facts::guests::{Guest, GuestConfig, GuestKind};
+use facts::corosync::cmap::{CmapValue, RECENT_LOSS};
 use facts::name::{IfaceName, NodeName};
-use facts::reading::Reading;
+use facts::proxmox::guests::{Guest, GuestConfig, GuestKind};
 use facts::report::NodeReport;
+use facts::report::reading::Reading;
 use health::cluster::{Cluster, ConnectionState, NodeFacts};
 
 use super::super::render_snapshot;
@@ -82,7 +82,7 @@ impl Fixture {
         values
     }
 
-    fn port(&mut self, name: &str) -> &mut facts::link::Link {
+    fn port(&mut self, name: &str) -> &mut facts::network::link::Link {
         let mut links = value(&mut self.reports[0].links).iter_mut();
         links.find(|link| link.name.as_str() == name).unwrap()
     }

@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use alerts::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition};
 use expect_test::expect;
-use facts::identity::ClusterId;
 use facts::name::NodeName;
+use facts::name::identity::ClusterId;
 use facts::report::Family;
 use health::element::Element;
 use judge::check::Action;

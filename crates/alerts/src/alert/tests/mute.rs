@@ -1,6 +1,6 @@
 //! Tests that a mute follows its problem, and never hides worse news.
 
-use facts::guests::GuestKind;
+use facts::proxmox::guests::GuestKind;
 use health::state::{Guest, Harm, HurtGuest};
 use judge::finding::prediction::Prediction;
 

@@ -6,8 +6,8 @@ use site::{Simulator, Site};
 
 use super::grouping::AlertPipeline;
 use super::*;
-use facts::read_error::ReadError;
 use facts::report::Family;
+use facts::report::read_error::ReadError;
 use health::cluster::ConnectionState;
 use health::state::State;
 use judge::rule::Urgency;

@@ -3,8 +3,8 @@
 
 use ipnet::IpNet;
 
-use crate::ceph::CephNetworks;
-use crate::storage::without_port;
+use crate::proxmox::ceph::CephNetworks;
+use crate::proxmox::storage::without_port;
 use crate::text::{BadLine, BadLines, Parsed, lines};
 
 /// The maximum number of networks of each kind.

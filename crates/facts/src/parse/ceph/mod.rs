@@ -12,7 +12,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::ceph::{Ceph, Daemon, DaemonKind, DownOsd, SlowHeartbeat};
+use crate::proxmox::ceph::{Ceph, Daemon, DaemonKind, DownOsd, SlowHeartbeat};
 use crate::text::Unreadable;
 
 /// Parses one response, detecting the command from its keys. Missing parts are `None`.

@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde_json::Deserializer;
 
 use super::DaemonId;
-use crate::ceph::{DaemonKind, OkToStop};
+use crate::proxmox::ceph::{DaemonKind, OkToStop};
 use crate::text::{MAX_BAD_LINE_CHARS, Unreadable};
 
 /// Parses the answer for daemons of this kind.

@@ -1,7 +1,7 @@
 //! Tests for the Ceph parsers.
 
 use super::*;
-use crate::ceph::{HealthStatus, OkToStop};
+use crate::proxmox::ceph::{HealthStatus, OkToStop};
 
 macro_rules! written {
     ($name:literal) => {

@@ -10,12 +10,12 @@ use core::ops::RangeInclusive;
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use crate::guests::{
+use crate::name::VlanId;
+use crate::parse::section_config::{flag, properties, property};
+use crate::proxmox::guests::{
     DiskOrigin, GuestConfig, GuestDisk, GuestKind, GuestLock, GuestNet, OptionConflict,
     Passthrough, QemuVersion, StartFile,
 };
-use crate::name::VlanId;
-use crate::parse::section_config::{flag, properties, property};
 use crate::text::{BadLine, BadLines, Line, Parsed, excerpt, lines};
 
 /// The maximum number of disks, of network cards and of host devices parsed per guest.

@@ -8,8 +8,8 @@ mod tests;
 
 use std::collections::BTreeSet;
 
-use crate::guests::{GuestKind, GuestList, ListedGuest};
 use crate::parse::json::{Fields, parse_object};
+use crate::proxmox::guests::{GuestKind, GuestList, ListedGuest};
 use crate::text::{BadLines, Parsed, Unreadable};
 
 /// How many guests of a cluster are kept.

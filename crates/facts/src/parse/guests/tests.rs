@@ -3,8 +3,8 @@
 
 use super::config;
 use super::*;
-use crate::guests::{DeviceKind, DiskOrigin, GuestConfig, GuestKind, GuestLock};
 use crate::name::{NodeName, VlanId};
+use crate::proxmox::guests::{DeviceKind, DiskOrigin, GuestConfig, GuestKind, GuestLock};
 
 const MACHINE: &str = include_str!("../../../fixtures/guests/written-machine.conf");
 const CONTAINER: &str = include_str!("../../../fixtures/guests/written-container.conf");

@@ -3,7 +3,7 @@
 use core::net::IpAddr;
 
 use super::options::parse_ip;
-use crate::interfaces::{ConfAddress, Interface};
+use crate::network::interfaces::{ConfAddress, Interface};
 use crate::text::{BadLine, Line};
 
 /// The address options of the current stanza. They come in any order: the second `netmask` belongs

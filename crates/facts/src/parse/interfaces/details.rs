@@ -1,10 +1,10 @@
 //! The options in [`Details`]. An invalid value is skipped, as if the option were not set.
 
 use super::unjudged;
-use crate::bond::{BondMode, LacpRate};
-use crate::interfaces::{Details, OvsType};
 use crate::name::VlanId;
-use crate::ovs::OvsBondMode;
+use crate::network::bond::{BondMode, LacpRate};
+use crate::network::interfaces::{Details, OvsType};
+use crate::network::ovs::OvsBondMode;
 
 /// Applies the `FAMILY METHOD` of an `iface` line.
 pub(super) fn apply_method(details: &mut Details, text: &str) {

@@ -7,8 +7,8 @@ use ipnet::IpNet;
 
 use super::addressing::{parse_address, parse_prefix_len};
 use super::details::apply_ovs_stp;
-use crate::interfaces::{ConfAddress, ConfOption, ConfRoute, Details, Hooks};
 use crate::name::IfaceName;
+use crate::network::interfaces::{ConfAddress, ConfOption, ConfRoute, Details, Hooks};
 
 pub(super) const UP: [&str; 3] = ConfOption::UP_HOOKS;
 pub(super) const DOWN: [&str; 3] = ["pre-down", "down", "post-down"];

@@ -20,8 +20,8 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use self::addressing::Addressing;
-use crate::interfaces::{ConfVlan, Configuration, IncludeLine, Interface};
 use crate::name::VlanId;
+use crate::network::interfaces::{ConfVlan, Configuration, IncludeLine, Interface};
 use crate::text::{BadLine, BadLines, Line, Parsed, Unreadable, lines};
 
 /// Parses one interfaces file, without the files that it includes.

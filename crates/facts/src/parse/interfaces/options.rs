@@ -5,8 +5,8 @@ use core::net::IpAddr;
 
 use super::addressing::Addressing;
 use super::{details, hooks, unjudged};
-use crate::interfaces::{Interface, VlanSpan};
 use crate::name::VlanId;
+use crate::network::interfaces::{Interface, VlanSpan};
 use crate::text::{BadLine, BadLines, Line};
 
 /// Applies one option to the interface. `key` must use `-`, not `_`.

@@ -5,8 +5,8 @@
 use super::addressing::{parse_address, parse_prefix_len};
 use super::details::{parse_bond_mode, parse_flag};
 use super::hooks;
-use crate::bond::BondMode;
-use crate::interfaces::{ConfOption, Details, OvsType};
+use crate::network::bond::BondMode;
+use crate::network::interfaces::{ConfOption, Details, OvsType};
 
 /// The maximum length of a quoted key or value.
 const MAX_CHARS: usize = 60;

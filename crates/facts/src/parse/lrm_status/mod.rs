@@ -12,11 +12,11 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use crate::ha::{
+use crate::name::NodeName;
+use crate::proxmox::ha::{
     Disarm, FencingState, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus,
     ServiceState,
 };
-use crate::name::NodeName;
 use crate::text::{BadLines, Parsed, Unreadable};
 
 use crate::parse::json::{Fields, parse_object};

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use super::*;
-use crate::ha::{Armed, Ha};
+use crate::proxmox::ha::{Armed, Ha};
 
 const LRM: &str = include_str!("../../../fixtures/lrm_status/written-active.json");
 const MANAGER: &str = include_str!("../../../fixtures/manager_status/written-four-nodes.json");

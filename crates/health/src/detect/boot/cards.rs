@@ -1,10 +1,10 @@
 //! Checks that each card in use keeps its driver and its name.
 
-use facts::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 use facts::name::IfaceName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::Facts as _;
 use facts::shell;
+use facts::system::kernel::{Card, Kernels, Naming, NextDriver, is_same_series};
 
 use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;

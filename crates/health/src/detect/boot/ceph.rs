@@ -2,8 +2,8 @@
 
 use core::net::IpAddr;
 
-use facts::ceph::DaemonKind;
 use facts::name::enumerated;
+use facts::proxmox::ceph::DaemonKind;
 use facts::report::Facts as _;
 
 use crate::cluster::FreshNode;

@@ -2,7 +2,7 @@
 //! configured port that does not exist, half-installed packages, or a full or read-only disk.
 
 use facts::name::IfaceName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;

@@ -1,8 +1,8 @@
 //! Checks that the next kernel is complete.
 
-use facts::boot::{Boot, FileSystem};
-use facts::kernel::{Kernels, Loader, LoaderKind, NextKernel};
 use facts::shell;
+use facts::system::boot::{Boot, FileSystem};
+use facts::system::kernel::{Kernels, Loader, LoaderKind, NextKernel};
 
 use crate::fault::BootProblem;
 use crate::fault::Outlook::{self, Fails, MightFail};

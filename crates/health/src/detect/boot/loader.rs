@@ -1,8 +1,8 @@
 //! Checks the boot loader, for the problems that `pve8to9` and `proxmox-boot-tool status` know.
 
-use facts::kernel::{Kernels, Loader, LoaderKind, version_numbers};
 use facts::name::enumerated;
 use facts::report::Facts as _;
+use facts::system::kernel::{Kernels, Loader, LoaderKind, version_numbers};
 
 use crate::cluster::FreshNode;
 use crate::fault::BootProblem;

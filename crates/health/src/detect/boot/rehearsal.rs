@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use facts::guests::Guest as GuestFacts;
-use facts::rehearsal::{BlockedConnection, Service, Tester};
+use facts::proxmox::guests::Guest as GuestFacts;
 use facts::report::{Facts as _, Family};
+use facts::system::rehearsal::{BlockedConnection, Service, Tester};
 
 use crate::cluster::FreshNode;
 use crate::element::Element;

@@ -1,12 +1,12 @@
 //! Checks that the next boot starts the units that this node needs.
 
-use facts::ceph::DaemonKind;
-use facts::kernel::version_numbers;
 use facts::name::enumerated;
+use facts::network::routes::RouteOrigin;
+use facts::proxmox::ceph::DaemonKind;
 use facts::report::Facts as _;
-use facts::routes::RouteOrigin;
 use facts::shell;
-use facts::units::{UnitStart, Units, is_essential};
+use facts::system::kernel::version_numbers;
+use facts::system::units::{UnitStart, Units, is_essential};
 
 use crate::cluster::FreshNode;
 use crate::fault::BootProblem;

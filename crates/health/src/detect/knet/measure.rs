@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use facts::cmap::RECENT_LOSS;
+use facts::corosync::cmap::RECENT_LOSS;
 use facts::name::{LinkNumber, NodeName};
 use facts::report::Facts as _;
 

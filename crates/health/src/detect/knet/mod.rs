@@ -5,9 +5,9 @@ mod measure;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::cmap::RECENT_LATENCY;
+use facts::corosync::cmap::RECENT_LATENCY;
 use facts::name::{LinkNumber, NodeName};
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
 use super::path::faulty_ports;

@@ -5,9 +5,9 @@ mod bridge;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::bridge::BridgePort;
-use facts::link::Link;
 use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network::bridge::BridgePort;
+use facts::network::link::Link;
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::FreshNode;

@@ -1,8 +1,8 @@
-use facts::bridge::{BridgePort, LearntAddresses};
-use facts::ha_config::Datacenter;
-use facts::link::Link;
-use facts::network_tests::Delivery::{Lost, Passed};
+use facts::network::active_tests::Delivery::{Lost, Passed};
+use facts::network::bridge::{BridgePort, LearntAddresses};
+use facts::network::link::Link;
 use facts::proof::ProofMemory;
+use facts::proxmox::ha_config::Datacenter;
 use facts::report::NodeReport;
 
 use super::*;

@@ -1,6 +1,6 @@
 //! The elements whose state a fault lowers.
 
-use facts::ceph::DaemonKind;
+use facts::proxmox::ceph::DaemonKind;
 
 use super::host;
 use super::network;

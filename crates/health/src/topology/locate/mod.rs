@@ -11,7 +11,7 @@ mod probe;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 
 pub(crate) use probe::Probe;
 pub use probe::{Figures, Loss, Sample};

@@ -1,7 +1,7 @@
 //! One measurement of a path, and what its counts of packets are worth.
 
 use facts::name::IfaceName;
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
 
 use crate::topology::tested::End;
 

@@ -4,7 +4,7 @@ use core::net::IpAddr;
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 
 use super::rounds;
 use super::{Detour, End, Loss, Probe, Scope, ServerFault, Split, Tested, Testers};

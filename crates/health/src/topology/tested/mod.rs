@@ -15,8 +15,8 @@ use crate::element::purpose::Purpose;
 use crate::topology::locate::{self, Figures, Loss, Probe, Sample, Split};
 use echo::Station;
 use facts::name::{IfaceName, NodeName, VlanId};
+use facts::network::active_tests::{Delivery, NetworkTests, TestPort};
 use facts::network::view::NodeView;
-use facts::network_tests::{Delivery, NetworkTests, TestPort};
 use facts::report::Facts as _;
 
 /// The maximum number of frame results that count per node.

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use facts::network_tests::{Delivery, Echo, EchoRound};
+use facts::network::active_tests::{Delivery, Echo, EchoRound};
 
 use super::Testers;
 use super::echo::Station;

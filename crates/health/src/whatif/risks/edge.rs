@@ -7,7 +7,7 @@
 use std::fmt;
 
 use facts::name::enumerated;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::counted;
 
 use crate::element::Element;

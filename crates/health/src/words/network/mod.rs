@@ -7,10 +7,10 @@ mod vlan;
 use core::net::IpAddr;
 use std::collections::BTreeSet;
 
-use facts::bond::BondMode;
-use facts::hardware_address::HardwareAddress;
+use facts::name::hardware_address::HardwareAddress;
+use facts::name::list::listed;
 use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
-use facts::name_list::listed;
+use facts::network::bond::BondMode;
 use facts::report::Family;
 
 use super::Words;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName};
-use facts::name_list::listed;
 use facts::report::Family;
 use facts::text::counted;
 

@@ -8,8 +8,8 @@ use crate::check::Request;
 use crate::check::case::Case;
 use crate::check::reload::outage;
 use crate::scene::{CephAnswer, CephQuestion, Scene};
-use facts::ceph::OkToStop;
 use facts::name::NodeName;
+use facts::proxmox::ceph::OkToStop;
 use facts::report::{Facts as _, Family};
 use health::cluster::ConnectionState;
 

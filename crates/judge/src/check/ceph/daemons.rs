@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::check::case::Case;
 use crate::scene::{CephDaemons, CephQuestion};
-use facts::ceph::{Ceph, Daemon, DaemonKind, FsMap, Mon};
 use facts::name::NodeName;
+use facts::proxmox::ceph::{Ceph, Daemon, DaemonKind, FsMap, Mon};
 use facts::report::{Facts as _, Family};
 
 /// The union of the daemon lists of all reporting nodes.

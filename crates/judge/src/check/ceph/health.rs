@@ -7,7 +7,7 @@ use crate::check::witnesses::merge_witness_reasons;
 use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
 use crate::rule::faults::CEPH_WARNING;
-use facts::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
+use facts::proxmox::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;

@@ -25,8 +25,8 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use ::health::cluster::witness::{self, Topic};
 use ::health::element::Element;
-use facts::ceph::OkToStop;
 use facts::name::{NodeName, enumerated};
+use facts::proxmox::ceph::OkToStop;
 use facts::report::Facts as _;
 use facts::shell;
 

@@ -11,7 +11,7 @@ use crate::maintenance::{CardState, Difference, Inventory, Maintenance, Maintena
 use crate::request::Action;
 use crate::scene::Scene;
 use facts::name::NodeName;
-use facts::packages::Packages;
+use facts::proxmox::packages::Packages;
 use facts::report::Facts as _;
 use facts::text::counted;
 use health::cluster::FreshNode;

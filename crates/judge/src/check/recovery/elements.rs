@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use facts::name::list::listed;
 use facts::name::{IfaceName, LinkNumber, NodeName};
-use facts::name_list::listed;
 use facts::report::Facts as _;
 use health::cluster::{FreshNode, witness};
 use health::element::Element;

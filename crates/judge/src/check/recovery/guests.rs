@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::scene::Scene;
-use facts::ha::HaService;
 use facts::name::NodeName;
+use facts::proxmox::ha::HaService;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::topology::autostart::{is_kept_running, starts_by_itself};

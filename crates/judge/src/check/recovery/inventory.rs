@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::maintenance::canary::{is_installed_since_boot, kernels};
 use crate::maintenance::{CardState, Inventory};
-use facts::kernel::Naming;
-use facts::last_working::own_mac;
 use facts::name::IfaceName;
+use facts::proof::last_working::own_mac;
 use facts::report::Facts as _;
+use facts::system::kernel::Naming;
 use health::cluster::{FreshNode, Node};
 use health::topology::PathState;
 

@@ -14,9 +14,9 @@ use crate::request::Action;
 use crate::scene::Scene;
 use elements::Recovery;
 use facts::name::NodeName;
-use facts::power::PowerState;
+use facts::proxmox::tasks::Tasks;
 use facts::report::Facts as _;
-use facts::tasks::Tasks;
+use facts::system::power::PowerState;
 use health::cluster::FreshNode;
 use health::cluster::witness::nodelist;
 use health::element::Element;
@@ -259,12 +259,12 @@ mod tests {
     use crate::maintenance::testing::held;
     use crate::testing::{ClusterFixture, known, name};
     use expect_test::expect;
-    use facts::bond::MiiStatus;
-    use facts::ceph::{Ceph, OsdMap, PgMap, PgState};
-    use facts::ha::{Ha, HaService, ManagerStatus, ServiceState};
-    use facts::packages::Packages;
-    use facts::power::Power;
+    use facts::network::bond::MiiStatus;
+    use facts::proxmox::ceph::{Ceph, OsdMap, PgMap, PgState};
+    use facts::proxmox::ha::{Ha, HaService, ManagerStatus, ServiceState};
+    use facts::proxmox::packages::Packages;
     use facts::report::Family;
+    use facts::system::power::Power;
     use std::sync::Arc;
 
     fn sentences(fixture: &ClusterFixture, maintenance: &Maintenance) -> Vec<String> {
@@ -462,7 +462,7 @@ mod tests {
         let maintenance = held(&fixture, "pve-02");
         fixture.reboot("pve-02");
         fixture.edit("pve-02", |report| {
-            report.links = facts::reading::Reading::NeverHeard
+            report.links = facts::report::reading::Reading::NeverHeard
         });
         assert!(!sentences(&fixture, &maintenance).is_empty());
         assert!(fixture.cluster.nodes.contains_key(&name("pve-02")));

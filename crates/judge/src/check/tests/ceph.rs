@@ -8,7 +8,7 @@ use expect_test::{Expect, expect};
 use super::*;
 use crate::scene::Thresholds;
 use crate::testing::ceph::of_nodes;
-use facts::ceph::{
+use facts::proxmox::ceph::{
     CephHealth, CephNetworks, Daemon, DaemonKind, HealthCheck, HealthStatus, HealthSummary,
     OkToStop,
 };
@@ -318,7 +318,7 @@ fn yes_needs_a_second_witness_where_one_exists() {
     let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
     expect!["Ceph has not confirmed that OSDs 8 and 9 can stop: only pve-05 answered; the Ceph query via pve-04 timed out"].assert_eq(&verdict.summary);
-    let unreachable = Reading::Failed(facts::read_error::ReadError::timeout("no monitor"));
+    let unreachable = Reading::Failed(facts::report::read_error::ReadError::timeout("no monitor"));
     for (others, answer) in [(unreachable, Answer::Warn), (Reading::Absent, Answer::Go)] {
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
             fixture.edit(node, |report| report.ceph = others.clone());

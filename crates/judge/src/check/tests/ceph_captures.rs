@@ -4,8 +4,8 @@
 use serde_json::{Map, Value};
 
 use super::*;
-use facts::ceph::Ceph;
 use facts::parse::ceph::{ok_to_stop, parse};
+use facts::proxmox::ceph::Ceph;
 
 macro_rules! captured {
     ($name:literal) => {

@@ -3,9 +3,9 @@
 use super::*;
 use crate::testing::network::{migrate_by_ha, set_inactive, stock};
 use expect_test::expect;
-use facts::guests::DeviceKind;
-use facts::host::Memory;
 use facts::parse;
+use facts::proxmox::guests::DeviceKind;
+use facts::system::host::Memory;
 
 pub(crate) const VM: &str = "scsi0: nas:vm-101-disk-0\nnet0: virtio,bridge=vmbr0\n";
 const STORAGES: &str = "dir: local\n\nlvmthin: lvm\n\nzfspool: zfs\n\n\

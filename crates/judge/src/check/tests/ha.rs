@@ -2,8 +2,8 @@
 
 use super::*;
 use expect_test::{Expect, expect};
-use facts::ha::{Disarm, FencingState, HaNodeState};
-use facts::read_error::ReadError;
+use facts::proxmox::ha::{Disarm, FencingState, HaNodeState};
+use facts::report::read_error::ReadError;
 
 fn manager(fixture: &mut ClusterFixture, edit: impl Fn(&mut ManagerStatus)) {
     fixture.edit_all(|_, report| {
@@ -314,9 +314,9 @@ fn master_with_hung_pmxcfs_counts_as_missing() {
 #[test]
 fn imminent_reset_elsewhere_blocks_a_reboot() {
     let mut fixture = with(&ServiceState::Started);
-    let lrm = facts::ha::LrmStatus {
-        state: Some(facts::ha::LrmState::Active),
-        ..facts::ha::LrmStatus::default()
+    let lrm = facts::proxmox::ha::LrmStatus {
+        state: Some(facts::proxmox::ha::LrmState::Active),
+        ..facts::proxmox::ha::LrmStatus::default()
     };
     fixture.edit_all(|_, report| {
         value(&mut report.ha)

@@ -140,7 +140,7 @@ fn unknown_states_are_quoted() {
     fn novel<T: From<String>>() -> T {
         "novel".to_owned().into()
     }
-    let edits: [fn(&mut facts::ha::Ha); 5] = [
+    let edits: [fn(&mut facts::proxmox::ha::Ha); 5] = [
         |ha| ha.lrm.get_mut(&name("pve-01")).unwrap().mode = Some(novel()),
         |ha| ha.lrm.get_mut(&name("pve-02")).unwrap().state = Some(novel()),
         |ha| {
@@ -152,7 +152,7 @@ fn unknown_states_are_quoted() {
             services.unwrap().get_mut("vm:101").unwrap().state = Some(novel());
         },
         |ha| {
-            ha.manager.as_mut().unwrap().disarm = Some(facts::ha::Disarm {
+            ha.manager.as_mut().unwrap().disarm = Some(facts::proxmox::ha::Disarm {
                 mode: None,
                 state: Some(novel()),
             });

@@ -3,7 +3,7 @@
 use super::*;
 use crate::scene::Thresholds;
 use expect_test::expect;
-use facts::read_error::ReadError;
+use facts::report::read_error::ReadError;
 use facts::report::{Family, NodeReport};
 use health::cluster::{Cluster, Now};
 use health::topology::Site;

@@ -6,16 +6,16 @@ use jiff::Timestamp;
 use super::*;
 use crate::rule;
 use crate::testing::{ClusterFixture, known, name, value};
-use facts::boot::FileSystem;
-use facts::guests::{Guest, GuestConfig, GuestKind, GuestLock, Passthrough};
-use facts::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState};
-use facts::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
 use facts::name::NodeName;
-use facts::power::PowerState;
-use facts::read_error::ReadError;
-use facts::reading::{Problem, Reading};
+use facts::proxmox::guests::{Guest, GuestConfig, GuestKind, GuestLock, Passthrough};
+use facts::proxmox::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState};
+use facts::proxmox::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
+use facts::proxmox::tasks::{RunningTask, Task, TaskKind};
+use facts::report::read_error::ReadError;
+use facts::report::reading::{Problem, Reading};
 use facts::report::{Family, NodeReport};
-use facts::tasks::{RunningTask, Task, TaskKind};
+use facts::system::boot::FileSystem;
+use facts::system::power::PowerState;
 use health::cluster::ConnectionState;
 use health::element::Element;
 use health::topology::{Dependency, ServicePlace, SharedService};
@@ -342,7 +342,7 @@ fn unreachable_member_counts_as_down() {
 fn member_whose_corosync_just_ended_counts_as_down() {
     let mut fixture = ordinary(8);
     fixture.edit("pve-05", |report| {
-        let error = ReadError::new(facts::read_error::ReadErrorKind::Crashed, "killed");
+        let error = ReadError::new(facts::report::read_error::ReadErrorKind::Crashed, "killed");
         report.corosync = Reading::Failed(error);
     });
     expect(
@@ -570,7 +570,8 @@ fn lost_link_is_a_warning_only_where_guests_go() {
     let mut fixture = ordinary(8);
     let unplug = |report: &mut NodeReport| {
         value(&mut report.links)[1].carrier = Some(false);
-        value(&mut report.bonds)[0].slaves[1].mii_status = Some(facts::bond::MiiStatus::Down);
+        value(&mut report.bonds)[0].slaves[1].mii_status =
+            Some(facts::network::bond::MiiStatus::Down);
     };
     fixture.edit("pve-05", unplug);
     expect(&reboot(&fixture, "pve-03"), Answer::Go, ReasonKind::Fault);
@@ -594,7 +595,7 @@ fn upgrade_warns_without_recent_backups() {
     expect(&upgrade(&fixture), Answer::Warn, ReasonKind::NoBackupSeen);
     let now = Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
     fixture.edit("pve-03", |report| {
-        value(&mut report.tasks).backups = Some(facts::tasks::Backups {
+        value(&mut report.tasks).backups = Some(facts::proxmox::tasks::Backups {
             newest_of_guest: [(100, now)].into(),
             ..Default::default()
         });
@@ -616,7 +617,7 @@ fn backup_on_another_node_counts_for_the_same_guest() {
             Timestamp::from_millisecond(fixture.now.unix_ms - hours * 3_600_000).unwrap()
         });
         fixture.edit("pve-05", |report| {
-            value(&mut report.tasks).backups = Some(facts::tasks::Backups {
+            value(&mut report.tasks).backups = Some(facts::proxmox::tasks::Backups {
                 newest_of_guest: [(guest, backup)].into(),
                 destroyed: [(guest, destroyed)].into(),
             });

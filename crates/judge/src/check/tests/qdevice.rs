@@ -188,7 +188,7 @@ fn node_cannot_claim_a_vote_that_its_peer_denies() {
 
 #[test]
 fn survivor_is_not_blamed_when_corosync_is_dead_on_the_target() {
-    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::report::read_error::{ReadError, ReadErrorKind};
 
     let mut fixture = on_link(2);
     fixture.leave(1).edit("pve-01", |report| {
@@ -214,12 +214,12 @@ fn survivor_is_not_blamed_when_corosync_is_dead_on_the_target() {
 
 #[test]
 fn votes_follow_the_running_corosync_if_its_file_is_broken() {
-    use facts::cmap::CmapValue;
+    use facts::corosync::cmap::CmapValue;
 
     let mut fixture = on_link(2);
     fixture.edit_all(|_, report| {
         let files = value(&mut report.corosync_conf);
-        files.local.as_mut().unwrap().quorum = facts::corosync_conf::QuorumSection::default();
+        files.local.as_mut().unwrap().quorum = facts::corosync::conf::QuorumSection::default();
         files.cluster.clone_from(&files.local);
         files.start.as_mut().unwrap().rejection = Some("Missing opening brace".to_owned());
         // At first, nothing says what corosync runs with.

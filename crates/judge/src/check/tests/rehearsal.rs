@@ -4,8 +4,10 @@ use super::guests::{datacenter, migrating, told};
 use super::*;
 use crate::rule::faults::{BOOT_WOULD_FAIL, CONNECTION_BLOCKED, MOUNT_NOT_AT_BOOT};
 use crate::testing::network::{stock, storage_config};
-use facts::guests::StartFile;
-use facts::rehearsal::{BlockedConnection, LostMount, Rehearsal, Rejection, Service, Tester};
+use facts::proxmox::guests::StartFile;
+use facts::system::rehearsal::{
+    BlockedConnection, LostMount, Rehearsal, Rejection, Service, Tester,
+};
 
 fn rehearse(fixture: &mut ClusterFixture, node: &str, change: impl FnOnce(&mut Rehearsal)) {
     fixture.edit(node, |report| change(value(&mut report.rehearsal)));

@@ -7,7 +7,7 @@ use crate::testing::network::{
     ACTIVE_BACKUP, STOCK, TRUNK, card, configuration, stock, storage_config, trunk, vlan,
 };
 use Answer::{Go, NoGo, Warn};
-use facts::units::UnitStart;
+use facts::system::units::UnitStart;
 
 /// Adds the guest, and marks each of its files with "gone" in the name as missing.
 fn with_guest(fixture: &ClusterFixture, id: &str, text: &str, has_ha: bool) -> ClusterFixture {

@@ -4,8 +4,8 @@ use super::guests::{datacenter, migrating, told};
 use super::*;
 use crate::testing::network::stock;
 use crate::work::rollout;
-use facts::logins::{FailureKind, Login, LoginFailure};
-use facts::tasks::{FailedMigration, MigrationError};
+use facts::proxmox::logins::{FailureKind, Login, LoginFailure};
+use facts::proxmox::tasks::{FailedMigration, MigrationError};
 
 fn failing(kind: FailureKind, nodes: &[&str]) -> ClusterFixture {
     let mut fixture = migrating(stock(3));

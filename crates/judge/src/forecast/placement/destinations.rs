@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::scheduler::{DEFAULT_MEMORY_MIB, candidates, positions};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
 use crate::scene::is_running;
-use facts::guests::Guest;
 use facts::name::NodeName;
+use facts::proxmox::guests::Guest;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 

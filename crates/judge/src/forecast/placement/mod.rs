@@ -20,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crate::scene::Scene;
-use facts::ha::Ha;
 use facts::name::NodeName;
+use facts::proxmox::ha::Ha;
+use facts::proxmox::storage::StorageConfig;
 use facts::report::{Facts as _, Family};
-use facts::storage::StorageConfig;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
 use health::state::{Health, State};

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use facts::guests::{OptionConflict, QemuVersion};
-use facts::logins::LoginFailure;
 use facts::name::NodeName;
+use facts::proxmox::guests::{OptionConflict, QemuVersion};
+use facts::proxmox::logins::LoginFailure;
 use facts::report::Family;
 use health::element::purpose::Purpose;
 

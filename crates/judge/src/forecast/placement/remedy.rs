@@ -2,7 +2,7 @@
 
 use super::way::login_remedy;
 use super::{Cause, Obstacle};
-use facts::guests::GuestKind;
+use facts::proxmox::guests::GuestKind;
 use facts::shell;
 use health::state::Guest;
 

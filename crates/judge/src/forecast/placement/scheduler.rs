@@ -7,9 +7,9 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::{Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer};
-use facts::guests::{Guest, GuestKind};
-use facts::ha::{Ha, HaService, ServiceState};
 use facts::name::NodeName;
+use facts::proxmox::guests::{Guest, GuestKind};
+use facts::proxmox::ha::{Ha, HaService, ServiceState};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::topology::ha_rules::HaRules;

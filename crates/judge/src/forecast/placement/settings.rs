@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use facts::ha::{FencingState, Ha, HaNodeState, HaService, LrmMode, LrmState, ServiceState};
 use facts::name::NodeName;
+use facts::proxmox::ha::{
+    FencingState, Ha, HaNodeState, HaService, LrmMode, LrmState, ServiceState,
+};
 use health::topology::ha_rules::HaRules;
 
 /// A key, type or value in HA's configuration or status that is not understood.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::Placement;
-use facts::guests::GuestNet;
 use facts::name::{IfaceName, VlanId};
+use facts::proxmox::guests::GuestNet;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;

@@ -29,7 +29,7 @@ impl Placement<'_> {
     pub(super) fn unproven_paths(
         &self,
         from: &FreshNode<'_>,
-        guest: &facts::guests::Guest,
+        guest: &facts::proxmox::guests::Guest,
         to: &NodeName,
         transfer: Transfer,
     ) -> Vec<Unproven> {

@@ -3,9 +3,9 @@
 
 use super::Impact::{Possible, Refused};
 use super::{Cause, Impact, Placement, Transfer};
-use facts::guests::Guest;
-use facts::logins::{FailureKind, Login, LoginFailure, PAUSE_MINUTES, REUSE_MINUTES};
 use facts::name::NodeName;
+use facts::proxmox::guests::Guest;
+use facts::proxmox::logins::{FailureKind, Login, LoginFailure, PAUSE_MINUTES, REUSE_MINUTES};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;

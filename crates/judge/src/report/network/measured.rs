@@ -9,7 +9,7 @@ use super::attachment::{Survey, add_once};
 use super::overview::{display_rank, network_name};
 use crate::scene::Scene;
 use facts::name::{IfaceName, NodeName};
-use facts::network_tests::Echo;
+use facts::network::active_tests::Echo;
 use facts::report::Facts as _;
 use health::element::purpose::Purpose;
 use health::topology::{Need, Reporter};

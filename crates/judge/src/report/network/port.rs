@@ -1,7 +1,7 @@
 //! A port, with the details that the graph does not need.
 
-use facts::link::Statistics;
 use facts::name::{IfaceName, NodeName};
+use facts::network::link::Statistics;
 use facts::report::Facts as _;
 use health::element::Element;
 use health::state::{Health, State};

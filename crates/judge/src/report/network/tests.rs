@@ -1,12 +1,12 @@
 use super::*;
 use crate::testing::network::*;
 use crate::testing::{add_guest, name};
-use facts::ceph::{Ceph, CephNetworks};
-use facts::link::Statistics;
-use facts::network_tests::Delivery::{Lost, Passed, SmallOnly};
-use facts::network_tests::Echo;
-use facts::reading::Reading;
-use facts::storage::StorageKind;
+use facts::network::active_tests::Delivery::{Lost, Passed, SmallOnly};
+use facts::network::active_tests::Echo;
+use facts::network::link::Statistics;
+use facts::proxmox::ceph::{Ceph, CephNetworks};
+use facts::proxmox::storage::StorageKind;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_port, test_echoes, test_frames};
 use health::element::Element;

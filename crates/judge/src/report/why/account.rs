@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::Ending;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 use super::cause;
 use super::changes::{self, RECENT_DAYS};

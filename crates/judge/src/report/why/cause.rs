@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::past::Past;
 use facts::journal::{Daemon, Ending, FenceCause, SymptomKind};
 use facts::name::NodeName;
-use facts::past::Past;
 
 use super::clock::{MINUTE, Ms, SECOND};
 use super::fault::Fault;

@@ -3,11 +3,11 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::past::{Boot, Detail, NodePast, PackageChange, Past};
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, NodePast, PackageChange, Past};
-use facts::tasks::TaskKind;
+use facts::proxmox::tasks::TaskKind;
 use facts::text::counted;
 
 use super::clock::{DAY, HOUR, MINUTE, Ms};

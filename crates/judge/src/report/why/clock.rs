@@ -5,9 +5,9 @@
 
 use std::collections::BTreeMap;
 
+use facts::journal::past::{Boot, Detail, NodePast, Past};
 use facts::name::NodeName;
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, NodePast, Past};
 use jiff::Timestamp;
 
 /// Milliseconds since 1970, or a difference of two such times.

@@ -1,8 +1,8 @@
 //! Finds the faults that a node logged. The agent's [`Digest`] decides which symptoms of a host count.
 
+use facts::journal::past::{Boot, NodePast};
 use facts::journal::{Certainty, Daemon, Digest, JournalEvent, Meaning, SymptomKind};
 use facts::name::{IfaceName, NodeName};
-use facts::past::{Boot, NodePast};
 
 use super::outage::PAUSE;
 use super::timeline::{BOOTING, Moment, What};

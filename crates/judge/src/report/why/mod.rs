@@ -19,9 +19,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::past::{NodePast, Past};
+use facts::name::list::listed;
 use facts::name::{NodeName, enumerated};
-use facts::name_list::listed;
-use facts::past::{NodePast, Past};
 use facts::text::counted;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;

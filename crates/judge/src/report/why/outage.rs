@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::past::{Boot, Detail, NodePast, Past};
 use facts::journal::{BootEnd, Ending, FenceCause, JournalEvent, boot_end};
 use facts::name::NodeName;
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, NodePast, Past};
 
 use super::cause::{Cause, FIRST_WAVE, Kind, Onset};
 use super::clock::{MINUTE, Ms, SECOND, timestamp};

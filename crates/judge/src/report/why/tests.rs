@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use expect_test::expect_file;
 use facts::journal::JournalEvent;
+use facts::journal::past::{Boot, Fold, PackageChange};
 use facts::parse::past::entries;
-use facts::past::{Boot, Fold, PackageChange};
 
 use super::clock::MINUTE;
 use super::*;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use facts::journal::past::{Detail, Past};
 use facts::journal::{Daemon, JournalEvent, Meaning};
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::parse::past::detail;
-use facts::past::{Detail, Past};
 
 use super::clock::{MINUTE, Ms, SECOND};
 use super::fault::{Fault, find_faults};

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::past::{Boot, Detail, NodePast};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::is_guest_interface;
 use facts::parse::past::detail;
-use facts::past::{Boot, Detail, NodePast};
 
 use super::clock::{DAY, Ms};
 use super::outage::{LEAD, Outage};

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::{Ending, FenceCause, JournalEvent, SymptomKind};
+use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName};
-use facts::name_list::listed;
 use facts::shell;
 
 use super::cause::{Cause, Kind};

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::ceph::HealthStatus;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::ceph::HealthStatus;
 use facts::report::{Facts as _, Family};
 use health::cluster::witness;
 use health::element::Element;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::LinkNumber;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use health::element::Element;
 use health::element::purpose::Purpose;
 use health::fault::{Kind, KnetTrouble, LinkFault, NetworkFault, Trouble};

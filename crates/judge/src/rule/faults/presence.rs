@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
-use facts::power::ShutdownKind;
+use facts::system::power::ShutdownKind;
 use health::fault::{Fault, Kind, PresenceFault};
 use health::whatif::Certainty;
 use health::words::clock;

@@ -1,8 +1,8 @@
 //! The findings for a node that has just failed to answer a question of the gate.
 
 use facts::name::NodeName;
-use facts::read_error::ReadError;
 use facts::report::Family;
+use facts::report::read_error::ReadError;
 use health::element::Element;
 use health::fault::{Fault, Kind, Stall, WatchdogFault};
 use health::state::{Stake, State};

@@ -4,7 +4,7 @@
 use crate::rule::*;
 use crate::testing::{ClusterFixture, name, value};
 use facts::corosync::Qdevice;
-use facts::corosync_conf::DeviceSection;
+use facts::corosync::conf::DeviceSection;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
 use health::element::Element;
@@ -84,8 +84,8 @@ fn eight_healthy_nodes_yield_only_one_info_finding() {
 fn healthy_clusters_of_other_kinds_yield_nothing() {
     let mut alone = ClusterFixture::with_nodes(1);
     alone.edit_all(|_, report| {
-        report.corosync = facts::reading::Reading::Absent;
-        report.corosync_conf = facts::reading::Reading::Absent;
+        report.corosync = facts::report::reading::Reading::Absent;
+        report.corosync_conf = facts::report::reading::Reading::Absent;
     });
     check(&alone, &[]);
 

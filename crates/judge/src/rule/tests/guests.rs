@@ -1,8 +1,8 @@
 //! Findings name the guests that they hurt now, and no others.
 
 use expect_test::expect;
-use facts::guests::GuestNet;
-use facts::ha::ServiceState;
+use facts::proxmox::guests::GuestNet;
+use facts::proxmox::ha::ServiceState;
 use health::cluster::ConnectionState;
 use health::state::Harm;
 

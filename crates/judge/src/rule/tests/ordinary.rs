@@ -2,13 +2,13 @@
 
 use crate::finding::Severity;
 use crate::testing::{ClusterFixture, iface, known, value};
-use facts::bond::{BondMode, BondPort};
-use facts::bridge::{Bridge, BridgePort};
-use facts::interfaces::Interfaces;
-use facts::link::{Link, Statistics};
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::network::bond::{BondMode, BondPort};
+use facts::network::bridge::{Bridge, BridgePort};
+use facts::network::interfaces::Interfaces;
+use facts::network::link::{Link, Statistics};
 use facts::report::NodeReport;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use health::cluster::NodePast;
 
 /// Name prefixes of the network rules. In these tests they must find nothing, not even at info

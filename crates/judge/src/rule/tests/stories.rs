@@ -5,9 +5,9 @@ use jiff::Timestamp;
 
 use crate::finding::Finding;
 use crate::testing::{ClusterFixture, iface, known, mac, value};
-use facts::bond::{Churn, MiiStatus};
-use facts::cmap::Cmap;
+use facts::corosync::cmap::Cmap;
 use facts::journal::{Journal, JournalEvent, Meaning};
+use facts::network::bond::{Churn, MiiStatus};
 use facts::report::NodeReport;
 
 /// Checks the root causes and the findings that they hide, by rule name. Corosync rules are left
@@ -101,7 +101,7 @@ fn flapping_bond_hides_the_findings_for_its_ports() {
 fn renamed_bond_ports_yield_one_root_cause() {
     let mut fixture = ClusterFixture::healthy();
     let rename = |report: &mut NodeReport| {
-        report.interfaces = facts::reading::Reading::NeverHeard;
+        report.interfaces = facts::report::reading::Reading::NeverHeard;
         value(&mut report.bonds)[0].slaves.clear();
         let links = value(&mut report.links);
         links[0].master = None;

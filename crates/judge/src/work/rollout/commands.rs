@@ -12,12 +12,12 @@ use crate::forecast::placement::{
 use crate::maintenance::canary::kernels;
 use crate::request::{Action, Request};
 use crate::scene::Scene;
-use facts::ceph::DaemonKind;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::list::listed;
+use facts::proxmox::ceph::DaemonKind;
 use facts::report::Facts as _;
 use facts::shell;
-use facts::shell_command::ShellCommand;
+use facts::text::shell_command::ShellCommand;
 use health::cluster::FreshNode;
 
 /// A running guest of a node that is about to be updated.

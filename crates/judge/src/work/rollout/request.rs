@@ -8,9 +8,9 @@ use crate::finding::Finding;
 use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode, RolloutStep};
 use crate::maintenance::{Maintenances, clock};
 use crate::scene::Scene;
-use facts::identity::short_name;
 use facts::name::NodeName;
-use facts::name_list::listed;
+use facts::name::identity::short_name;
+use facts::name::list::listed;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

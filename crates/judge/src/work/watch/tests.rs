@@ -11,7 +11,7 @@ use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
 use crate::rule;
 use crate::testing::{ClusterFixture, known, name, value};
-use facts::power::{Power, PowerState};
+use facts::system::power::{Power, PowerState};
 use health::element::Element;
 
 fn fixture() -> ClusterFixture {

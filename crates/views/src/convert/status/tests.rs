@@ -1,11 +1,11 @@
 use expect_test::expect;
-use facts::bond::MiiStatus;
-use facts::ceph::Ceph;
 use facts::corosync::Qdevice;
-use facts::ha::ServiceState;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::network::bond::MiiStatus;
+use facts::proxmox::ceph::Ceph;
+use facts::proxmox::ha::ServiceState;
 use facts::report::Family;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::limit_ms;

@@ -1,6 +1,6 @@
 //! The grid of guest VLANs by nodes. Nodes that carry the same VLANs share a column.
 
-use facts::name_list::listed;
+use facts::name::list::listed;
 
 use super::words::{self, Notes, group_by_key};
 use crate::Symbol;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::convert::IntoMessage as _;
 use crate::convert::state_if_present;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use facts::text::counted;
 use health::state::State;
 

@@ -6,7 +6,7 @@ use std::mem::take;
 use crate::Symbol;
 use crate::convert::state_if_present;
 use crate::layout::item::Item;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use health::state::State;
 use proto::v1::{self, AttachedBond, NetworkPort};
 

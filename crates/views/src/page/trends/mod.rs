@@ -6,7 +6,7 @@ mod plot;
 use std::ops::Range;
 
 use askama::Template;
-use facts::name_list::listed;
+use facts::name::list::listed;
 use proto::v1::{GetTrendsResponse, SettingChange, TrendMarkKind};
 
 use crate::html::parts;

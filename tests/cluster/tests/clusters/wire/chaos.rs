@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use facts::measure;
-use facts::read_error::ReadError;
 use facts::report::Family;
+use facts::report::measure;
+use facts::report::read_error::ReadError;
 use proto::v1;
 use proto::v1::event::Event as Kind;
 use proto::v1::fact::State;
@@ -23,7 +23,7 @@ const PULLED: &str = "port-down";
 /// The timeout for incidents to close. A flapping incident closes only after ten quiet minutes.
 const CALM: Duration = Duration::from_secs(700);
 /// The kinds of facts that are compared between agent and collector. They do not change in a stable
-/// cluster, except for measurements (`facts::measure`), which the comparison ignores.
+/// cluster, except for measurements (`facts::report::measure`), which the comparison ignores.
 const COMPARED: &[Family] = &[
     Family::Bonds,
     Family::Links,

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::net::IpAddr;
 
 use facts::name::IfaceName;
-use facts::network_tests::{Delivery, Echo, EchoRound};
+use facts::network::active_tests::{Delivery, Echo, EchoRound};
 use fastrand::Rng;
 
 use crate::description::Node;

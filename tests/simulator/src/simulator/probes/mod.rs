@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use anyhow::Result;
-use facts::link::{Address, Link};
 use facts::name::IfaceName;
-use facts::network::endpoints::{self, LinkLocal};
-use facts::network_tests::{Delivery, Echo};
-use facts::reading::Reading;
+use facts::network::active_tests::{Delivery, Echo};
+use facts::network::link::{Address, Link};
+use facts::proof::endpoints::{self, LinkLocal};
+use facts::report::reading::Reading;
 use facts::report::{Fact, Facts, Family};
 use fastrand::Rng;
 use ipnet::IpNet;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::Result;
-use facts::cmap::{Cmap, CmapValue, RECENT_LATENCY, RECENT_LOSS};
+use facts::corosync::cmap::{Cmap, CmapValue, RECENT_LATENCY, RECENT_LOSS};
+use facts::corosync::conf::{CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart};
+use facts::corosync::members::{MemberNode, Members, MembersCluster};
 use facts::corosync::{Corosync, LinkPeer, LinkStatus, Member, Qdevice};
-use facts::corosync_conf::{CorosyncConfFiles, HostName, KeyFile, KeyState, NextStart};
-use facts::members::{MemberNode, Members, MembersCluster};
 
 use super::{Sources, node_name};
 use crate::description::Node;

@@ -9,14 +9,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use anyhow::Result;
-use facts::corosync_conf::CorosyncConf;
-use facts::ha_config::Datacenter;
+use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::parse;
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::Reading;
+use facts::proxmox::ha_config::Datacenter;
+use facts::proxmox::storage::StorageConfig;
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
-use facts::storage::StorageConfig;
 
 pub(super) use self::network::{ECHO_LATENCY_US, ECHO_PARTNERS};
 use super::Simulator;

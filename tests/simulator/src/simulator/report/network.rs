@@ -4,17 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use anyhow::Result;
-use facts::bond::{Bond, BondPort, Churn};
-use facts::bridge::{Bridge, LearntAddresses, Silence};
-use facts::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
-use facts::hardware_address::HardwareAddress;
-use facts::interfaces::Interfaces;
-use facts::link::{Link, Statistics};
-use facts::lldp::{Chassis, Neighbour};
+use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, NodeName, VlanId};
-use facts::network_tests::{Delivery, Echo, NetworkTests};
-use facts::ovs::Ovs;
-use facts::routes::{Lookup, NeighbourEntry, NextHop, Routes};
+use facts::network::active_tests::{Delivery, Echo, NetworkTests};
+use facts::network::bond::{Bond, BondPort, Churn};
+use facts::network::bridge::{Bridge, LearntAddresses, Silence};
+use facts::network::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
+use facts::network::interfaces::Interfaces;
+use facts::network::link::{Link, Statistics};
+use facts::network::lldp::{Chassis, Neighbour};
+use facts::network::ovs::Ovs;
+use facts::network::routes::{Lookup, NeighbourEntry, NextHop, Routes};
 
 use super::{Sources, node_name};
 use crate::simulator::frames::{Station, Tag};

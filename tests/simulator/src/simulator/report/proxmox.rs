@@ -3,22 +3,22 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use facts::ceph::{
+use facts::parse;
+use facts::proxmox::ceph::{
     Ceph, CephHealth, CephNetworks, Daemon, DaemonKind, DownOsd, HealthCheck, HealthStatus,
     HealthSummary, LocalCeph, MgrMap, Mon, MonMap, OsdMap, PgMap, PgState,
 };
-use facts::certificate::Certificate;
-use facts::guests::{Guest, GuestKind, Guests};
-use facts::ha::{
+use facts::proxmox::certificate::Certificate;
+use facts::proxmox::guests::{Guest, GuestKind, Guests};
+use facts::proxmox::ha::{
     self, Ha, HaNodeState, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
 };
-use facts::ha_config::{HaResource, RequestedState};
-use facts::logins::{Login, Logins};
-use facts::parse;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
-use facts::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
-use facts::tasks::{Backups, Tasks};
+use facts::proxmox::ha_config::{HaResource, RequestedState};
+use facts::proxmox::logins::{Login, Logins};
+use facts::proxmox::storage::{Storage, StorageConfig, StorageKind, StorageSeen};
+use facts::proxmox::tasks::{Backups, Tasks};
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use ipnet::IpNet;
 use jiff::Timestamp;
 
@@ -249,7 +249,7 @@ impl Sources<'_> {
                     count: PLACEMENT_GROUPS,
                 }],
             }),
-            fsmap: Some(facts::ceph::FsMap {
+            fsmap: Some(facts::proxmox::ceph::FsMap {
                 by_rank: Some(Vec::new()),
                 standbys: 0,
             }),
@@ -260,7 +260,7 @@ impl Sources<'_> {
             networks: self.ceph_networks()?,
             osds_down: Some(osds_down),
             slow_heartbeats: Some(Vec::new()),
-            pools: Some(vec![facts::ceph::Pool {
+            pools: Some(vec![facts::proxmox::ceph::Pool {
                 pool_name: "rbd".to_owned(),
                 min_size: 2,
             }]),

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use facts::agent::Agent;
-use facts::boot::{Boot, FileSystem};
-use facts::clock::{Chrony, Clock};
-use facts::host::{HostLoad, Memory, PortTraffic, Pressure};
 use facts::journal::{Journal, LastEntries};
-use facts::kernel::{self, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
 use facts::name::IfaceName;
-use facts::packages::Packages;
-use facts::power::{Jobs, Power, PowerState, SystemState, SystemdState};
-use facts::units::{UnitStart, Units, WATCHED};
+use facts::proxmox::packages::Packages;
+use facts::system::agent::Agent;
+use facts::system::boot::{Boot, FileSystem};
+use facts::system::clock::{Chrony, Clock};
+use facts::system::host::{HostLoad, Memory, PortTraffic, Pressure};
+use facts::system::kernel::{self, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
+use facts::system::power::{Jobs, Power, PowerState, SystemState, SystemdState};
+use facts::system::units::{UnitStart, Units, WATCHED};
 
 use super::Sources;
 use crate::simulator::machine::{self, Upgrade};

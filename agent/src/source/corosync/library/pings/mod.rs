@@ -11,7 +11,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use facts::cmap::{CmapValue, RECENT_LATENCY, RECENT_LOSS};
+use facts::corosync::cmap::{CmapValue, RECENT_LATENCY, RECENT_LOSS};
 
 use super::keys::PeerLink;
 use latency::Latency;

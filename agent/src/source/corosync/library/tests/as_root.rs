@@ -7,10 +7,10 @@ use std::sync::mpsc::{self, Receiver};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use facts::cmap::Cmap;
 use facts::corosync::Corosync;
-use facts::reading::Reading;
+use facts::corosync::cmap::Cmap;
 use facts::report::Fact;
+use facts::report::reading::Reading;
 use nix::sys::signal::Signal;
 
 use crate::host::{Host, Timeouts};

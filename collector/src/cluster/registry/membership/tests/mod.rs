@@ -2,8 +2,8 @@ use std::sync::Arc;
 
 use expect_test::expect;
 use facts::corosync::Corosync;
-use facts::corosync_conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
-use facts::reading::{Problem, Reading};
+use facts::corosync::conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
+use facts::report::reading::{Problem, Reading};
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::HeldFact;

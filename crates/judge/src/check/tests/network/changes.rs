@@ -3,9 +3,9 @@
 use super::*;
 use crate::check::tests::guests::migrating;
 use crate::testing::boot::healthy_kernels;
-use facts::kernel::{Loader, Naming};
-use facts::network_tests::Delivery;
-use facts::packages::Packages;
+use facts::network::active_tests::Delivery;
+use facts::proxmox::packages::Packages;
+use facts::system::kernel::{Loader, Naming};
 use health::cluster::tested_testing::{bad_end, set_echoes};
 
 #[track_caller]

@@ -3,8 +3,8 @@
 
 use super::*;
 use crate::testing::node_name;
-use facts::network_tests::Delivery;
-use facts::routes::{Route, RouteOrigin};
+use facts::network::active_tests::Delivery;
+use facts::network::routes::{Route, RouteOrigin};
 use health::cluster::tested_testing::set_echoes;
 
 const ROUTED: &str = "

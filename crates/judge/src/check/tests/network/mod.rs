@@ -8,10 +8,10 @@ mod tested;
 
 use super::*;
 use crate::testing::network::*;
-use facts::link::Link;
-use facts::read_error::ReadError;
+use facts::network::link::Link;
+use facts::network::routes::NeighbourEntry;
 use facts::report::Family;
-use facts::routes::NeighbourEntry;
+use facts::report::read_error::ReadError;
 use health::whatif::{Certainty, Hypothesis, Outcome, Rank};
 use health::world::input::{Dependence, Input};
 
@@ -431,7 +431,7 @@ fn router_guest_is_found_on_the_node_that_took_it_over() {
 
 #[test]
 fn shared_volume_group_depends_on_its_iscsi_target() {
-    use facts::storage::StorageKind;
+    use facts::proxmox::storage::StorageKind;
     let verdict = |base: Option<&str>, switch| {
         let mut fixture = separate();
         fixture.edit_all(|_, report| {
@@ -454,7 +454,7 @@ fn shared_volume_group_depends_on_its_iscsi_target() {
 fn iscsi_multipath_survives_one_switch_only() {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
-        storage_config(report, "nas").kind = facts::storage::StorageKind::Iscsi;
+        storage_config(report, "nas").kind = facts::proxmox::storage::StorageKind::Iscsi;
     });
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::NoGo);
     fixture.edit_all(|_, report| {
@@ -472,7 +472,7 @@ fn iscsi_multipath_survives_one_switch_only() {
 
 #[test]
 fn further_portals_are_tested_only_for_iscsi() {
-    use facts::storage::StorageKind;
+    use facts::proxmox::storage::StorageKind;
 
     let second = ip("10.20.0.200");
     for (kind, expected) in [(StorageKind::Iscsi, Some(3_260)), (StorageKind::Nfs, None)] {
@@ -484,7 +484,7 @@ fn further_portals_are_tested_only_for_iscsi() {
 
         let scene = fixture.scene();
         let node = scene.nodes().next().unwrap();
-        let servers = facts::network::endpoints::servers(&node, node.name()).unwrap();
+        let servers = facts::proof::endpoints::servers(&node, node.name()).unwrap();
         let tested = servers.iter().find(|server| server.address == second);
         assert_eq!(tested.and_then(|server| server.port), expected);
     }
@@ -629,8 +629,11 @@ fn with_manual_mount() -> ClusterFixture {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
         let nas = storage_config(report, "nas");
-        (nas.kind, nas.server, nas.shared) =
-            (facts::storage::StorageKind::Directory, None, Some(true));
+        (nas.kind, nas.server, nas.shared) = (
+            facts::proxmox::storage::StorageKind::Directory,
+            None,
+            Some(true),
+        );
     });
     fixture
 }
@@ -698,7 +701,7 @@ fn last_exit_node_of_a_used_zone_must_stay() {
     let with = |vnet: &str, exits: &[&str]| {
         let mut fixture = separate();
         fixture.edit_all(|_, report| {
-            value(&mut report.routes).zones = vec![facts::routes::RoutedZone {
+            value(&mut report.routes).zones = vec![facts::network::routes::RoutedZone {
                 id: "out".to_owned(),
                 vnets: vec![iface(vnet)],
                 exit_nodes: exits.iter().map(|it| name(it)).collect(),

@@ -2,7 +2,7 @@
 
 use super::changes::edited;
 use super::*;
-use facts::interfaces::LastApplied;
+use facts::network::interfaces::LastApplied;
 
 fn lacp() -> String {
     TRUNK.replace("{mode}", LACP)

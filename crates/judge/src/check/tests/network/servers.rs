@@ -3,7 +3,7 @@
 use super::*;
 use crate::check::Promise;
 use crate::report::network::Trace;
-use facts::network_tests::{Delivery, Echo};
+use facts::network::active_tests::{Delivery, Echo};
 use health::whatif::risks::{Depth, risks};
 
 fn switch(name: &str) -> Element {

@@ -1,8 +1,8 @@
 //! Verdicts on switches after frame tests.
 
 use super::*;
-use facts::bond::HashPolicy;
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
+use facts::network::bond::HashPolicy;
 use health::cluster::tested_testing::{bad_end, bad_port, set_echoes, test_echoes, test_frames};
 
 /// Lowers the loss of all tests to 3 %.

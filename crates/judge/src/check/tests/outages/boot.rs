@@ -7,11 +7,11 @@ use crate::check::tests::{judged, reboot};
 use crate::check::{Action, Answer};
 use crate::testing::boot::*;
 use crate::testing::{iface, value};
-use facts::boot::{FileSystem, RequiredMount};
-use facts::kernel::{Esp, LoaderKind, Naming, NextDriver};
+use facts::network::routes::{Route, RouteOrigin};
 use facts::report::NodeReport;
-use facts::routes::{Route, RouteOrigin};
-use facts::units::UnitStart;
+use facts::system::boot::{FileSystem, RequiredMount};
+use facts::system::kernel::{Esp, LoaderKind, Naming, NextDriver};
+use facts::system::units::UnitStart;
 
 /// Checks the answer, and that a reason other than a note has these words.
 #[track_caller]

@@ -5,8 +5,8 @@ use crate::check::{Action, Answer, CephAnswer, ReasonKind, Verdict, ceph_questio
 use crate::testing::ceph::{stop, with_ceph};
 use crate::testing::name;
 use crate::testing::network::{ClusterFixture, alarms, pull, value};
-use facts::ceph::{DaemonKind, LocalCeph, OkToStop};
-use facts::units::{UnitStart, Units};
+use facts::proxmox::ceph::{DaemonKind, LocalCeph, OkToStop};
+use facts::system::units::{UnitStart, Units};
 
 /// Judges the reboot of pve-01 after Ceph has said yes to everything.
 fn after_yes(fixture: &mut ClusterFixture) -> Verdict {

@@ -5,9 +5,9 @@ use crate::check::tests::{ordinary, reboot, with_service};
 use crate::rule::faults::tests::nodes::twice;
 use crate::testing::disk_errors;
 use expect_test::expect;
-use facts::ha::ServiceState;
-use facts::ha_config::ShutdownPolicy;
 use facts::journal::Mishap;
+use facts::proxmox::ha::ServiceState;
+use facts::proxmox::ha_config::ShutdownPolicy;
 
 #[test]
 fn failing_node_warns_only_if_its_vote_is_needed() {

@@ -3,14 +3,14 @@
 use super::*;
 use crate::testing::network::{SEPARATE, STOCK, configuration, separate, stock};
 use crate::testing::set_cmap;
-use facts::cmap::CmapValue;
-use facts::corosync_conf::{
+use facts::corosync::cmap::CmapValue;
+use facts::corosync::conf::{
     ConfCopy, CorosyncConf, HostName, KeyFile, KeyState, NextStart, TotemInterface,
 };
-use facts::interfaces::Configuration;
 use facts::journal::{Journal, JournalEvent};
-use facts::read_error::{ReadError, ReadErrorKind};
+use facts::network::interfaces::Configuration;
 use facts::report::NodeReport;
+use facts::report::read_error::{ReadError, ReadErrorKind};
 use health::state::State;
 
 fn start(report: &mut NodeReport) -> &mut NextStart {
@@ -571,7 +571,7 @@ fn draft_gets_the_checks_of_the_live_file() {
             edit(&mut conf, &mut start);
 
             let conf = Some(conf);
-            files.draft = Some(Box::new(facts::corosync_conf::Draft { conf, start }));
+            files.draft = Some(Box::new(facts::corosync::conf::Draft { conf, start }));
         });
         assert_eq!(answers(&fixture), [Answer::Go; 3]);
 

@@ -8,10 +8,10 @@ use crate::rule::{self, RuleId};
 use crate::testing::network::e1000e;
 use crate::testing::network::*;
 use crate::testing::set_cmap;
-use facts::cmap::CmapValue;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
-use facts::tasks::TaskKind;
+use facts::corosync::cmap::CmapValue;
+use facts::proxmox::tasks::TaskKind;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 
 const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
@@ -394,7 +394,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
 fn clock_drifted_for_minutes_without_its_time_server() {
     let mut fixture = stock(3);
     fixture.edit("pve-02", |report| {
-        report.time = known(facts::clock::Clock {
+        report.time = known(facts::system::clock::Clock {
             synchronised: Some(false),
             chrony: None,
         });

@@ -8,12 +8,12 @@ use super::ceph::{Ceph, CephSays};
 use super::fault::Fault;
 use super::situation::{Collector, Device, Question, Situation, node_ids};
 use crate::check::Action;
-use facts::ha::ServiceState;
-use facts::ha_config::ShutdownPolicy;
 use facts::name::NodeId;
-use facts::power::PowerState;
+use facts::proxmox::ha::ServiceState;
+use facts::proxmox::ha_config::ShutdownPolicy;
+use facts::proxmox::tasks::TaskKind;
 use facts::report::Family;
-use facts::tasks::TaskKind;
+use facts::system::power::PowerState;
 use quorum::event::{Event, QdeviceState};
 use quorum::forecast::{Forecast, Outlook};
 

@@ -10,8 +10,8 @@ use crate::check::{
 use crate::scene::Scene;
 use crate::testing::ceph::of_nodes;
 use crate::testing::known;
-use facts::ceph::{self, OkToStop};
-use facts::reading::Reading;
+use facts::proxmox::ceph::{self, OkToStop};
+use facts::report::reading::Reading;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ceph {

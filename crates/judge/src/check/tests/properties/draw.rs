@@ -9,11 +9,11 @@ use super::fault::Fault;
 use super::situation::{Collector, Device, Question, Rules, Situation};
 use crate::check::Action;
 use crate::maintenance::MaintenanceState;
-use facts::ha::ServiceState;
-use facts::ha_config::ShutdownPolicy;
-use facts::power::PowerState;
+use facts::proxmox::ha::ServiceState;
+use facts::proxmox::ha_config::ShutdownPolicy;
+use facts::proxmox::tasks::TaskKind;
 use facts::report::Family;
-use facts::tasks::TaskKind;
+use facts::system::power::PowerState;
 
 /// The kinds of data that seldom or never decide a verdict.
 const RARE_FAMILIES: &[Family] = &[

@@ -4,16 +4,18 @@ use super::super::{guest, task};
 use super::situation::{Situation, guest_of};
 use crate::testing::set_token;
 use crate::testing::{known, node_name, value};
-use facts::bond::MiiStatus;
-use facts::boot::FileSystem;
-use facts::guests::{GuestLock, Passthrough};
-use facts::ha::{Ha, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState};
-use facts::ha_config::{Datacenter, HaConfig};
-use facts::power::PowerState;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::network::bond::MiiStatus;
+use facts::proxmox::guests::{GuestLock, Passthrough};
+use facts::proxmox::ha::{
+    Ha, HaService, LrmMode, LrmState, LrmStatus, ManagerStatus, ServiceState,
+};
+use facts::proxmox::ha_config::{Datacenter, HaConfig};
+use facts::proxmox::tasks::TaskKind;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Family, NodeReport};
-use facts::tasks::TaskKind;
+use facts::system::boot::FileSystem;
+use facts::system::power::PowerState;
 
 #[derive(Debug, Clone)]
 pub(super) enum Fault {
@@ -235,7 +237,7 @@ fn without_services(situation: &Situation) -> Ha {
         manager: Some(ManagerStatus {
             service_status: Some([].into()),
             node_status: (1..=situation.nodes)
-                .map(|id| (node_name(id), facts::ha::HaNodeState::Online))
+                .map(|id| (node_name(id), facts::proxmox::ha::HaNodeState::Online))
                 .collect(),
             ..ManagerStatus::default()
         }),

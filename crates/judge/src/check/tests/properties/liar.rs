@@ -11,15 +11,15 @@ use super::situation::{Collector, Device, Question, Situation, guest_of};
 use super::{Table, against, case_count, draw, is_allowed, named};
 use crate::check::{Action, Answer, ReasonKind, Request, Verdict, ceph_questions, check};
 use crate::testing::{ClusterFixture, known, node_name};
-use facts::guests::GuestDisk;
-use facts::ha::{Disarm, FencingState, Ha, LrmState, ServiceState};
-use facts::ha_config::{HaRule, HaRuleKind, ShutdownPolicy};
-use facts::power::PowerState;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
+use facts::proxmox::guests::GuestDisk;
+use facts::proxmox::ha::{Disarm, FencingState, Ha, LrmState, ServiceState};
+use facts::proxmox::ha_config::{HaRule, HaRuleKind, ShutdownPolicy};
+use facts::proxmox::storage::{Storage, StorageConfig, StorageKind};
+use facts::proxmox::tasks::TaskKind;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
 use facts::report::{Fact, Family, NodeReport};
-use facts::storage::{Storage, StorageConfig, StorageKind};
-use facts::tasks::TaskKind;
+use facts::system::power::PowerState;
 
 /// A fault that more than one node can see. It is added to a [`Situation`].
 #[derive(Debug, Clone, Copy)]
@@ -107,7 +107,7 @@ impl Shared {
     }
 }
 
-fn lrm(ha: &mut Ha, id: u32) -> &mut facts::ha::LrmStatus {
+fn lrm(ha: &mut Ha, id: u32) -> &mut facts::proxmox::ha::LrmStatus {
     ha.lrm.get_mut(&node_name(id)).unwrap()
 }
 

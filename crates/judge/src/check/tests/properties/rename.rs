@@ -10,8 +10,8 @@ use serde::de::DeserializeOwned;
 use super::situation::{Situation, id_of};
 use crate::testing::{ClusterFixture, name, node_name};
 use facts::name::NodeName;
-use facts::reading::Reading;
 use facts::report::Fact;
+use facts::report::reading::Reading;
 
 pub(super) struct Names(Vec<NodeName>);
 

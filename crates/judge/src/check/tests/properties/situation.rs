@@ -14,12 +14,12 @@ use crate::maintenance::{MaintenanceState, MaintenanceStep, MaintenanceTransitio
 use crate::rule::faults::NODE_LEFT;
 use crate::testing::set_token;
 use crate::testing::{ClusterFixture, node_name, value};
+use facts::corosync::conf::{CorosyncConf, CorosyncConfFiles};
 use facts::corosync::{Corosync, LinkStatus, Qdevice};
-use facts::corosync_conf::{CorosyncConf, CorosyncConfFiles};
-use facts::ha_config::ShutdownPolicy;
 use facts::name::{NodeId, NodeName};
+use facts::proxmox::ha_config::ShutdownPolicy;
+use facts::proxmox::tasks::Backups;
 use facts::report::NodeReport;
-use facts::tasks::Backups;
 use health::cluster::ConnectionState;
 use health::element::Element;
 use health::topology::{Dependency, ServicePlace, SharedService, Site};
@@ -180,7 +180,7 @@ impl Situation {
             }
         }
         if self.device != Device::None {
-            conf.quorum.device = Some(facts::corosync_conf::DeviceSection {
+            conf.quorum.device = Some(facts::corosync::conf::DeviceSection {
                 model: Some("net".to_owned()),
                 votes: Some(1),
                 host: Some("192.0.2.7".to_owned()),

@@ -3,7 +3,7 @@
 use super::{Fit, Found, worst_obstacle};
 use crate::forecast::placement::Impact::{NoStart, Possible, Refused};
 use crate::forecast::placement::{Cause, Transfer};
-use facts::guests::{GuestConfig, GuestKind, QemuVersion};
+use facts::proxmox::guests::{GuestConfig, GuestKind, QemuVersion};
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 

@@ -9,12 +9,12 @@ use std::path::Path;
 
 use super::Impact::{CutOff, NoStart, Possible, Refused};
 use super::{Cause, Impact, Obstacle, Placement, Transfer};
-use facts::guests::{
+use facts::name::NodeName;
+use facts::proxmox::guests::{
     DeviceKind, DiskOrigin, Guest, GuestConfig, GuestDisk, GuestKind, Passthrough, StartFile,
 };
-use facts::name::NodeName;
+use facts::proxmox::storage::{ReplicationJob, StorageConfig, StorageKind};
 use facts::report::{Facts as _, Family};
-use facts::storage::{ReplicationJob, StorageConfig, StorageKind};
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
 use health::topology::Need;

@@ -1,7 +1,7 @@
 //! IP and MAC addresses that are used twice.
 
 use expect_test::expect;
-use facts::routes::NeighbourEntry;
+use facts::network::routes::NeighbourEntry;
 
 use crate::rule::faults::*;
 use crate::rule::findings_of;

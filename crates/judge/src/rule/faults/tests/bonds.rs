@@ -1,11 +1,11 @@
 use crate::rule::faults::BOND_DEGRADED;
 use expect_test::expect;
-use facts::bond::{Bond, BondMode, Churn, Duplex, MiiStatus};
-use facts::hardware_address::HardwareAddress;
-use facts::interfaces::{ConfBond, Configuration, Interface, Interfaces};
-use facts::ovs::OvsLacpStatus;
-use facts::reading::Reading;
+use facts::name::hardware_address::HardwareAddress;
+use facts::network::bond::{Bond, BondMode, Churn, Duplex, MiiStatus};
+use facts::network::interfaces::{ConfBond, Configuration, Interface, Interfaces};
+use facts::network::ovs::OvsLacpStatus;
 use facts::report::NodeReport;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::element::Element;
 use health::state::State;

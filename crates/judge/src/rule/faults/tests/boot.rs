@@ -1,9 +1,9 @@
 //! Faults that wait for a node's next boot.
 
 use expect_test::expect;
-use facts::boot::{Boot, FileSystem};
-use facts::interfaces::Interfaces;
-use facts::reading::{Problem, Reading};
+use facts::network::interfaces::Interfaces;
+use facts::report::reading::{Problem, Reading};
+use facts::system::boot::{Boot, FileSystem};
 
 use crate::rule::faults::*;
 use crate::testing::boot::*;
@@ -18,7 +18,11 @@ fn ordinary_kernel_update_does_not_fail() {
 fn names_every_problem() {
     let fixture = updated(|report| {
         next(report).initrd_bytes = None;
-        set_unit(report, "networking", facts::units::UnitStart::NotEnabled);
+        set_unit(
+            report,
+            "networking",
+            facts::system::units::UnitStart::NotEnabled,
+        );
     });
     expect!["warning pve-03: pve-03 would fail at its next boot: the next kernel, 6.8.12-10-pve, has no initrd; networking.service is not enabled"].assert_eq(&fixture.sentences(BOOT_WOULD_FAIL));
 }

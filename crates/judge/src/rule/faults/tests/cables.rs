@@ -2,11 +2,11 @@
 
 use crate::finding::Severity;
 use expect_test::expect;
-use facts::agent::{Agent, WorkingCard};
-use facts::bond::BondMode;
-use facts::cmap::CmapValue;
-use facts::interfaces::Interfaces;
-use facts::link::Link;
+use facts::corosync::cmap::CmapValue;
+use facts::network::bond::BondMode;
+use facts::network::interfaces::Interfaces;
+use facts::network::link::Link;
+use facts::system::agent::{Agent, WorkingCard};
 use health::cluster::ConnectionState;
 use health::element::Element;
 

@@ -1,11 +1,11 @@
 //! Faults of Ceph.
 
 use expect_test::expect;
-use facts::ceph::{DownOsd, HealthCheck, HealthStatus, PgState};
-use facts::power::PowerState;
-use facts::read_error::ReadError;
-use facts::reading::Reading;
-use facts::storage::StorageKind;
+use facts::proxmox::ceph::{DownOsd, HealthCheck, HealthStatus, PgState};
+use facts::proxmox::storage::StorageKind;
+use facts::report::read_error::ReadError;
+use facts::report::reading::Reading;
+use facts::system::power::PowerState;
 use health::cluster::ConnectionState;
 
 use crate::maintenance::testing::take;

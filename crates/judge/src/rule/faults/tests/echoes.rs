@@ -1,9 +1,9 @@
 //! Tests what the rules and the health of needs make of echo tests.
 
 use expect_test::expect;
-use facts::link::Address;
-use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
-use facts::network_tests::{Echo, EchoRound};
+use facts::network::active_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
+use facts::network::active_tests::{Echo, EchoRound};
+use facts::network::link::Address;
 use health::cluster::tested_testing::{
     SERVER, bad_end, bad_port, set_echoes, test_echoes, test_frames,
 };

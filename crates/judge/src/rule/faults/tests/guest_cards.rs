@@ -1,10 +1,10 @@
 //! Guests that are detached or get no answers, and the proof that their answers give.
 
 use expect_test::expect;
-use facts::bridge::Stations;
-use facts::guest_ports::Answers::{GivenUp, Idle, Missing, Occasional, Steady};
-use facts::guest_ports::{Answers, Attachment};
-use facts::network_tests::Delivery;
+use facts::network::active_tests::Delivery;
+use facts::network::bridge::Stations;
+use facts::network::guest_ports::Answers::{GivenUp, Idle, Missing, Occasional, Steady};
+use facts::network::guest_ports::{Answers, Attachment};
 use health::cluster::tested_testing::{bad_end, set_echoes};
 
 use crate::request::answer::Answer;

@@ -2,8 +2,8 @@
 
 use expect_test::expect;
 use facts::corosync::Qdevice;
-use facts::ha::{Disarm, FencingState, ServiceState};
-use facts::power::{Power, PowerState};
+use facts::proxmox::ha::{Disarm, FencingState, ServiceState};
+use facts::system::power::{Power, PowerState};
 use health::cluster::ha_testing::with_ha;
 
 use crate::rule::faults::*;

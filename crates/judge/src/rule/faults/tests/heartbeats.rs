@@ -1,7 +1,7 @@
 //! Ceph's heartbeats.
 
 use expect_test::expect;
-use facts::ceph::SlowHeartbeat;
+use facts::proxmox::ceph::SlowHeartbeat;
 
 use crate::maintenance::testing::take;
 use crate::rule::faults::*;

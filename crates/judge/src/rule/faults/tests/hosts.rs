@@ -1,8 +1,8 @@
 //! Faults of a node as a machine.
 
 use expect_test::expect;
-use facts::certificate::Certificate;
-use facts::clock::Clock;
+use facts::proxmox::certificate::Certificate;
+use facts::system::clock::Clock;
 use health::element::Element;
 use health::state::State;
 use jiff::Timestamp;
@@ -173,7 +173,7 @@ fn pool_is_inactive(report: &mut facts::report::NodeReport) {
 }
 
 fn disks_stall(report: &mut facts::report::NodeReport) {
-    value(&mut report.host).pressure = Some(facts::host::Pressure {
+    value(&mut report.host).pressure = Some(facts::system::host::Pressure {
         io_percent: 99.0,
         ..Default::default()
     });

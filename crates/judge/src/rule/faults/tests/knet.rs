@@ -1,10 +1,10 @@
 //! Corosync's connections.
 
 use expect_test::expect;
-use facts::cmap::{Cmap, CmapValue, RECENT_LATENCY, RECENT_LOSS};
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::Reading;
-use facts::tasks::{RunningTask, Task, TaskKind};
+use facts::corosync::cmap::{Cmap, CmapValue, RECENT_LATENCY, RECENT_LOSS};
+use facts::proxmox::tasks::{RunningTask, Task, TaskKind};
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::Reading;
 use health::cluster::testing::declared;
 use health::element::Element;
 use health::world::delay::Delay;

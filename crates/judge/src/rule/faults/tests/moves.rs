@@ -1,12 +1,12 @@
 //! Faults of migrations, replication and HA's maintenance mode.
 
 use expect_test::expect;
-use facts::ha::{HaNodeState, LrmMode, ServiceState};
 use facts::parse::storage::parse_replication;
-use facts::power::PowerState;
-use facts::reading::{Problem, Reading};
-use facts::storage::ReplicationState;
-use facts::tasks::{FailedMigration, MigrationError, RunningTask, Task, TaskKind};
+use facts::proxmox::ha::{HaNodeState, LrmMode, ServiceState};
+use facts::proxmox::storage::ReplicationState;
+use facts::proxmox::tasks::{FailedMigration, MigrationError, RunningTask, Task, TaskKind};
+use facts::report::reading::{Problem, Reading};
+use facts::system::power::PowerState;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::testing::add_guest;
 use health::element::Element;

@@ -1,9 +1,9 @@
 //! MTUs that do not fit together.
 
 use expect_test::expect;
-use facts::cmap::{Cmap, CmapValue};
-use facts::link::Link;
-use facts::reading::Reading;
+use facts::corosync::cmap::{Cmap, CmapValue};
+use facts::network::link::Link;
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::element::purpose::Purpose;
 use health::state::Stake;

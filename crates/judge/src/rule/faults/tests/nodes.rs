@@ -1,9 +1,9 @@
 //! Nodes that are overloaded, unstable, unreliable or out of step with the others.
 
 use expect_test::expect;
-use facts::host::{HostLoad, LoadAverage, Memory, Pressure};
 use facts::journal::{Mishap, RecordEntry};
 use facts::report::NodeReport;
+use facts::system::host::{HostLoad, LoadAverage, Memory, Pressure};
 use health::cluster::ConnectionState;
 use health::cluster::ha_testing::with_ha;
 use health::world::delay::Delay;

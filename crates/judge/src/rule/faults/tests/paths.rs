@@ -1,9 +1,9 @@
 //! Failed tests, and answers that stay out.
 
 use expect_test::expect;
-use facts::cmap::{Cmap, CmapValue};
-use facts::network_tests::Delivery;
-use facts::network_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
+use facts::corosync::cmap::{Cmap, CmapValue};
+use facts::network::active_tests::Delivery;
+use facts::network::active_tests::Delivery::{Lossy, Lost, Passed, SmallOnly};
 use facts::report::{Facts as _, Family};
 use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_end, bad_port, set_echoes, test_echoes, test_frames};

@@ -1,8 +1,8 @@
 use expect_test::expect;
-use facts::bond::Duplex;
 use facts::journal::{Journal, JournalEvent, Meaning};
-use facts::link::{Link, Statistics};
-use facts::reading::Reading;
+use facts::network::bond::Duplex;
+use facts::network::link::{Link, Statistics};
+use facts::report::reading::Reading;
 use health::element::Element;
 use jiff::Timestamp;
 

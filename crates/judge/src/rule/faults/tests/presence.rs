@@ -1,13 +1,13 @@
 //! Nodes that are silent, out of the cluster, or going down.
 
 use expect_test::expect;
-use facts::power::{
+use facts::proxmox::tasks::{RunningTask, Task, TaskKind, Tasks};
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::Reading;
+use facts::system::power::{
     JobState, JobVerb, Jobs, Power, PowerState, ScheduledShutdown, ShutdownMode, SystemdJob,
     SystemdState,
 };
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::Reading;
-use facts::tasks::{RunningTask, Task, TaskKind, Tasks};
 use health::cluster::ConnectionState;
 use jiff::Timestamp;
 

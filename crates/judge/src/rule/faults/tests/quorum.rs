@@ -1,9 +1,9 @@
 //! Quorum that is lost, split or forced.
 
 use expect_test::expect;
-use facts::network_tests::Delivery;
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::Reading;
+use facts::network::active_tests::Delivery;
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::Reading;
 use health::cluster::ConnectionState;
 use health::cluster::tested_testing::{bad_end, set_echoes};
 use health::element::Element;
@@ -75,12 +75,12 @@ fn lossy_port_explains_the_lost_quorum_of_a_node_whose_links_are_up() {
 
 #[test]
 fn reports_that_the_last_corosync_has_ended() {
-    use facts::read_error::{ReadError, ReadErrorKind};
+    use facts::report::read_error::{ReadError, ReadErrorKind};
     let mut fixture = ClusterFixture::with_nodes(2);
     let ends = |fixture: &mut ClusterFixture, name: &str, kind| {
         let error = ReadError::new(kind, "no answer");
         fixture.edit(name, |report| {
-            report.corosync = facts::reading::Reading::Failed(error)
+            report.corosync = facts::report::reading::Reading::Failed(error)
         });
     };
     ends(&mut fixture, "pve-01", ReadErrorKind::Crashed);

@@ -1,9 +1,9 @@
 //! Faults of network settings.
 
 use expect_test::expect;
-use facts::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
-use facts::link::Link;
-use facts::network_tests::{Delivery, Stop};
+use facts::network::active_tests::{Delivery, Stop};
+use facts::network::interfaces::{ConfBridge, Configuration, Interface, Interfaces};
+use facts::network::link::Link;
 use facts::report::NodeReport;
 use health::cluster::tested_testing::test_frames;
 use health::element::Element;
@@ -156,7 +156,7 @@ fn ignores_internal_bridge_without_ports() {
     assert!(fixture.found(BRIDGE_WITHOUT_PORT).is_empty());
     let mut fixture = ClusterFixture::healthy();
     fixture.edit_all(|_, report| {
-        report.interfaces = facts::reading::Reading::NeverHeard;
+        report.interfaces = facts::report::reading::Reading::NeverHeard;
         value(&mut report.bridges)[0].ports.clear();
     });
     assert!(fixture.found(BRIDGE_WITHOUT_PORT).is_empty());

@@ -1,8 +1,8 @@
 //! Guests that a boot has left down.
 
 use expect_test::expect;
-use facts::power::PowerState;
-use facts::tasks::Start;
+use facts::proxmox::tasks::Start;
+use facts::system::power::PowerState;
 
 use super::{faults, named_faults, sentences};
 use crate::finding::cause::Causes;

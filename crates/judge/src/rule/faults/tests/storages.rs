@@ -48,7 +48,7 @@ fn local_storage_counts_for_a_stopped_ha_guest() {
     let mut fixture = separate();
     fixture.edit_all(|_, report| {
         let nas = storage_config(report, "nas");
-        (nas.kind, nas.server) = (facts::storage::StorageKind::Zfs, None);
+        (nas.kind, nas.server) = (facts::proxmox::storage::StorageKind::Zfs, None);
         value(&mut report.guests).here[0].running = Some(false);
     });
     set_inactive(&mut fixture, "pve-01", "nas");

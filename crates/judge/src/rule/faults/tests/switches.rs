@@ -90,13 +90,13 @@ fn reports_switch_that_stopped_answering_lacp() {
 }
 
 /// Three nodes whose eno3 was down before the collector started.
-fn started_without_carrier(edit: impl Fn(&mut facts::link::Link)) -> ClusterFixture {
+fn started_without_carrier(edit: impl Fn(&mut facts::network::link::Link)) -> ClusterFixture {
     let mut fixture = ClusterFixture::with_nodes(3);
     fixture.site = declared(&[("sw-c", &["*/eno3"])]);
     fixture.cluster = Cluster::default();
     fixture.edit_all(|_, report| {
         // Only the port's own settings say whether it is in use.
-        report.interfaces = facts::reading::Reading::NeverHeard;
+        report.interfaces = facts::report::reading::Reading::NeverHeard;
         dark(report, &[2]);
         edit(&mut value(&mut report.links)[2]);
     });

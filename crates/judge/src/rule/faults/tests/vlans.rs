@@ -1,9 +1,9 @@
 //! VLANs that are missing on a node or at its switch port.
 
 use expect_test::expect;
-use facts::guests::GuestNet;
-use facts::interfaces::{ConfVlan, Configuration, Interface, Interfaces};
-use facts::link::Link;
+use facts::network::interfaces::{ConfVlan, Configuration, Interface, Interfaces};
+use facts::network::link::Link;
+use facts::proxmox::guests::GuestNet;
 use health::cluster::ConnectionState;
 use health::element::Element;
 

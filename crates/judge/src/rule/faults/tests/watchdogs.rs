@@ -1,12 +1,12 @@
 //! Stalled daemons, and the resets that follow.
 
 use expect_test::expect;
-use facts::ha::{LrmMode, LrmState, ServiceState};
 use facts::journal::Journal;
-use facts::power::{Power, PowerState};
-use facts::read_error::{ReadError, ReadErrorKind};
-use facts::reading::Reading;
+use facts::proxmox::ha::{LrmMode, LrmState, ServiceState};
 use facts::report::NodeReport;
+use facts::report::read_error::{ReadError, ReadErrorKind};
+use facts::report::reading::Reading;
+use facts::system::power::{Power, PowerState};
 use health::cluster::ha_testing::with_ha;
 use health::cluster::{ConnectionState, NodePast};
 use health::element::Element;
