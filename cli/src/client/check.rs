@@ -1,4 +1,4 @@
-//! Calls to the collector's `Gate` gRPC service, which checks and reserves maintenance work.
+//! Calls to the collector's `Checks` gRPC service, which checks and reserves maintenance work.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::thread::sleep;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use judge::check::ReasonKind;
 use proto::v1;
-use proto::v1::gate_client::GateClient;
+use proto::v1::checks_client::ChecksClient;
 use views::convert::VerdictExt;
 
 use super::{Client, ClientError};
@@ -17,15 +17,16 @@ const PAUSE: Duration = Duration::from_secs(2);
 
 impl Client {
     pub(crate) fn check(&self, request: &v1::CheckRequest) -> Result<v1::Verdict, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).check(request.clone()).await)
+        self.call(&async |channel| ChecksClient::new(channel).check(request.clone()).await)
     }
 
     /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
     pub(crate) fn preview_verdicts(&self, cluster: &str, limit: Duration) -> v1::PreviewResponse {
         let ask = async |channel| {
             let cluster = cluster.to_owned();
-            let mut gate = GateClient::new(channel);
-            let answer = tokio::time::timeout(limit, gate.preview(v1::PreviewRequest { cluster }));
+            let mut checks = ChecksClient::new(channel);
+            let answer =
+                tokio::time::timeout(limit, checks.preview(v1::PreviewRequest { cluster }));
             answer
                 .await
                 .unwrap_or(Ok(v1::PreviewResponse::default().into()))
@@ -44,7 +45,7 @@ impl Client {
         let (mut attempt, mut may_be_granted) = (1, false);
         loop {
             let answer =
-                self.call(&async |channel| GateClient::new(channel).begin(request.clone()).await);
+                self.call(&async |channel| ChecksClient::new(channel).begin(request.clone()).await);
             let is_definite = match &answer {
                 Ok(answer) => {
                     may_be_granted |= maintenance_may_be_saved(answer);
@@ -71,35 +72,43 @@ impl Client {
         &self,
         request: &v1::EndRequest,
     ) -> Result<v1::MaintenanceResponse, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).end(request.clone()).await)
+        self.call(&async |channel| ChecksClient::new(channel).end(request.clone()).await)
     }
 
     pub(crate) fn break_maintenance(
         &self,
         request: &v1::BreakRequest,
     ) -> Result<v1::MaintenanceResponse, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).r#break(request.clone()).await)
+        self.call(&async |channel| ChecksClient::new(channel).r#break(request.clone()).await)
     }
 
     pub(crate) fn add_note(
         &self,
         request: &v1::AddNoteRequest,
     ) -> Result<v1::MaintenanceResponse, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).add_note(request.clone()).await)
+        self.call(&async |channel| ChecksClient::new(channel).add_note(request.clone()).await)
     }
 
     pub(crate) fn test_network(
         &self,
         request: &v1::TestNetworkRequest,
     ) -> Result<v1::TestNetworkResponse, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).test_network(request.clone()).await)
+        self.call(&async |channel| {
+            ChecksClient::new(channel)
+                .test_network(request.clone())
+                .await
+        })
     }
 
     pub(crate) fn get_rollout(
         &self,
         request: &v1::GetRolloutRequest,
     ) -> Result<v1::Rollout, ClientError> {
-        self.call(&async |channel| GateClient::new(channel).get_rollout(request.clone()).await)
+        self.call(&async |channel| {
+            ChecksClient::new(channel)
+                .get_rollout(request.clone())
+                .await
+        })
     }
 
     pub(crate) fn change_rollout(
@@ -107,7 +116,7 @@ impl Client {
         request: &v1::ChangeRolloutRequest,
     ) -> Result<v1::ChangeRolloutResponse, ClientError> {
         self.call(&async |channel| {
-            GateClient::new(channel)
+            ChecksClient::new(channel)
                 .change_rollout(request.clone())
                 .await
         })
@@ -121,7 +130,7 @@ impl Client {
             cluster: cluster.to_owned(),
         };
         self.call(&async |channel| {
-            GateClient::new(channel)
+            ChecksClient::new(channel)
                 .list_maintenances(request.clone())
                 .await
         })

@@ -1,6 +1,6 @@
 //! The Alerts service: mutes.
 //!
-//! The Gate service authorizes each request, and the task that owns the cluster stores the result.
+//! The Checks service authorizes each request, and the task that owns the cluster stores the result.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use tonic::{Request, Response, Status};
 use views::convert::IntoMessage as _;
 
 use crate::access::permission::role::{AuthorizedCaller, authorized_caller};
-use crate::api::gate::GateService;
+use crate::api::checks::ChecksService;
 use crate::api::maintenance::parse_single_line;
 use crate::api::requests::{LoggedResult, log_request};
 use crate::cluster::keeper::state::AlertAnswer;
@@ -23,7 +23,7 @@ const MESSAGE_BYTES: usize = 64 << 10;
 
 /// The implementation of the Alerts service.
 pub struct AlertsService {
-    gate: Arc<GateService>,
+    checks: Arc<ChecksService>,
 }
 
 impl fmt::Debug for AlertsService {
@@ -33,8 +33,8 @@ impl fmt::Debug for AlertsService {
 }
 
 impl AlertsService {
-    pub fn service(gate: Arc<GateService>) -> AlertsServer<Self> {
-        AlertsServer::new(Self { gate }).max_decoding_message_size(MESSAGE_BYTES)
+    pub fn service(checks: Arc<ChecksService>) -> AlertsServer<Self> {
+        AlertsServer::new(Self { checks }).max_decoding_message_size(MESSAGE_BYTES)
     }
 
     /// Passes a request to the task that owns the cluster, and logs it with its result.
@@ -44,7 +44,7 @@ impl AlertsService {
         cluster: &str,
         request: MuteRequest,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let cluster = &self.gate.authorize(caller, cluster, &[])?;
+        let cluster = &self.checks.authorize(caller, cluster, &[])?;
         let (verb, number, state) = match &request {
             MuteRequest::Begin(new) => {
                 let accepted = if new.accepts { " and accepted" } else { "" };
@@ -60,7 +60,7 @@ impl AlertsService {
             MuteRequest::End { incident } => ("unmute", *incident, "not muted any more".to_owned()),
         };
 
-        let answer = match self.gate.serving_keeper(cluster).await {
+        let answer = match self.checks.serving_keeper(cluster).await {
             Ok(keeper) => keeper.change_mute(request).await,
             Err(why) => Some(AlertAnswer::NotNow(why.to_string())),
         };
@@ -118,9 +118,9 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::ListMutesResponse>, Status> {
         let caller = authorized_caller(&request)?;
         let cluster = self
-            .gate
+            .checks
             .authorize(&caller, &request.into_inner().cluster, &[])?;
-        let keeper = self.gate.serving_keeper(&cluster).await;
+        let keeper = self.checks.serving_keeper(&cluster).await;
         let keeper = keeper
             .map_err(|why| Status::failed_precondition(format!("mutes are unknown here: {why}")))?;
 

@@ -1,13 +1,13 @@
-//! The gRPC services (`enrol`, `fleet`, `gate`, `alerts`, `query`) and their helpers, one file
+//! The gRPC services (`enrol`, `fleet`, `checks`, `alerts`, `query`) and their helpers, one file
 //! each.
 
 pub mod alerts;
 pub(crate) mod ceph;
+pub mod checks;
 pub mod enrol;
 mod export;
 mod find_cluster;
 pub mod fleet;
-pub mod gate;
 pub(crate) mod health;
 pub(crate) mod history;
 pub(crate) mod incidents;

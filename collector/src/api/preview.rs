@@ -1,6 +1,6 @@
 //! Verdicts for display, on all nodes and switches at once.
 //!
-//! They come from the same functions as those of `Gate.Check` for watching clients: none is stored,
+//! They come from the same functions as those of `Checks.Check` for watching clients: none is stored,
 //! no login is tried, and Ceph's answers are those of [`super::ceph::shown`].
 
 use facts::name::NodeName;

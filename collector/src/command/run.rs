@@ -22,7 +22,7 @@ use tonic_health::server::HealthReporter;
 use super::ConfigArg;
 use crate::access::identity::Identities;
 use crate::api::alerts::AlertsService;
-use crate::api::gate::GateService;
+use crate::api::checks::ChecksService;
 use crate::api::health;
 use crate::api::receivers::Receivers;
 use crate::api::routes::routes;
@@ -104,7 +104,7 @@ async fn run_collector(
     let departures = MembershipTracker::new(collector.identities(), Arc::clone(&keepers));
 
     let refusals = collector.refusals();
-    let gate = GateService::new(collector.identities(), Arc::clone(&keepers), refusals);
+    let checks = ChecksService::new(collector.identities(), Arc::clone(&keepers), refusals);
     let page_url = Web::reachable_address(page.as_ref());
     let (configs_sender, configs) = mpsc::channel(1);
     configs_sender.try_send(config.delivery_config(&page_url))?;
@@ -121,7 +121,7 @@ async fn run_collector(
         collector_id: identities.id().to_owned(),
         member: member_name.to_owned(),
     };
-    let http = serve_http(http, metric_sources(config, &collector, &delivery, &gate));
+    let http = serve_http(http, metric_sources(config, &collector, &delivery, &checks));
     let watchdog = SystemdWatchdog::new(
         Arc::clone(&systemd),
         Arc::clone(&keepers),
@@ -131,9 +131,9 @@ async fn run_collector(
     let (routes, health) = services(&collector, &keepers, delivery.receivers()).await?;
     let routes = routes
         .add_service(ReceiverService::service(&delivery))
-        .add_service(Arc::clone(&gate).service())
-        .add_service(AlertsService::service(Arc::clone(&gate)));
-    let (routes, page) = serve_page(page, &collector, routes, gate);
+        .add_service(Arc::clone(&checks).service())
+        .add_service(AlertsService::service(Arc::clone(&checks)));
+    let (routes, page) = serve_page(page, &collector, routes, checks);
     let changes = collector.changes();
     let member = ownership::run(collector.identities(), Arc::clone(&keepers), &ledger);
     let mut delivery = tokio::spawn(delivery.run(configs));
@@ -235,12 +235,12 @@ fn serve_page(
     page: Option<Web>,
     collector: &Collector,
     services: Routes,
-    gate: Arc<GateService>,
+    checks: Arc<ChecksService>,
 ) -> (Routes, impl Future<Output = ()> + use<>) {
     let (services, serving) = match page {
         Some(web) => {
             let services = services.add_service(web.login_service(collector).service());
-            let serving = web.serve(collector, services.clone(), gate);
+            let serving = web.serve(collector, services.clone(), checks);
             (services, Some(serving))
         }
         None => (services, None),
@@ -259,7 +259,7 @@ fn metric_sources(
     config: &Config,
     collector: &Collector,
     delivery: &DeliveryService,
-    gate: &GateService,
+    checks: &ChecksService,
 ) -> MetricSources {
     MetricSources {
         keepers: Arc::clone(&delivery.keepers),
@@ -267,7 +267,7 @@ fn metric_sources(
         can_write: delivery.can_write.clone(),
         connections: collector.connections(),
         refusals: collector.refusals(),
-        given: Arc::clone(&gate.given),
+        given: Arc::clone(&checks.given),
         receivers: delivery.receivers(),
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the real keeper, gate and alerts on a recording, in virtual time.
+//! Runs the real keeper, checks and alerts on a recording, in virtual time.
 //!
 //! The ledger answers at once, and every message reaches one receiver by the default route.
 
@@ -292,7 +292,7 @@ impl<'a> Replay<'a> {
         self.settle();
     }
 
-    /// Counts the questions that this version would ask and the recorded one did not. The gate
+    /// Counts the questions that this version would ask and the recorded one did not. The check
     /// treats their answers as unknown.
     fn count_unanswered(&mut self, request: &Request, answers: &FreshAnswers) {
         let scene = self.declared.scene(&self.view.seen, self.now);

@@ -89,7 +89,7 @@ async fn render_json(
     query: &str,
 ) -> Result<String, Status> {
     let cluster = maker.cluster_id();
-    let (gate, alerts) = (&mut maker.services.gate(), &mut maker.services.alerts());
+    let (checks, alerts) = (&mut maker.services.checks(), &mut maker.services.alerts());
     Ok(match name {
         "glance" => json::to_line(&glance_summary(&maker.status().await?)),
         "status" | "incidents" => {
@@ -126,16 +126,16 @@ async fn render_json(
                 let why = "name a node or a switch: `check?node=pve-01` or `check?switch=sw-a`";
                 return Err(Status::not_found(why));
             }
-            json::to_line(gate.check(request).await?.get_ref())
+            json::to_line(checks.check(request).await?.get_ref())
         }
         "maintenance" => {
             let request = v1::ListMaintenancesRequest { cluster };
-            json::to_line(gate.list_maintenances(request).await?.get_ref())
+            json::to_line(checks.list_maintenances(request).await?.get_ref())
         }
         "rollout" => {
             let is_watch = true;
             let request = v1::GetRolloutRequest { cluster, is_watch };
-            json::to_line(gate.get_rollout(request).await?.get_ref())
+            json::to_line(checks.get_rollout(request).await?.get_ref())
         }
         "mutes" => {
             let request = v1::ListMutesRequest { cluster };

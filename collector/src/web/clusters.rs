@@ -1,6 +1,6 @@
 //! Resolves the cluster that a URL refers to.
 //!
-//! The lookup follows the same rules as the Gate service, so a page never shows the answer for a
+//! The lookup follows the same rules as the Checks service, so a page never shows the answer for a
 //! node of the same name in another cluster.
 
 use axum::response::Redirect;

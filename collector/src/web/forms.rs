@@ -154,7 +154,7 @@ pub(super) async fn begin_maintenance(
         r#override: override_confirmation(&submission, &switch.unwrap_or_default()),
         ..v1::BeginRequest::default()
     };
-    let answer = submission.maker.services.gate().begin(request).await;
+    let answer = submission.maker.services.checks().begin(request).await;
     submission
         .maintenance_response(answer.map(tonic::Response::into_inner))
         .await
@@ -192,7 +192,7 @@ pub(super) async fn end_maintenance(
         switch: switch.unwrap_or_default(),
         not_rebooted: !submission.form.not_rebooted.is_empty(),
     };
-    let answer = submission.maker.services.gate().end(request).await;
+    let answer = submission.maker.services.checks().end(request).await;
     submission
         .maintenance_response(answer.map(tonic::Response::into_inner))
         .await

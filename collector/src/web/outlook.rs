@@ -18,7 +18,7 @@ use views::layout::take_down::{TakeDown, TakeDownAnswer};
 use super::page_version::PageVersion;
 use super::shared::{SharedReceiver, SharedSender, SharedValues};
 use crate::access::identity::node::KnownCluster;
-use crate::api::gate::GateService;
+use crate::api::checks::ChecksService;
 use crate::api::network::network;
 use crate::api::node_questions;
 use crate::api::preview::Preview;
@@ -81,34 +81,34 @@ impl VerdictOutlook {
 
 /// The shared [`VerdictOutlook`] of each cluster that somebody is viewing.
 pub(crate) struct Outlooks {
-    gate: Arc<GateService>,
+    checks: Arc<ChecksService>,
     shared: SharedValues<ClusterId, VerdictOutlook>,
 }
 
 impl Outlooks {
-    pub(crate) fn new(gate: Arc<GateService>) -> Self {
+    pub(crate) fn new(checks: Arc<ChecksService>) -> Self {
         Self {
-            gate,
+            checks,
             shared: SharedValues::lingering(LINGER),
         }
     }
 
     pub(super) fn keepers(&self) -> &Keepers {
-        &self.gate.keepers
+        &self.checks.keepers
     }
 
     /// Subscribes to a cluster's outlook. It is recomputed while any receiver exists, and a little longer.
     pub(super) fn subscribe(&self, cluster: KnownCluster) -> SharedReceiver<VerdictOutlook> {
-        let gate = Arc::clone(&self.gate);
+        let checks = Arc::clone(&self.checks);
         let key = cluster.id.clone();
         self.shared.subscribe(&key, |sender| async move {
-            OutlookTask { gate, cluster }.run(&sender).await;
+            OutlookTask { checks, cluster }.run(&sender).await;
         })
     }
 }
 
 struct OutlookTask {
-    gate: Arc<GateService>,
+    checks: Arc<ChecksService>,
     cluster: KnownCluster,
 }
 
@@ -125,9 +125,9 @@ impl OutlookTask {
     /// recomputing after a change does not wait for them.
     async fn keep_asking_nodes(&self, answers_sender: &watch::Sender<Option<FreshAnswers>>) {
         loop {
-            if let Ok(keeper) = self.gate.judging_keeper(&self.cluster).await {
+            if let Ok(keeper) = self.checks.judging_keeper(&self.cluster).await {
                 let fresh_answers =
-                    node_questions::ask_for_preview(&keeper, self.gate.keepers.declared()).await;
+                    node_questions::ask_for_preview(&keeper, self.checks.keepers.declared()).await;
                 answers_sender.send_replace(Some(fresh_answers));
             } else {
                 // This collector is not in charge of the cluster now, so nothing uses these empty
@@ -147,13 +147,13 @@ impl OutlookTask {
         // This cannot fail: the sender outlives this future.
         let _ = fresh_answers.wait_for(Option::is_some).await;
         loop {
-            let Ok(keeper) = self.gate.keepers.keeper(&self.cluster.id).await else {
+            let Ok(keeper) = self.checks.keepers.keeper(&self.cluster.id).await else {
                 sender.send_replace(None);
                 sleep(ASK_EVERY).await;
                 continue;
             };
 
-            let why_not = self.gate.judging_keeper(&self.cluster).await.err();
+            let why_not = self.checks.judging_keeper(&self.cluster).await.err();
             let mut views = keeper.views();
             let view = Arc::clone(&views.borrow_and_update());
             let (started, version) = (Instant::now(), PageVersion::of(&view));
@@ -181,7 +181,7 @@ impl OutlookTask {
         fresh_answers: FreshAnswers,
         why_not: Option<Unavailable>,
     ) -> VerdictOutlook {
-        let declared = self.gate.keepers.declared().clone();
+        let declared = self.checks.keepers.declared().clone();
         let computed_at = Instant::now();
         let outlook = run_blocking(move || {
             let preview = Preview {

@@ -237,7 +237,7 @@ impl PageMaker {
         };
         // Listing the maintenances fails while another collector also claims the cluster.
         // Show none then.
-        let maintenances = self.services.gate().list_maintenances(request).await;
+        let maintenances = self.services.checks().list_maintenances(request).await;
         let maintenances =
             maintenances.map_or_else(|_| Vec::new(), |listed| listed.into_inner().maintenances);
 
@@ -407,7 +407,7 @@ impl PageMaker {
         }
 
         let asked = Instant::now();
-        let verdict = self.services.gate().check(request).await?.into_inner();
+        let verdict = self.services.checks().check(request).await?.into_inner();
         cache.asked = Some((asked, verdict.clone()));
         Ok(verdict)
     }
@@ -442,11 +442,11 @@ impl PageMaker {
         let request = v1::ListMaintenancesRequest {
             cluster: self.cluster_id(),
         };
-        let maintenances = self.services.gate().list_maintenances(request).await?;
+        let maintenances = self.services.checks().list_maintenances(request).await?;
 
         let (cluster, is_watch) = (self.cluster_id(), true);
         let request = v1::GetRolloutRequest { cluster, is_watch };
-        let rollout = self.services.gate().get_rollout(request).await.ok();
+        let rollout = self.services.checks().get_rollout(request).await.ok();
         Ok(to_rendered_page(&MaintenancePage {
             context: self.context(),
             maintenances: &maintenances.into_inner(),

@@ -19,7 +19,7 @@ use super::routes::routes;
 use super::server::WebServer;
 use super::services::LocalServices;
 use super::settings::PageSettings;
-use crate::api::gate::GateService;
+use crate::api::checks::ChecksService;
 use crate::api::serve::Collector;
 use crate::notify::Transport;
 
@@ -83,7 +83,7 @@ impl Web {
         self,
         collector: &Collector,
         services: Routes,
-        gate: Arc<GateService>,
+        checks: Arc<ChecksService>,
     ) -> impl Future<Output = ()> + use<> {
         let services = LocalServices::new(&collector.auth_layer(), services);
         tracing::info!("the page is at {}/", self.settings.address());
@@ -94,7 +94,7 @@ impl Web {
             oidc.map(|settings| Provider::new(settings, self.transport)),
             collector,
             services,
-            Outlooks::new(gate),
+            Outlooks::new(checks),
         ));
 
         let (router, refusals) = (routes(server), collector.refusals());

@@ -6,8 +6,8 @@
 use std::convert::Infallible;
 
 use proto::v1::alerts_client::AlertsClient;
+use proto::v1::checks_client::ChecksClient;
 use proto::v1::delivery_client::DeliveryClient;
-use proto::v1::gate_client::GateClient;
 use proto::v1::query_client::QueryClient;
 use tonic::body::Body;
 use tonic::codegen::http::{Request, Response};
@@ -59,8 +59,8 @@ impl PersonalServices {
         DeliveryClient::new(self.0.clone())
     }
 
-    pub(super) fn gate(&self) -> GateClient<LocalChannel> {
-        GateClient::new(self.0.clone())
+    pub(super) fn checks(&self) -> ChecksClient<LocalChannel> {
+        ChecksClient::new(self.0.clone())
     }
 
     pub(super) fn alerts(&self) -> AlertsClient<LocalChannel> {

@@ -139,7 +139,7 @@ async fn new_ca_ends_everything_of_the_old_one() {
     assert_eq!(new.trust, [fixture.identities.ca().clone()]);
     let maintenances = as_root(v1::ListMaintenancesRequest::default());
     fixture
-        .gate(&new)
+        .checks(&new)
         .await
         .list_maintenances(maintenances)
         .await

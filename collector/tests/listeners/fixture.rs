@@ -14,15 +14,15 @@ use jiff::Timestamp;
 use proto::dial::dial;
 use proto::token::JoinToken;
 use proto::v1;
+use proto::v1::checks_client::ChecksClient;
 use proto::v1::enrolment_client::EnrolmentClient;
 use proto::v1::fleet_client::FleetClient;
 use proto::v1::fleet_server::{Fleet, FleetServer};
-use proto::v1::gate_client::GateClient;
 use quorate_collector::access::identity::Identities;
 use quorate_collector::access::permission::peer::peer;
 use quorate_collector::access::permission::refusal::{RefusalReason, Refusals};
 use quorate_collector::api::alerts::AlertsService;
-use quorate_collector::api::gate::GateService;
+use quorate_collector::api::checks::ChecksService;
 use quorate_collector::api::receivers::ReceiverHealth;
 use quorate_collector::api::routes::routes;
 use quorate_collector::api::serve::{Collector, ENROLMENT_OPEN_ON, LISTENING_ON, Listen};
@@ -176,12 +176,12 @@ impl Fixture {
     pub(crate) async fn open() -> Self {
         Self::with_services(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
-            let gate = GateService::new(
+            let checks = ChecksService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
                 collector.refusals(),
             );
-            let routes = Routes::new(FleetServer::new(Stub)).add_service(gate.service());
+            let routes = Routes::new(FleetServer::new(Stub)).add_service(checks.service());
             (routes, keepers)
         })
         .await
@@ -191,7 +191,7 @@ impl Fixture {
     pub(crate) async fn whole() -> Self {
         Self::with_services(async |collector: &Collector| {
             let keepers = Arc::new(keepers(collector));
-            let gate = GateService::new(
+            let checks = ChecksService::new(
                 collector.identities(),
                 Arc::clone(&keepers),
                 collector.refusals(),
@@ -203,8 +203,8 @@ impl Fixture {
                 Arc::new(receivers),
             );
             let (routes, _health) = routes.await.unwrap();
-            let alerts = AlertsService::service(Arc::clone(&gate));
-            let routes = routes.add_service(gate.service()).add_service(alerts);
+            let alerts = AlertsService::service(Arc::clone(&checks));
+            let routes = routes.add_service(checks.service()).add_service(alerts);
             (routes, keepers)
         })
         .await
@@ -356,8 +356,8 @@ impl Fixture {
         }
     }
 
-    pub(crate) async fn gate(&self, cert: &ClientCert) -> GateClient<Channel> {
-        GateClient::new(self.connect(cert).await)
+    pub(crate) async fn checks(&self, cert: &ClientCert) -> ChecksClient<Channel> {
+        ChecksClient::new(self.connect(cert).await)
     }
 
     /// Opens a stream and waits for its first response.

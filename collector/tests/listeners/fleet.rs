@@ -206,7 +206,7 @@ async fn check_answers_unknown_while_an_agent_reports_another_collector() {
     let fixture = Fixture::whole().await;
     let cert = fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
-    let mut gate = fixture.gate(&operator).await;
+    let mut checks = fixture.checks(&operator).await;
     let check = || v1::CheckRequest {
         nodes: vec!["pve-01".to_owned()],
         ..v1::CheckRequest::default()
@@ -217,13 +217,13 @@ async fn check_answers_unknown_while_an_agent_reports_another_collector() {
         epoch: 7,
     });
     let _open = Line::open(&fixture, &cert, message).await.unwrap();
-    let verdict = gate.check(check()).await.unwrap().into_inner();
+    let verdict = checks.check(check()).await.unwrap().into_inner();
     assert_eq!(verdict.answer(), v1::Answer::Unknown);
     assert_eq!(verdict.reasons[0].kind, "authority");
     let _again = Line::open(&fixture, &cert, hello("pve-01", VERSION))
         .await
         .unwrap();
-    let verdict = gate.check(check()).await.unwrap().into_inner();
+    let verdict = checks.check(check()).await.unwrap().into_inner();
     assert!(
         verdict
             .reasons

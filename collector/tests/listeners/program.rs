@@ -282,9 +282,9 @@ async fn operator_credentials_work_until_revoked() {
     );
     let tls = std::sync::Arc::new(tls.unwrap());
     let channel = proto::dial::dial(&address(&line), tls).await.unwrap();
-    let mut gate = proto::v1::gate_client::GateClient::new(channel);
+    let mut checks = proto::v1::checks_client::ChecksClient::new(channel);
     let maintenances = proto::v1::ListMaintenancesRequest::default;
-    let refused = gate.list_maintenances(maintenances()).await.unwrap_err();
+    let refused = checks.list_maintenances(maintenances()).await.unwrap_err();
     assert_eq!(
         refused.code(),
         tonic::Code::NotFound,
@@ -293,7 +293,7 @@ async fn operator_credentials_work_until_revoked() {
     done(&config, &["operator", "revoke", "anna"]);
     let line = running.line(CONNECTION_CLOSED);
     assert!(line.contains(RefusalReason::Revoked.sentence()), "{line}");
-    let refused = gate.list_maintenances(maintenances()).await.unwrap_err();
+    let refused = checks.list_maintenances(maintenances()).await.unwrap_err();
     assert_ne!(refused.code(), tonic::Code::NotFound);
 }
 

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 use proto::dial::dial;
 use proto::tls::{ALPN, provider, roots};
 use proto::v1;
-use proto::v1::gate_client::GateClient;
+use proto::v1::checks_client::ChecksClient;
 use quorate_collector::CONNECTION_CLOSED;
 use quorate_collector::access::identity::Identities;
 use quorate_collector::access::permission::refusal::RefusalReason;
@@ -28,7 +28,7 @@ async fn ask(fixture: &Fixture, tls: Arc<ClientConfig>) -> Result<(), Status> {
         .await
         .map_err(|error| Status::unavailable(error.to_string()))?;
     let maintenances = v1::ListMaintenancesRequest::default();
-    GateClient::new(channel)
+    ChecksClient::new(channel)
         .list_maintenances(maintenances)
         .await?;
     Ok(())
@@ -137,18 +137,18 @@ async fn revoking_an_operator_closes_its_connections() {
     let fixture = Fixture::open().await;
     let anna = fixture.person(Role::Operator, "anna");
     let joanna = fixture.person(Role::Operator, "joanna");
-    let mut gate = fixture.gate(&anna).await;
-    let mut other = fixture.gate(&joanna).await;
+    let mut checks = fixture.checks(&anna).await;
+    let mut other = fixture.checks(&joanna).await;
     let ask = v1::ListMaintenancesRequest::default;
     assert_eq!(
-        gate.list_maintenances(ask()).await.unwrap_err().code(),
+        checks.list_maintenances(ask()).await.unwrap_err().code(),
         tonic::Code::NotFound
     );
     other.list_maintenances(ask()).await.unwrap_err();
     let revoked = fixture.identities.revoke_person("anna", Timestamp::now());
     assert_eq!(revoked.unwrap(), 1);
     fixture.log.refused(RefusalReason::Revoked).await;
-    let code = gate.list_maintenances(ask()).await.unwrap_err().code();
+    let code = checks.list_maintenances(ask()).await.unwrap_err().code();
     assert_ne!(code, tonic::Code::NotFound);
     let code = other.list_maintenances(ask()).await.unwrap_err().code();
     assert_eq!(code, tonic::Code::NotFound);
@@ -176,15 +176,17 @@ async fn tls_1_2_is_refused() {
 async fn oversized_request_is_refused() {
     let fixture = Fixture::open().await;
     let good = fixture.agent("pve-01").await;
-    let mut gate = fixture.gate(&fixture.person(Role::Operator, "anna")).await;
+    let mut checks = fixture
+        .checks(&fixture.person(Role::Operator, "anna"))
+        .await;
     let large = v1::CheckRequest {
         nodes: vec!["pve-01".to_owned(); 20_000],
         ..v1::CheckRequest::default()
     };
-    let refused = gate.check(large).await.unwrap_err();
+    let refused = checks.check(large).await.unwrap_err();
     assert_eq!(refused.code(), tonic::Code::OutOfRange);
     let line = fixture.log.refused(RefusalReason::TooLarge).await;
-    assert!(line.contains("/quorate.v1.Gate/Check"), "{line}");
+    assert!(line.contains("/quorate.v1.Checks/Check"), "{line}");
     assert_eq!(fixture.refusals.count(RefusalReason::TooLarge), 1);
     fixture.assert_serves(&good).await;
 }

@@ -41,7 +41,7 @@ fn every_grpc_method_is_in_the_permission_table() {
     let files = [
         include_str!("../../../proto/proto/quorate/v1/alerts.proto"),
         include_str!("../../../proto/proto/quorate/v1/fleet.proto"),
-        include_str!("../../../proto/proto/quorate/v1/gate.proto"),
+        include_str!("../../../proto/proto/quorate/v1/checks.proto"),
         include_str!("../../../proto/proto/quorate/v1/page.proto"),
         include_str!("../../../proto/proto/quorate/v1/query.proto"),
     ];
@@ -89,13 +89,13 @@ pub(crate) fn begin(nodes: &[&str]) -> v1::BeginRequest {
 async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
-    let mut gate = fixture.gate(&cert).await;
+    let mut checks = fixture.checks(&cert).await;
 
-    let verdict = gate.check(as_root(check(&["pve-02"]))).await.unwrap();
+    let verdict = checks.check(as_root(check(&["pve-02"]))).await.unwrap();
     let verdict = verdict.into_inner();
     assert_eq!(verdict.answer(), v1::Answer::Unknown);
     assert!(verdict.sentence.starts_with("UNKNOWN - "));
-    let own = gate.begin(as_root(begin(&["pve-01"]))).await.unwrap();
+    let own = checks.begin(as_root(begin(&["pve-01"]))).await.unwrap();
     let own = own.into_inner();
     assert_eq!(own.verdict.unwrap().answer(), v1::Answer::Unknown);
     assert_eq!(own.maintenance, None);
@@ -103,7 +103,7 @@ async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own
 
     let mut why = String::new();
     for nodes in [&["pve-02"][..], &["pve-01", "pve-02"]] {
-        let refused = gate.begin(as_root(begin(nodes))).await.unwrap_err();
+        let refused = checks.begin(as_root(begin(nodes))).await.unwrap_err();
         assert_eq!(refused.code(), Code::PermissionDenied);
         refused.message().clone_into(&mut why);
     }
@@ -113,27 +113,30 @@ async fn root_on_a_node_can_check_any_node_but_begin_maintenance_only_on_its_own
         node: "pve-02".to_owned(),
         ..v1::EndRequest::default()
     };
-    let refused = gate.end(as_root(end)).await.unwrap_err();
+    let refused = checks.end(as_root(end)).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let refused = gate.r#break(as_root(v1::BreakRequest::default())).await;
+    let refused = checks.r#break(as_root(v1::BreakRequest::default())).await;
     assert_eq!(refused.unwrap_err().code(), Code::PermissionDenied);
-    fixture.log.not_allowed("Gate/Break", "node-operator").await;
+    fixture
+        .log
+        .not_allowed("Checks/Break", "node-operator")
+        .await;
     fixture.assert_serves(&cert).await;
 }
 
 #[tokio::test]
-async fn agent_cannot_call_the_gate() {
+async fn agent_cannot_ask_for_a_check() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
-    let mut gate = fixture.gate(&cert).await;
-    let refused = gate.check(check(&["pve-01"])).await.unwrap_err();
+    let mut checks = fixture.checks(&cert).await;
+    let refused = checks.check(check(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let mut other = Request::new(check(&["pve-01"]));
     let somebody = "somebody".parse().unwrap();
     other.metadata_mut().insert(ON_BEHALF_OF, somebody);
-    let refused = gate.check(other).await.unwrap_err();
+    let refused = checks.check(other).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    fixture.log.not_allowed("Gate/Check", "agent").await;
+    fixture.log.not_allowed("Checks/Check", "agent").await;
 }
 
 #[tokio::test]
@@ -141,15 +144,15 @@ async fn viewer_is_read_only() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let viewer = fixture.person(Role::Viewer, "grafana");
-    let mut gate = fixture.gate(&viewer).await;
-    gate.check(check(&["pve-01"])).await.unwrap();
+    let mut checks = fixture.checks(&viewer).await;
+    checks.check(check(&["pve-01"])).await.unwrap();
     let maintenances = v1::ListMaintenancesRequest::default();
-    gate.list_maintenances(maintenances).await.unwrap();
-    let refused = gate.begin(begin(&["pve-01"])).await.unwrap_err();
+    checks.list_maintenances(maintenances).await.unwrap();
+    let refused = checks.begin(begin(&["pve-01"])).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
-    let line = fixture.log.not_allowed("Gate/Begin", "viewer").await;
+    let line = fixture.log.not_allowed("Checks/Begin", "viewer").await;
     assert!(line.contains("quorate://all/viewer/grafana"), "{line}");
-    let refused = gate.check(as_root(check(&["pve-01"]))).await.unwrap_err();
+    let refused = checks.check(as_root(check(&["pve-01"]))).await.unwrap_err();
     assert_eq!(refused.code(), Code::PermissionDenied);
     let refused = fixture.stream(&viewer).await.err().unwrap();
     assert_eq!(refused.code(), Code::PermissionDenied);
@@ -161,13 +164,13 @@ async fn operator_can_break_a_maintenance_but_cannot_open_an_agent_stream() {
     let fixture = Fixture::open().await;
     let cert = fixture.agent("pve-01").await;
     let operator = fixture.person(Role::Operator, "anna");
-    let mut gate = fixture.gate(&operator).await;
+    let mut checks = fixture.checks(&operator).await;
     let asked = v1::BreakRequest {
         node: "pve-01".to_owned(),
         reason: "gone for good".to_owned(),
         ..v1::BreakRequest::default()
     };
-    let answer = gate.r#break(asked).await.unwrap().into_inner();
+    let answer = checks.r#break(asked).await.unwrap().into_inner();
     // There is no verdict, because the node has not reported yet.
     assert_eq!(answer.verdict, None);
     expect!["UNKNOWN - the collector knows no node pve-01 in this cluster"]
@@ -179,9 +182,9 @@ async fn operator_can_break_a_maintenance_but_cannot_open_an_agent_stream() {
         cluster: "elsewhere".to_owned(),
         ..check(&["pve-01"])
     };
-    let refused = gate.check(unknown).await.unwrap_err();
+    let refused = checks.check(unknown).await.unwrap_err();
     assert_eq!(refused.code(), Code::NotFound);
-    let nobody = gate.check(check(&[])).await.unwrap_err();
+    let nobody = checks.check(check(&[])).await.unwrap_err();
     assert_eq!(nobody.code(), Code::InvalidArgument);
     fixture.assert_serves(&cert).await;
 }
@@ -207,7 +210,11 @@ async fn quota_limits_only_the_busy_viewer() {
     assert!(is_over_quota(busy).await);
 
     // The limit covers other methods and connections too.
-    let refused = fixture.gate(&viewer).await.check(check(&["pve-01"])).await;
+    let refused = fixture
+        .checks(&viewer)
+        .await
+        .check(check(&["pve-01"]))
+        .await;
     assert_eq!(refused.unwrap_err().code(), Code::ResourceExhausted);
     assert!(!is_over_quota(fixture.connect(&other).await).await);
     fixture.log.refused(RefusalReason::TooManyQuestions).await;

@@ -21,7 +21,7 @@ async fn maintenance_of_revoked_node_blocks_and_is_reported() {
         r#override: "pve-01".to_owned(),
         ..begin(&["pve-01"])
     };
-    let mut thief = fixture.gate(&stolen).await;
+    let mut thief = fixture.checks(&stolen).await;
     wait_until("the maintenance", async || {
         thief
             .begin(as_root(week.clone()))
@@ -50,8 +50,8 @@ async fn maintenance_of_revoked_node_blocks_and_is_reported() {
             .find(|open| open.rule == "maintenance-node-revoked")
     })
     .await;
-    let mut gate = fixture.gate(&anna).await;
-    let listed = gate
+    let mut checks = fixture.checks(&anna).await;
+    let listed = checks
         .list_maintenances(v1::ListMaintenancesRequest::default())
         .await;
     let maintenance = listed.unwrap().into_inner().maintenances.remove(0);
@@ -61,7 +61,14 @@ async fn maintenance_of_revoked_node_blocks_and_is_reported() {
         reason: "stolen".to_owned(),
         ..v1::BreakRequest::default()
     };
-    assert!(gate.r#break(by_force).await.unwrap().into_inner().is_done());
+    assert!(
+        checks
+            .r#break(by_force)
+            .await
+            .unwrap()
+            .into_inner()
+            .is_done()
+    );
 }
 
 /// This is a stated limit: the token is a node's only proof.

@@ -178,7 +178,7 @@ fn shape_of(declared: &Declaration, outer: &[&Declaration], all: &[Declaration])
     Vec::from_iter(lines).join("\n")
 }
 
-/// Returns the type of the family's row in the table of `report.rs`.
+/// Returns the type of the family's row in the table of `report/mod.rs`.
 fn type_of(family: Family, table: &str) -> &str {
     let start = format!("\n    {}: {family:?}(", family.key());
     let (_, row) = table.split_once(&start).unwrap();
@@ -196,7 +196,7 @@ fn sent_formats_do_not_change_unnoticed() {
     let mut formats = Vec::new();
     for &family in Family::ALL {
         let name = format!("{}.{}", family.key(), family.format());
-        let remedy = "raise its number in report.rs. Delete the file instead only if no release has \
+        let remedy = "raise its number in report/mod.rs. Delete the file instead only if no release has \
                       it, or if the JSON is the same";
         formats.push((name, type_of(family, table), remedy));
     }

@@ -15,7 +15,7 @@ use tonic_prost_build::Builder;
 const ANSWER_FILES: &[&str] = &[
     "quorate/v1/alerts.proto",
     "quorate/v1/diagnosis.proto",
-    "quorate/v1/gate.proto",
+    "quorate/v1/checks.proto",
     "quorate/v1/network.proto",
     "quorate/v1/query.proto",
     "quorate/v1/subject.proto",

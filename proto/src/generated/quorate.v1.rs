@@ -2306,7 +2306,7 @@ impl RolloutChange {
     }
 }
 /// Generated client implementations.
-pub mod gate_client {
+pub mod checks_client {
     #![allow(
         unused_variables,
         dead_code,
@@ -2318,10 +2318,10 @@ pub mod gate_client {
     use tonic::codegen::http::Uri;
     /// Calls that name a node or a switch which the cluster does not have fail with NOT_FOUND and suggest a name.
     #[derive(Debug, Clone)]
-    pub struct GateClient<T> {
+    pub struct ChecksClient<T> {
         inner: tonic::client::Grpc<T>,
     }
-    impl GateClient<tonic::transport::Channel> {
+    impl ChecksClient<tonic::transport::Channel> {
         /// Attempt to create a new client by connecting to a given endpoint.
         pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
         where
@@ -2332,7 +2332,7 @@ pub mod gate_client {
             Ok(Self::new(conn))
         }
     }
-    impl<T> GateClient<T>
+    impl<T> ChecksClient<T>
     where
         T: tonic::client::GrpcService<tonic::body::Body>,
         T::Error: Into<StdError>,
@@ -2350,7 +2350,7 @@ pub mod gate_client {
         pub fn with_interceptor<F>(
             inner: T,
             interceptor: F,
-        ) -> GateClient<InterceptedService<T, F>>
+        ) -> ChecksClient<InterceptedService<T, F>>
         where
             F: tonic::service::Interceptor,
             T::ResponseBody: Default,
@@ -2364,7 +2364,7 @@ pub mod gate_client {
                 http::Request<tonic::body::Body>,
             >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
         {
-            GateClient::new(InterceptedService::new(inner, interceptor))
+            ChecksClient::new(InterceptedService::new(inner, interceptor))
         }
         /// Compress requests with the given encoding.
         ///
@@ -2411,9 +2411,9 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Check");
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Checks/Check");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Check"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "Check"));
             self.inner.unary(req, path, codec).await
         }
         /// Judges the reboot of each node, as `Check` does with `is_watch`. For display only.
@@ -2433,9 +2433,11 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Preview");
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Checks/Preview",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Preview"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "Preview"));
             self.inner.unary(req, path, codec).await
         }
         /// Judges an action and, if the verdict allows it, grants the cluster's maintenance in the same step.
@@ -2455,9 +2457,9 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Begin");
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Checks/Begin");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Begin"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "Begin"));
             self.inner.unary(req, path, codec).await
         }
         /// Ends the caller's maintenance. Refused until its nodes are back and healthy.
@@ -2477,9 +2479,9 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/End");
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Checks/End");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "End"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "End"));
             self.inner.unary(req, path, codec).await
         }
         /// Ends anybody's maintenance by force. Operators only. The reason is logged and announced.
@@ -2499,9 +2501,9 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/Break");
+            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Checks/Break");
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "Break"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "Break"));
             self.inner.unary(req, path, codec).await
         }
         /// Lists the current maintenance, past maintenances, and nodes that went down without one.
@@ -2522,11 +2524,11 @@ pub mod gate_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/ListMaintenances",
+                "/quorate.v1.Checks/ListMaintenances",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "ListMaintenances"));
+                .insert(GrpcMethod::new("quorate.v1.Checks", "ListMaintenances"));
             self.inner.unary(req, path, codec).await
         }
         /// Adds a note to the caller's maintenance, for example that the script behind it was interrupted.
@@ -2546,9 +2548,11 @@ pub mod gate_client {
                     )
                 })?;
             let codec = crate::codec::BoundedCodec::default();
-            let path = http::uri::PathAndQuery::from_static("/quorate.v1.Gate/AddNote");
+            let path = http::uri::PathAndQuery::from_static(
+                "/quorate.v1.Checks/AddNote",
+            );
             let mut req = request.into_request();
-            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Gate", "AddNote"));
+            req.extensions_mut().insert(GrpcMethod::new("quorate.v1.Checks", "AddNote"));
             self.inner.unary(req, path, codec).await
         }
         /// Starts the active network tests, or returns their progress and results.
@@ -2569,11 +2573,11 @@ pub mod gate_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/TestNetwork",
+                "/quorate.v1.Checks/TestNetwork",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "TestNetwork"));
+                .insert(GrpcMethod::new("quorate.v1.Checks", "TestNetwork"));
             self.inner.unary(req, path, codec).await
         }
         /// Returns the open rollout, or else the plan for a new one. Changes nothing.
@@ -2591,11 +2595,11 @@ pub mod gate_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/GetRollout",
+                "/quorate.v1.Checks/GetRollout",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "GetRollout"));
+                .insert(GrpcMethod::new("quorate.v1.Checks", "GetRollout"));
             self.inner.unary(req, path, codec).await
         }
         /// Starts or cancels a rollout, or skips one of its nodes. Operators only.
@@ -2616,18 +2620,18 @@ pub mod gate_client {
                 })?;
             let codec = crate::codec::BoundedCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/quorate.v1.Gate/ChangeRollout",
+                "/quorate.v1.Checks/ChangeRollout",
             );
             let mut req = request.into_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("quorate.v1.Gate", "ChangeRollout"));
+                .insert(GrpcMethod::new("quorate.v1.Checks", "ChangeRollout"));
             self.inner.unary(req, path, codec).await
         }
     }
 }
 /// Generated server implementations.
 #[cfg(feature = "server")]
-pub mod gate_server {
+pub mod checks_server {
     #![allow(
         unused_variables,
         dead_code,
@@ -2636,9 +2640,9 @@ pub mod gate_server {
         clippy::let_unit_value,
     )]
     use tonic::codegen::*;
-    /// Generated trait containing gRPC methods that should be implemented for use with GateServer.
+    /// Generated trait containing gRPC methods that should be implemented for use with ChecksServer.
     #[async_trait]
-    pub trait Gate: std::marker::Send + std::marker::Sync + 'static {
+    pub trait Checks: std::marker::Send + std::marker::Sync + 'static {
         /// Judges an action. Changes nothing.
         async fn check(
             &self,
@@ -2713,14 +2717,14 @@ pub mod gate_server {
     }
     /// Calls that name a node or a switch which the cluster does not have fail with NOT_FOUND and suggest a name.
     #[derive(Debug)]
-    pub struct GateServer<T> {
+    pub struct ChecksServer<T> {
         inner: Arc<T>,
         accept_compression_encodings: EnabledCompressionEncodings,
         send_compression_encodings: EnabledCompressionEncodings,
         max_decoding_message_size: Option<usize>,
         max_encoding_message_size: Option<usize>,
     }
-    impl<T> GateServer<T> {
+    impl<T> ChecksServer<T> {
         pub fn new(inner: T) -> Self {
             Self::from_arc(Arc::new(inner))
         }
@@ -2771,9 +2775,9 @@ pub mod gate_server {
             self
         }
     }
-    impl<T, B> tonic::codegen::Service<http::Request<B>> for GateServer<T>
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for ChecksServer<T>
     where
-        T: Gate,
+        T: Checks,
         B: Body + std::marker::Send + 'static,
         B::Error: Into<StdError> + std::marker::Send + 'static,
     {
@@ -2788,10 +2792,10 @@ pub mod gate_server {
         }
         fn call(&mut self, req: http::Request<B>) -> Self::Future {
             match req.uri().path() {
-                "/quorate.v1.Gate/Check" => {
+                "/quorate.v1.Checks/Check" => {
                     #[allow(non_camel_case_types)]
-                    struct CheckSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::CheckRequest>
+                    struct CheckSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::CheckRequest>
                     for CheckSvc<T> {
                         type Response = super::Verdict;
                         type Future = BoxFuture<
@@ -2804,7 +2808,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::check(&inner, request).await
+                                <T as Checks>::check(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -2831,10 +2835,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/Preview" => {
+                "/quorate.v1.Checks/Preview" => {
                     #[allow(non_camel_case_types)]
-                    struct PreviewSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::PreviewRequest>
+                    struct PreviewSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::PreviewRequest>
                     for PreviewSvc<T> {
                         type Response = super::PreviewResponse;
                         type Future = BoxFuture<
@@ -2847,7 +2851,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::preview(&inner, request).await
+                                <T as Checks>::preview(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -2874,10 +2878,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/Begin" => {
+                "/quorate.v1.Checks/Begin" => {
                     #[allow(non_camel_case_types)]
-                    struct BeginSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::BeginRequest>
+                    struct BeginSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::BeginRequest>
                     for BeginSvc<T> {
                         type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
@@ -2890,7 +2894,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::begin(&inner, request).await
+                                <T as Checks>::begin(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -2917,10 +2921,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/End" => {
+                "/quorate.v1.Checks/End" => {
                     #[allow(non_camel_case_types)]
-                    struct EndSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::EndRequest>
+                    struct EndSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::EndRequest>
                     for EndSvc<T> {
                         type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
@@ -2933,7 +2937,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::end(&inner, request).await
+                                <T as Checks>::end(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -2960,10 +2964,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/Break" => {
+                "/quorate.v1.Checks/Break" => {
                     #[allow(non_camel_case_types)]
-                    struct BreakSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::BreakRequest>
+                    struct BreakSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::BreakRequest>
                     for BreakSvc<T> {
                         type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
@@ -2976,7 +2980,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::r#break(&inner, request).await
+                                <T as Checks>::r#break(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3003,11 +3007,11 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/ListMaintenances" => {
+                "/quorate.v1.Checks/ListMaintenances" => {
                     #[allow(non_camel_case_types)]
-                    struct ListMaintenancesSvc<T: Gate>(pub Arc<T>);
+                    struct ListMaintenancesSvc<T: Checks>(pub Arc<T>);
                     impl<
-                        T: Gate,
+                        T: Checks,
                     > tonic::server::UnaryService<super::ListMaintenancesRequest>
                     for ListMaintenancesSvc<T> {
                         type Response = super::ListMaintenancesResponse;
@@ -3021,7 +3025,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::list_maintenances(&inner, request).await
+                                <T as Checks>::list_maintenances(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3048,10 +3052,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/AddNote" => {
+                "/quorate.v1.Checks/AddNote" => {
                     #[allow(non_camel_case_types)]
-                    struct AddNoteSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::AddNoteRequest>
+                    struct AddNoteSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::AddNoteRequest>
                     for AddNoteSvc<T> {
                         type Response = super::MaintenanceResponse;
                         type Future = BoxFuture<
@@ -3064,7 +3068,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::add_note(&inner, request).await
+                                <T as Checks>::add_note(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3091,10 +3095,12 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/TestNetwork" => {
+                "/quorate.v1.Checks/TestNetwork" => {
                     #[allow(non_camel_case_types)]
-                    struct TestNetworkSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::TestNetworkRequest>
+                    struct TestNetworkSvc<T: Checks>(pub Arc<T>);
+                    impl<
+                        T: Checks,
+                    > tonic::server::UnaryService<super::TestNetworkRequest>
                     for TestNetworkSvc<T> {
                         type Response = super::TestNetworkResponse;
                         type Future = BoxFuture<
@@ -3107,7 +3113,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::test_network(&inner, request).await
+                                <T as Checks>::test_network(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3134,10 +3140,10 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/GetRollout" => {
+                "/quorate.v1.Checks/GetRollout" => {
                     #[allow(non_camel_case_types)]
-                    struct GetRolloutSvc<T: Gate>(pub Arc<T>);
-                    impl<T: Gate> tonic::server::UnaryService<super::GetRolloutRequest>
+                    struct GetRolloutSvc<T: Checks>(pub Arc<T>);
+                    impl<T: Checks> tonic::server::UnaryService<super::GetRolloutRequest>
                     for GetRolloutSvc<T> {
                         type Response = super::Rollout;
                         type Future = BoxFuture<
@@ -3150,7 +3156,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::get_rollout(&inner, request).await
+                                <T as Checks>::get_rollout(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3177,11 +3183,11 @@ pub mod gate_server {
                     };
                     Box::pin(fut)
                 }
-                "/quorate.v1.Gate/ChangeRollout" => {
+                "/quorate.v1.Checks/ChangeRollout" => {
                     #[allow(non_camel_case_types)]
-                    struct ChangeRolloutSvc<T: Gate>(pub Arc<T>);
+                    struct ChangeRolloutSvc<T: Checks>(pub Arc<T>);
                     impl<
-                        T: Gate,
+                        T: Checks,
                     > tonic::server::UnaryService<super::ChangeRolloutRequest>
                     for ChangeRolloutSvc<T> {
                         type Response = super::ChangeRolloutResponse;
@@ -3195,7 +3201,7 @@ pub mod gate_server {
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Gate>::change_rollout(&inner, request).await
+                                <T as Checks>::change_rollout(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -3244,7 +3250,7 @@ pub mod gate_server {
             }
         }
     }
-    impl<T> Clone for GateServer<T> {
+    impl<T> Clone for ChecksServer<T> {
         fn clone(&self) -> Self {
             let inner = self.inner.clone();
             Self {
@@ -3257,8 +3263,8 @@ pub mod gate_server {
         }
     }
     /// Generated gRPC service name
-    pub const SERVICE_NAME: &str = "quorate.v1.Gate";
-    impl<T> tonic::server::NamedService for GateServer<T> {
+    pub const SERVICE_NAME: &str = "quorate.v1.Checks";
+    impl<T> tonic::server::NamedService for ChecksServer<T> {
         const NAME: &'static str = SERVICE_NAME;
     }
 }

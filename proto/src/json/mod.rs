@@ -1,7 +1,7 @@
 //! The JSON form of answers, for `--json` and the HTTP API.
 //!
 //! The protobuf message is the one type of an answer. `cargo xtask gen` derives `Serialize` for
-//! every message in query.proto, network.proto, gate.proto, alerts.proto and subject.proto whose name
+//! every message in query.proto, network.proto, checks.proto, alerts.proto and subject.proto whose name
 //! does not end in `Request`, and for the types that these contain. It writes their schemas into
 //! [`OPENAPI`], with the comments of the .proto files as descriptions.
 //!
@@ -11,7 +11,7 @@
 //! | unset `optional` or message field | `null` |
 //! | enum value `RANK_NO_MARGIN` | `"no_margin"` |
 //! | `…_UNSPECIFIED`, or a number from a newer version | `"unknown"` |
-//! | the gate's `Answer` | `"GO"`, `"WARN"`, `"NO-GO"`, `"UNKNOWN"` |
+//! | a verdict's `Answer` | `"GO"`, `"WARN"`, `"NO-GO"`, `"UNKNOWN"` |
 //! | `int64 opened_unix_ms`, `int64 opened_unix_s` | `"opened": "2026-01-31T14:02:07Z"` |
 //! | `string event_json` | `"event": {…}`, embedded as a value |
 //! | `bytes` | a string of hex digits |

@@ -118,13 +118,13 @@ pub(crate) struct Score {
     pub(crate) detections: Vec<Detection>,
     /// With frame tests, whether each hidden fault was located.
     pub(crate) located: Vec<bool>,
-    /// How a gate that always gives the same answer would have failed.
-    pub(crate) constant_gates: BTreeMap<Answer, FailureKind>,
+    /// How a constant answer would have failed.
+    pub(crate) constant_answers: BTreeMap<Answer, FailureKind>,
 }
 
 impl Score {
     pub(crate) fn new(record: &Record) -> Self {
-        let mut constant_gates = BTreeMap::new();
+        let mut constant_answers = BTreeMap::new();
         for answer in [Answer::Go, Answer::Warn, Answer::Unknown] {
             let verdict = Verdict {
                 answer,
@@ -132,7 +132,7 @@ impl Score {
                 reasons: Vec::new(),
             };
             if let Some(failure) = score_verdict(record, &verdict) {
-                constant_gates.insert(answer, failure.kind);
+                constant_answers.insert(answer, failure.kind);
             }
         }
 
@@ -146,7 +146,7 @@ impl Score {
             answer: record.verdict.answer,
             failures: score(record),
             located: located(record),
-            constant_gates,
+            constant_answers,
         }
     }
 

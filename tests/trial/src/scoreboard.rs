@@ -105,7 +105,7 @@ fn page(run: &Run) -> String {
     page += &commits;
     page += &located_line(entries);
     page += "\n## Compared with a constant answer\n\n";
-    page += &table_of_gates(entries);
+    page += &table_of_answers(entries);
     page += &commits;
     page += "\n## Failures and unfinished trials\n\nTo run a trial again, pass its arguments to `cargo xtask trial`.\n";
     for (site, entries) in by_site(entries) {
@@ -273,25 +273,28 @@ fn cell(scores: &[&Score], kind: FailureKind) -> String {
     format!(" {readable} ({hidden}) |")
 }
 
-fn table_of_gates(entries: &[Entry]) -> String {
+fn table_of_answers(entries: &[Entry]) -> String {
     let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
     let harmful = scores.iter().filter(|score| score.is_harmful).count();
     let harmless = scores.len() - harmful;
     let mut table = format!(
-        "| gate | wrong GO, of {harmful} harmful actions | needless refusal, of {harmless} harmless actions |\n| --- | --- | --- |\n"
+        "| answer | wrong GO, of {harmful} harmful actions | needless refusal, of {harmless} harmless actions |\n| --- | --- | --- |\n"
     );
 
     let failures = scores.iter().flat_map(|score| &score.failures);
-    table += &gate_row("Quorate", failures.map(|failure| failure.kind));
+    table += &answer_row("Quorate", failures.map(|failure| failure.kind));
     for answer in [Answer::Go, Answer::Warn, Answer::Unknown] {
         let name = format!("always {}", variant_name(&answer));
-        let gates = scores.iter().map(|score| &score.constant_gates);
-        table += &gate_row(&name, gates.filter_map(|gate| gate.get(&answer).copied()));
+        let all = scores.iter().map(|score| &score.constant_answers);
+        table += &answer_row(
+            &name,
+            all.filter_map(|failures| failures.get(&answer).copied()),
+        );
     }
     table
 }
 
-fn gate_row(name: &str, failures: impl Iterator<Item = FailureKind>) -> String {
+fn answer_row(name: &str, failures: impl Iterator<Item = FailureKind>) -> String {
     let (mut wrong, mut needless) = (0, 0);
     for kind in failures {
         wrong += usize::from(kind == FailureKind::WrongGo);
@@ -325,7 +328,7 @@ mod tests {
             warns_of_assumed_paths: false,
             detections: Vec::new(),
             located: Vec::new(),
-            constant_gates: BTreeMap::new(),
+            constant_answers: BTreeMap::new(),
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Each question goes to two nodes, and to more if they fail or disagree. The queries run outside
 //! the keeper, so they do not block it. The answers are attached to the request, each with the time
-//! of its query, and the gate compares them with the daemons that exist when it judges. A cluster
+//! of its query, and the check compares them with the daemons that exist when it judges. A cluster
 //! without Ceph has no delay.
 //!
 //! A node reports Ceph's state anew before it says yes. So two yeses bring the two newest readings.

@@ -5,7 +5,7 @@
 //! report by something that the node controls, such as a version or a timestamp. Instead:
 //!
 //! - `quorate` and `of_ceph` select the witnesses.
-//! - The gate checks the report of every witness, and the worst result counts.
+//! - A check reads the report of every witness, and the worst result counts.
 //! - A rule reports a fault unless two witnesses deny it (`is_fault`).
 //! - Everything else uses the value that most witnesses report (`accounts`, `nodelist`).
 //! - A `Dispute` that lasts is an incident.

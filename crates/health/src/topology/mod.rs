@@ -3,7 +3,7 @@
 //! A path leads from a route through VLANs, bridges and bonds to ports, and from there to a switch
 //! or another node. [`Graph`] holds the paths as far as the nodes can read them, and
 //! [`Graph::evaluate`] says what the loss of some elements does to them. Rules, failure
-//! simulations and the gate all call that function.
+//! simulations and checks all call that function.
 //!
 //! [`Topology`] adds the switches. A switch is identified by the operator's declaration
 //! ([`Site`]), else by LLDP, else by its LACP system. It also knows which switches a [`Server`]

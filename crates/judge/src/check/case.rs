@@ -1,4 +1,4 @@
-//! The input of the gate's checks: a request, such as a reboot, with the current state of the
+//! The input of the checks: a request, such as a reboot, with the current state of the
 //! cluster.
 
 use std::cell::OnceCell;

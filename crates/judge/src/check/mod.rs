@@ -1,4 +1,4 @@
-//! The gate judges whether a request, such as rebooting a node, is safe now. Each check is an
+//! A check judges whether a request, such as rebooting a node, is safe now. Each part is an
 //! independent module, and the verdict lists the reasons from all of them.
 //!
 //! A GO requires complete, fresh evidence ([`verdict::GoProof`]). Each check returns its part of

@@ -40,7 +40,7 @@ pub struct TakeDown {
     reason = "nearly every answer is a verdict"
 )]
 pub enum TakeDownAnswer {
-    /// The result of `Gate.Check` for rebooting the node or taking down the switch.
+    /// The result of `Checks.Check` for rebooting the node or taking down the switch.
     Verdict(Verdict),
     /// The verdict needs an answer from Ceph, and there is none yet.
     Ask,

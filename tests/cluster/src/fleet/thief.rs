@@ -16,9 +16,9 @@ use proto::dial::dial;
 use proto::role::{ON_BEHALF_OF, ROOT};
 use proto::v1;
 use proto::v1::agent_message::Message as Said;
+use proto::v1::checks_client::ChecksClient;
 use proto::v1::event::Event as Kind;
 use proto::v1::fleet_client::FleetClient;
-use proto::v1::gate_client::GateClient;
 use proto::v1::query_client::QueryClient;
 use rustls::ClientConfig;
 use serde_json::json;
@@ -224,7 +224,10 @@ async fn events(thief: Arc<Thief>) -> Result<()> {
 /// Sends queries on behalf of root on the node, which the agent is allowed to do.
 async fn questions(thief: Arc<Thief>) -> Result<()> {
     let channel = thief.channel().await?;
-    let (mut gate, mut query) = (GateClient::new(channel.clone()), QueryClient::new(channel));
+    let (mut checks, mut query) = (
+        ChecksClient::new(channel.clone()),
+        QueryClient::new(channel),
+    );
     let check = v1::CheckRequest {
         nodes: vec![thief.enrolled.node.clone()],
         action: v1::Action::Reboot.into(),
@@ -235,7 +238,7 @@ async fn questions(thief: Arc<Thief>) -> Result<()> {
         ..v1::ListRisksRequest::default()
     };
     for _ in 0..QUESTIONS {
-        gate.check(as_root(check.clone())).await?;
+        checks.check(as_root(check.clone())).await?;
         query
             .get_status(as_root(v1::GetStatusRequest::default()))
             .await?;

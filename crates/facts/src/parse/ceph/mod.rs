@@ -122,7 +122,7 @@ impl OsdInfo {
 ///
 /// Ceph omits `mds` where no MDS has ever run, but also when it cannot load their metadata
 /// (`MDSMonitor::print_nodes`), and it skips every daemon without metadata. So the list alone never
-/// proves that a daemon does not exist: the gate compares it with the maps.
+/// proves that a daemon does not exist: the check compares it with the maps.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct NodeList {

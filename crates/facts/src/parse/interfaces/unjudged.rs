@@ -72,7 +72,7 @@ fn is_safe_to_quote(key: &str, value: &str) -> bool {
 }
 
 /// Whether the prediction follows the option, and the verdict compares the result with the running
-/// network. Each key here has an edit in the gate's tests that does not get GO.
+/// network. Each key here has an edit in the tests of checks that does not get GO.
 fn is_judged(key: &str, value: &str) -> bool {
     match key {
         // These accept any name, or report an invalid value as a bad line.

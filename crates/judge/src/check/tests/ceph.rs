@@ -1,4 +1,4 @@
-//! Tests the gate with Ceph: monitors on the first three nodes, two OSDs on each, and MDS and
+//! Tests checks with Ceph: monitors on the first three nodes, two OSDs on each, and MDS and
 //! managers on the first two.
 
 use std::collections::{BTreeMap, BTreeSet};

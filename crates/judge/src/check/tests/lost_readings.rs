@@ -1,6 +1,6 @@
 //! The loss of a reading never turns NO-GO into GO, and an answer that it changes names it.
 //!
-//! Every refusal in the gate's tests is checked with a few losses, and so are random clusters and the
+//! Every refusal in the tests of checks is checked with a few losses, and so are random clusters and the
 //! simulated sites with their faults. With `QUORATE_LONG`, the sites get every loss. That is about 600
 //! for each verdict, which would take hours for the others.
 
@@ -29,7 +29,7 @@ pub(super) fn is_long() -> bool {
     std::env::var_os("QUORATE_LONG").is_some()
 }
 
-/// Checks a verdict of the gate's tests, if it is a refusal.
+/// Checks a verdict of the tests of checks, if it is a refusal.
 pub(super) fn check_refusal(scene: &Scene<'_>, verdict: &Verdict) {
     if verdict.answer == Answer::NoGo {
         check_losses(scene, verdict, if is_long() { 20 } else { 1 });

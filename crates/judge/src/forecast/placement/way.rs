@@ -39,7 +39,7 @@ impl Placement<'_> {
                 Cause::Login(failure.clone()),
                 login_impact(failure, transfer),
             )),
-            // Only a preview sees a login that was never tried. The gate lists it as not checked.
+            // Only a preview sees a login that was never tried. The check lists it as not checked.
             Some(Login::Works | Login::Worked | Login::Untried) => self
                 .check_migration_loss([from.name(), to], transfer)
                 .or_else(|| check_recent_migration_failure(from, guest)),

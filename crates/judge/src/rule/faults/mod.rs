@@ -1,4 +1,4 @@
-//! Presents the faults of the diagnosis as findings, for the incidents and the gate.
+//! Presents the faults of the diagnosis as findings, for the incidents and the checks.
 
 mod caveats;
 mod maintenance;

@@ -1,4 +1,4 @@
-//! The findings for a node that has just failed to answer a question of the gate.
+//! The findings for a node that has just failed to answer a question of a check.
 
 use facts::name::NodeName;
 use facts::report::Family;

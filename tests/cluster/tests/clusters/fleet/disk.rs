@@ -27,7 +27,7 @@ fn check_storage_failure_is_reported(harness: &FleetHarness) {
     harness.wait_for_ledger_error("", true);
     for (service, serves) in [
         ("", false),
-        ("quorate.v1.Gate", false),
+        ("quorate.v1.Checks", false),
         ("quorate.v1.Fleet", true),
         ("quorate.v1.Query", true),
     ] {

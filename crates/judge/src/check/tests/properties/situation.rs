@@ -203,7 +203,7 @@ impl Situation {
             self.set_options(conf.as_mut().unwrap());
         }
 
-        // With corosync's default coefficient, a large cluster regroups so slowly that the gate warns.
+        // With corosync's default coefficient, a large cluster regroups so slowly that the check warns.
         if self.nodes > 8 {
             let token_ms = 3_000 + 125 * u64::from(self.nodes - 2);
             set_token(report, token_ms, token_ms * 12 / 10);
@@ -340,7 +340,7 @@ fn partition_of(voters: &Voters, id: u32) -> Option<PartitionVerdict> {
     partitions.find(|partition| partition.nodes.contains(&node_id(id)))
 }
 
-/// A request to the gate.
+/// A request for a check.
 #[derive(Debug, Clone)]
 pub(super) struct Question {
     pub(super) nodes: BTreeSet<u32>,

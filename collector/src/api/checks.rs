@@ -1,4 +1,4 @@
-//! The Gate service: verdicts and maintenances.
+//! The Checks service: verdicts and maintenances.
 //!
 //! An authorized caller gets the model's verdict on the current view of the cluster.
 
@@ -11,7 +11,7 @@ use health::element::Element;
 use judge::check::recovery::differences;
 use judge::check::{ReasonKind, Unavailable, Verdict};
 use proto::v1;
-use proto::v1::gate_server::{Gate, GateServer};
+use proto::v1::checks_server::{Checks, ChecksServer};
 use tonic::{Code, Request, Response, Status};
 use views::convert::FromModel;
 
@@ -39,16 +39,16 @@ use crate::store::recording::Occasion;
 /// The request size limit. Ample for all node names of a cluster and a reason.
 const MESSAGE_BYTES: usize = 64 << 10;
 
-/// The implementation of the Gate service.
+/// The implementation of the Checks service.
 #[derive(Debug)]
-pub struct GateService {
+pub struct ChecksService {
     identities: Arc<Identities>,
     pub(crate) keepers: Arc<Keepers>,
     refusals: Arc<Refusals>,
     pub(crate) given: Arc<AnswerCounts>,
 }
 
-impl GateService {
+impl ChecksService {
     pub fn new(
         identities: Arc<Identities>,
         keepers: Arc<Keepers>,
@@ -62,8 +62,8 @@ impl GateService {
         })
     }
 
-    pub fn service(self: Arc<Self>) -> GateServer<Self> {
-        GateServer::from_arc(self).max_decoding_message_size(MESSAGE_BYTES)
+    pub fn service(self: Arc<Self>) -> ChecksServer<Self> {
+        ChecksServer::from_arc(self).max_decoding_message_size(MESSAGE_BYTES)
     }
 
     /// Checks that the caller may make this request for these nodes, and returns the cluster.
@@ -365,7 +365,7 @@ fn target_names(check: &v1::CheckRequest) -> Result<Vec<String>, Status> {
 }
 
 #[tonic::async_trait]
-impl Gate for GateService {
+impl Checks for ChecksService {
     async fn check(
         &self,
         request: Request<v1::CheckRequest>,
