@@ -33,7 +33,7 @@ use facts::report::NodeReport;
 use crate::finding::Finding;
 use crate::testing::{ClusterFixture, assert_short};
 
-/// Returns the findings without the advice, in the order of their names.
+/// Returns the findings without the advice, in the order of their rules.
 fn named_faults(fixture: &ClusterFixture) -> Vec<Finding> {
     let mut found = crate::rule::findings(&fixture.scene());
     found.retain(|found| super::all().any(|rule| rule == found.rule));

@@ -6,7 +6,7 @@ use facts::system::power::PowerState;
 
 use super::{faults, named_faults, sentences};
 use crate::finding::cause::Causes;
-use crate::rule::faults::GUEST_NOT_STARTED;
+use crate::rule::faults::{GUEST_NOT_STARTED, STORAGE_INACTIVE};
 use crate::testing::network::set_inactive;
 use crate::testing::*;
 
@@ -106,6 +106,7 @@ fn failed_guest_still_needs_its_storage() {
     set_inactive(&mut fixture, NODE, "nas");
     assert_eq!(faults(&fixture).len(), 2);
     let found = named_faults(&fixture);
-    let cause = Causes::among(&found).cause_of(&found[0]);
+    let storage = found.iter().find(|found| found.rule == STORAGE_INACTIVE);
+    let cause = Causes::among(&found).cause_of(storage.unwrap());
     assert_eq!(cause.map(|cause| cause.rule), Some(GUEST_NOT_STARTED));
 }
