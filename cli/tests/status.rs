@@ -265,7 +265,6 @@ fn status() -> v1::GetStatusResponse {
     v1::GetStatusResponse {
         collector: Some(v1::Software {
             version: "0.1.0".to_owned(),
-            capabilities: Vec::new(),
         }),
         clusters: vec![v1::ClusterStatus {
             id: ID.to_owned(),

@@ -160,7 +160,6 @@ fn honest() -> Vec<ReadMessage> {
     });
     let agent = Some(v1::Software {
         version: VERSION.to_owned(),
-        capabilities: Vec::new(),
     });
     let hello = v1::Hello {
         cluster: cluster.clone(),

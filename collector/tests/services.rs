@@ -109,7 +109,6 @@ fn hello(node: &str) -> FromAgent {
         node: node.to_owned(),
         agent: Some(v1::Software {
             version: VERSION.to_owned(),
-            capabilities: vec![],
         }),
         boot_id: COLLECTOR.to_owned(),
         spool_id: vec![9; 16],

@@ -99,7 +99,6 @@ pub(crate) struct Invitation {
 pub(crate) fn software() -> Software {
     Software {
         version: env!("CARGO_PKG_VERSION").to_owned(),
-        capabilities: Vec::new(),
     }
 }
 

@@ -114,7 +114,6 @@ impl UplinkContext {
             node: enrolled.node.as_str().to_owned(),
             agent: Some(v1::Software {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
-                capabilities: Vec::new(),
             }),
             boot_id: self.boot_id.clone(),
             // Defaults for an agent without an on-disk queue: they describe an empty queue.

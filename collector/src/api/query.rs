@@ -99,7 +99,6 @@ impl Query for QueryService {
         Ok(Response::new(v1::GetStatusResponse {
             collector: Some(v1::Software {
                 version: self.keepers.version().to_owned(),
-                capabilities: Vec::new(),
             }),
             address: None,
             clusters: run_blocking(describe).await?,

@@ -92,10 +92,9 @@ impl DeliveryHealth {
         let result = test_message::send(&receiver, transport).await;
 
         // A reload may have changed the destination meanwhile.
-        if !Arc::ptr_eq(&receiver, &self.enabled_receiver(name)?) {
-            return result.map_err(|error| error.to_string());
-        }
+        let is_replaced = !Arc::ptr_eq(&receiver, &self.enabled_receiver(name)?);
         match &result {
+            _ if is_replaced => {}
             Ok(()) => {
                 self.record_delivery(name);
             }

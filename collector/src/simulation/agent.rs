@@ -316,7 +316,6 @@ impl Agent {
             node: self.node.to_string(),
             agent: Some(v1::Software {
                 version: VERSION.to_owned(),
-                capabilities: Vec::new(),
             }),
             boot_id: site.boot_id(self.node),
             spool_id: vec![u8::try_from(self.node.0).unwrap(); 16],

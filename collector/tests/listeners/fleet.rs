@@ -21,7 +21,6 @@ pub(crate) fn hello(node: &str, version: &str) -> v1::Hello {
         node: node.to_owned(),
         agent: Some(v1::Software {
             version: version.to_owned(),
-            capabilities: Vec::new(),
         }),
         boot_id: OTHER.to_owned(),
         spool_id: vec![9; 16],

@@ -3950,9 +3950,6 @@ pub struct Software {
     /// MAJOR.MINOR.PATCH. A collector accepts agents of any version.
     #[prost(string, tag = "1")]
     pub version: ::prost::alloc::string::String,
-    /// Optional features. Receivers ignore unknown ones.
-    #[prost(string, repeated, tag = "2")]
-    pub capabilities: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AgentMessage {

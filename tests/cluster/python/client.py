@@ -124,7 +124,7 @@ def stream(args, pb, address, key, chain, trust, ask):
     hello = pb.fleet.Hello(
         cluster=pb.identity.Cluster(id=args.cluster, name="python"),
         node=args.node,
-        agent=pb.identity.Software(version=args.version, capabilities=["written-elsewhere"]),
+        agent=pb.identity.Software(version=args.version),
         boot_id="8f0f6d2e-53a9-4bb0-9d1c-2f1f3a1f6a10",
         spool_id=spool,
         spool_first=1,

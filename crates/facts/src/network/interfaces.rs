@@ -277,8 +277,6 @@ sparse! {
         pub addresses: Vec<(String, ConfAddress)>,
         /// The routes that are added to the main table.
         pub routes: Vec<ConfRoute>,
-        /// Whether the commands add policy routing.
-        pub has_policy: bool,
         /// Whether a command has unknown effects on the network, as a script does.
         pub has_unknown: bool,
     }

@@ -29,7 +29,6 @@ pub mod openssl_x509;
 pub mod ovs_bond;
 pub mod ovs_fdb;
 pub mod ovsdb;
-pub mod own_cost;
 pub mod past;
 pub mod pkgupdates;
 pub mod proc;

@@ -5,7 +5,6 @@
 //! fails if a format changes and keeps its number.
 
 use serde::de::DeserializeOwned;
-use serde_ignored::Path;
 use serde_json::Value;
 use serde_path_to_error::{Segment, Segments, Track};
 
@@ -13,14 +12,6 @@ use serde_path_to_error::{Segment, Segments, Track};
 const MAX_LEFT_OUT: usize = 64;
 /// The bytes of all those passes together, so that a large hostile text stays cheap.
 const MAX_REPEATED_BYTES: usize = 2 << 20;
-
-/// Keys that older agents and recordings have, and that nothing needs any more.
-const RETIRED_KEYS: &str = "activity_blocked cpu date default_pvid disagreements enabled failback failed_nodes \
-    faulty fencing forward_delay_ms hookscript is_cut joined link_files manager_commit manager_running_version \
-    max_relocate max_restart newest_failed newest_of_several node_count node_request not_correctly_installed \
-    not_sourced notes of_nodes on_boot other positions protection quorum_provider raw_options reachable \
-    replicated residual_config results running_kernel said secure_auth seen_since size_mib snapshots startup \
-    state status stp_state text timedate timesyncd_at transport uid used_inodes_percent vlan_protocol";
 
 /// A JSON error with the path of the bad value, such as
 /// `[3].mtu_bytes: invalid type: string "big", expected u32`.
@@ -56,7 +47,7 @@ fn parse_whole<T: DeserializeOwned>(json: &str) -> Result<(T, Option<String>), B
     let mut json = serde_json::Deserializer::from_str(json);
     let tracked = serde_path_to_error::Deserializer::new(&mut json, &mut track);
     let parsed = serde_ignored::deserialize(tracked, |path| {
-        if unknown.is_none() && !is_retired(&path) {
+        if unknown.is_none() {
             unknown = Some(path.to_string().replace(".?", ""));
         }
     });
@@ -65,10 +56,6 @@ fn parse_whole<T: DeserializeOwned>(json: &str) -> Result<(T, Option<String>), B
         Ok(value) => Ok((value, unknown)),
         Err(error) => Err(BadValue::new(track.path(), error)),
     }
-}
-
-fn is_retired(path: &Path<'_>) -> bool {
-    matches!(path, Path::Map { key, .. } if RETIRED_KEYS.split(' ').any(|retired| retired == key))
 }
 
 /// Removes the value at `path`, and returns whether anything is left. A list that loses its last entry

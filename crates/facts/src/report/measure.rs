@@ -33,11 +33,7 @@ type Row = (
 /// rules or plots use: they are sent within a minute once they differ by the given amount. The
 /// second list has all others. Keys of corosync's map are matched by their last segment.
 const MEASURES: &[Row] = &[
-    (
-        Family::Agent,
-        &[],
-        &["cost", "bytes", "first", "last", "at"],
-    ),
+    (Family::Agent, &[], &["bytes", "first", "last", "at"]),
     (Family::Boot, &[("used_percent", 1.0)], &[]),
     (Family::Bridges, &[], &["seen"]),
     (Family::Ceph, &[("pgs_by_state", 0.0)], &[]),

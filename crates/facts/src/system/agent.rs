@@ -1,4 +1,4 @@
-//! The agent's own state: its blind spots, its resource usage and the limits it has hit.
+//! The agent's own state: its blind spots and the limits it has hit.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,6 @@ pub struct Agent {
     pub blind_spots: Vec<String>,
     /// How often each named limit was hit since the agent started.
     pub limits_hit: BTreeMap<String, u64>,
-    pub cost: AgentCost,
     /// The state of the on-disk event queue. `None` if the agent stores nothing on disk, as in the
     /// `snapshot` command.
     pub spool: Option<SpoolState>,
@@ -37,14 +36,4 @@ pub struct WorkingCard {
     pub mac: HardwareAddress,
     pub driver: Option<String>,
     pub speed_mbps: Option<u32>,
-}
-
-/// The resource usage of the agent and its tools so far. `None` means unreadable.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct AgentCost {
-    /// The agent's memory use (PSS) in KiB. The tools that it runs are not counted, because they
-    /// exit within milliseconds.
-    pub proportional_memory_kib: Option<u64>,
-    /// The CPU time in milliseconds of the agent and of the tools that it ran to completion.
-    pub cpu_ms: Option<u64>,
 }

@@ -186,6 +186,5 @@ async fn one(channel: Channel, name: &Name) -> Result<Enrolled> {
 pub(super) fn software(version: &str) -> v1::Software {
     v1::Software {
         version: version.to_owned(),
-        capabilities: Vec::new(),
     }
 }

@@ -109,7 +109,6 @@ fn host(second: u64) -> Fact {
 fn own(second: u64) -> Fact {
     let value = json!({
         "version": "0.1.0", "blind_spots": [], "limits_hit": {}, "spool": null,
-        "cost": {"proportional_memory_kib": 7000 + wavering(second, 5), "cpu_ms": second * 3},
     });
     of(Family::Agent, &value)
 }

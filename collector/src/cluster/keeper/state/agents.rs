@@ -21,7 +21,6 @@ impl KeeperState {
         let welcome = v1::Welcome {
             collector: Some(v1::Software {
                 version: self.version.clone(),
-                capabilities: Vec::new(),
             }),
             authority: Some(self.own.authority()),
             heartbeat_ms: HEARTBEAT_MS,

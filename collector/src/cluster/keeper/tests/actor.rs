@@ -99,7 +99,6 @@ impl Agent {
             node: node.to_owned(),
             agent: Some(v1::Software {
                 version: "0.1.0".to_owned(),
-                capabilities: vec![],
             }),
             boot_id: COLLECTOR.to_owned(),
             spool_id: SPOOL.to_vec(),

@@ -58,7 +58,6 @@ fn hello(node: &str) -> v1::Hello {
         node: node.to_owned(),
         agent: Some(v1::Software {
             version: VERSION.to_owned(),
-            capabilities: vec![],
         }),
         boot_id: BOOT.to_owned(),
         spool_id: SPOOL.to_vec(),

@@ -100,16 +100,14 @@ fn record_ip_command(hooks: &mut Hooks, words: &[&str]) -> Option<()> {
     if object_is("address") && adds {
         hooks.addresses.push(parse_ip_address(rest)?);
     } else if object_is("route") && adds {
-        if word_after(rest, "table").is_some_and(|table| table != "main") || rest.contains(&"vrf") {
-            hooks.has_policy = true;
-        } else {
+        // Other tables are for policy routing, which leaves the main table alone.
+        let is_main = word_after(rest, "table").is_none_or(|table| table == "main");
+        if is_main && !rest.contains(&"vrf") {
             hooks.routes.push(parse_ip_route(rest, is_v6)?);
         }
-    } else if object_is("rule") {
-        hooks.has_policy = true;
     } else if object_is("link") || object_is("tunnel") || object_is("tuntap") {
         record_ip_link_command(hooks, rest)?;
-    } else if !object_is("neighbour") {
+    } else if !object_is("rule") && !object_is("neighbour") {
         return None;
     }
     Some(())

@@ -80,7 +80,6 @@ impl Agent {
             node: node.to_owned(),
             agent: Some(v1::Software {
                 version: "0.1.0".to_owned(),
-                capabilities: Vec::new(),
             }),
             boot_id: BOOT.to_owned(),
             spool_id: vec![9; 16],
