@@ -27,6 +27,12 @@ fn example_lists_every_key_with_its_default() {
 }
 
 #[test]
+fn released_configuration_is_understood() {
+    let released = include_str!("../../../collector/testdata/releases/0.1.0/agent.toml");
+    assert_eq!(parse(released).unwrap().ignored, Vec::<String>::new());
+}
+
+#[test]
 fn configured_values_override_the_defaults() {
     for empty in ["", "[spool]\n[tests]\n[guests]\n[journal]\n[sources]\n"] {
         assert_eq!(parse(empty).unwrap(), Config::default());
