@@ -19,6 +19,8 @@ mod moments;
 mod network_tests;
 mod neutral;
 mod plan;
+#[cfg(test)]
+mod real_clusters;
 mod record;
 mod recordings;
 mod replay;
