@@ -106,7 +106,7 @@ fn host(second: u64) -> Fact {
     of(Family::Host, &value)
 }
 
-fn own(second: u64) -> Fact {
+fn own() -> Fact {
     let value = json!({
         "version": "0.1.0", "blind_spots": [], "limits_hit": {}, "spool": null,
     });
@@ -123,7 +123,7 @@ fn readings(second: u64) -> Vec<Fact> {
         facts.extend([cmap(second), links(), ha(second)]);
     }
     if second.is_multiple_of(60) {
-        facts.extend([host(second), own(second)]);
+        facts.extend([host(second), own()]);
     }
     facts
 }
