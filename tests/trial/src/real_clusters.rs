@@ -93,3 +93,14 @@ fn rollout_is_quiet_and_never_refused() {
         }
     }
 }
+
+#[test]
+#[ignore = "long: replays 12 minutes"]
+fn rollout_with_ceph_is_quiet_and_gets_go() {
+    let replay = replay("ceph-rollout");
+    assert_eq!(alerts(&replay), []);
+
+    let answers = answers(&replay);
+    assert!(answers.len() >= 6);
+    assert!(answers.iter().all(|answer| *answer == Answer::Go));
+}
