@@ -124,7 +124,16 @@ impl Ownership {
             // A member that may have missed a revocation must not hold any lock.
             Err(error) => Err(error.into()),
         };
-        self.placement = placed.inspect_err(|_| store.end_session())?;
+        let placed = placed.inspect_err(|_| store.end_session())?;
+
+        // Only a round that succeeds keeps the locks that it took.
+        for (id, cluster) in &placed.clusters {
+            if cluster.is_own && self.placement.own_epoch(id) != Some(cluster.epoch) {
+                tracing::info!(cluster = %id, epoch = cluster.epoch, "taking over");
+            }
+        }
+
+        self.placement = placed;
         self.placement.read_at = Some(began);
         Ok(())
     }
@@ -221,7 +230,6 @@ impl Ownership {
                 if (owner.member == own || is_due)
                     && let Some(epoch) = locks::take(sql, id, own, own_epoch)?
                 {
-                    tracing::info!(cluster = %id, from = owner.member, "taking over");
                     (placed.decider, placed.epoch, placed.is_own) = (own.to_owned(), epoch, true);
                 } else {
                     self.free_since.insert(id.clone(), free_since);
