@@ -84,7 +84,7 @@ pub(crate) fn quorum_lost() -> Message {
             Severity::Critical,
             Text::new(
                 "no quorum",
-                "4 votes, 5 needed; pve-01, pve-02 will reset themselves at about 14:04:22 UTC",
+                "pve-01, pve-02 will reset themselves at about 14:04:22 UTC; 4 votes, 5 needed",
             ),
             "Bring back one of pve-05, pve-06, pve-07, pve-08.",
         )

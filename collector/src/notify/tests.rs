@@ -440,7 +440,7 @@ fn samples_are_marked_as_tests() {
     expect![[r#"
         this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03)
         this is a test: pve-03 is down or cut off: 7 of 8 votes left, can lose 2 more
-        this is a test: no quorum: 4 votes, 5 needed; pve-01, pve-02 will reset themselves at about 14:04:22 UTC
+        this is a test: no quorum: pve-01, pve-02 will reset themselves at about 14:04:22 UTC; 4 votes, 5 needed
         this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down
     "#]].assert_eq(
         &SAMPLES

@@ -21,6 +21,7 @@ use health::words;
 use health::world::reset::Reset;
 
 pub(crate) use caveats::{BACKUP_DAYS, guests_without_backup};
+// Callers find every rule here, whether a detector or this crate defines it.
 pub use health::fault::*;
 pub use names::*;
 
@@ -150,7 +151,7 @@ fn finding(problem: Problem<'_>) -> Finding {
         text = text.and("the node or its network has just come back");
     }
     text.hurt = problem.hurt;
-    let prediction = announce_resets(&problem.resets, &fault.kind, &mut text, words.without_reset);
+    let prediction = announce_resets(&problem.resets, &mut text, words.without_reset);
 
     let mut found = Finding::new(problem.severity, fault.at.clone(), text)
         .affects(problem.nodes)
@@ -193,10 +194,9 @@ fn finding(problem: Problem<'_>) -> Finding {
     found
 }
 
-/// Adds the coming resets to the detail, unless the headline is about one. Returns their prediction.
+/// Begins the detail with the coming resets, unless the headline is about one. Returns their prediction.
 fn announce_resets(
     resets: &[Reset],
-    kind: &Kind,
     text: &mut Text,
     without_reset: Option<(String, Vec<String>)>,
 ) -> Option<Box<Prediction>> {
@@ -204,12 +204,9 @@ fn announce_resets(
         return Prediction::of(resets, Text::from_clauses(headline, details));
     }
 
-    // The votes that a partition lacks come before what follows from that.
     let clause = words::coming_resets(resets);
-    match kind {
-        _ if clause.is_empty() => {}
-        Kind::Quorum(_) => text.clauses.push(clause),
-        _ => text.clauses.insert(0, clause),
+    if !clause.is_empty() {
+        text.clauses.insert(0, clause);
     }
     Prediction::of(resets, text.headline.as_str().into())
 }
