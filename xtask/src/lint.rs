@@ -20,15 +20,12 @@ pub(crate) fn run() -> Result<()> {
     quick()?;
     shellcheck()?;
 
-    let mut clippy = shell::cargo();
-    clippy.args([
-        "clippy",
-        "--workspace",
-        "--all-features",
-        "--all-targets",
-        "--locked",
-    ]);
-    shell::run(clippy.args(["--", "-D", "warnings"]))?;
+    // Without features, as in a plain `cargo test`, the agent has other code in place of corosync's libraries.
+    for features in [["--all-features"].as_slice(), &[]] {
+        let mut clippy = shell::cargo();
+        clippy.args(["clippy", "--workspace", "--all-targets", "--locked"]);
+        shell::run(clippy.args(features).args(["--", "-D", "warnings"]))?;
+    }
 
     programs::generate(&["--check"])
 }

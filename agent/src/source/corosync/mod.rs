@@ -4,7 +4,7 @@
 //! quorum tool and the rest from corosync's map.
 
 pub(crate) mod conf;
-#[cfg_attr(not(feature = "libcorosync"), path = "corosync/unlinked.rs")]
+#[cfg_attr(not(feature = "libcorosync"), path = "library/unlinked.rs")]
 pub(crate) mod library;
 pub(crate) mod tool;
 

@@ -2,8 +2,8 @@
 
 pub(crate) mod map;
 
-use facts::corosync::cmap::Cmap;
 use facts::corosync::Corosync;
+use facts::corosync::cmap::Cmap;
 use facts::report::read_error::ReadError;
 use facts::report::reading::Reading;
 
