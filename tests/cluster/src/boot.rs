@@ -3,7 +3,7 @@
 //!
 //! A fake `systemctl` reports that the node is up, a shutdown can be scheduled, every start gets a
 //! new boot id, /etc/network/interfaces lists the cards, and a few unit files describe a healthy boot.
-//! This is the only fake in a rack.
+//! The clock is synchronised. This is the only fake in a rack.
 
 use std::fmt::Write as _;
 use std::os::unix::fs::{PermissionsExt as _, symlink};
@@ -30,6 +30,9 @@ case "$*" in
 esac
 "#;
 const PATH: &str = "/run/systemctl";
+/// Replaces this machine's `timedatectl`, which would find no bus.
+const TIMEDATECTL: &str = "#!/bin/sh\necho NTPSynchronized=yes\n";
+const TIMEDATECTL_PATH: &str = "/run/timedatectl";
 /// The marker file that `systemctl reboot` creates.
 const REBOOT_MARKER: &str = "/run/reboot-requested";
 /// The directory of programs that overlay /usr/bin.
@@ -71,11 +74,14 @@ fn replace_units(container: &Container) -> Result<()> {
     Ok(())
 }
 
-/// Installs the fake `systemctl` and a new boot id. Must run before anything else in the container.
+/// Installs the fake programs and a new boot id. Must run before anything else in the container.
 pub fn simulate(container: &Container) -> Result<()> {
-    write(container, PATH, SYSTEMCTL)?;
-    let executable = std::fs::Permissions::from_mode(0o755);
-    std::fs::set_permissions(container.path(PATH), executable)?;
+    for (path, script) in [(PATH, SYSTEMCTL), (TIMEDATECTL_PATH, TIMEDATECTL)] {
+        write(container, path, script)?;
+        let executable = std::fs::Permissions::from_mode(0o755);
+        std::fs::set_permissions(container.path(path), executable)?;
+    }
+
     let id = std::fs::read_to_string("/proc/sys/kernel/random/uuid")?;
     write(container, BOOT_ID, &id)?;
     // This directory marks a system as booted with systemd: see sd_booted(3).
@@ -84,6 +90,9 @@ pub fn simulate(container: &Container) -> Result<()> {
     // As systemd does in a container. This machine's kernels are not the node's.
     write(container, "/run/systemd/container", "rack\n")?;
     mount(container, PATH, "/usr/bin/systemctl")?;
+    if container.path("/usr/bin/timedatectl").exists() {
+        mount(container, TIMEDATECTL_PATH, "/usr/bin/timedatectl")?;
+    }
     mount(container, BOOT_ID, "/proc/sys/kernel/random/boot_id")
 }
 
@@ -92,13 +101,14 @@ pub(crate) fn is_reboot_requested(container: &Container) -> bool {
 }
 
 /// Adds a program to the shared /usr/bin, through an overlay in this container only. The overlay
-/// hides the fake systemctl, so that is linked again.
+/// hides the fake programs, so they are linked again.
 pub(crate) fn install(container: &Container, program: &Path) -> Result<()> {
     let bin = container.path(BIN);
     std::fs::create_dir_all(&bin)?;
     let name = program.file_name().context("a program has a name")?;
     symlink(program, bin.join(name))?;
     symlink(PATH, bin.join("systemctl"))?;
+    symlink(TIMEDATECTL_PATH, bin.join("timedatectl"))?;
     let over = format!("lowerdir={BIN}:/usr/bin");
     run(container
         .command("mount")

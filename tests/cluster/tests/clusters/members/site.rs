@@ -389,8 +389,7 @@ fn move_to(postgres: &PostgresTrio, rack: &Rack, collector: &mut Collector) {
         .unwrap()
         .stderr
         .expect("its cluster", TIMEOUT, |line| {
-            // The log line for a takeover names the previous member in `from=`.
-            line.text.contains(" from=")
+            line.text.contains("taking over")
         })
         .unwrap();
 }
