@@ -39,7 +39,7 @@ pub(super) fn marks(
 
 /// Returns the interfaces and needs that a fault degrades, although the graph takes them for working.
 fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<Element> {
-    let mut interfaces = Vec::new();
+    let (mut interfaces, mut elements) = (Vec::new(), BTreeSet::new());
     match (fault, at.interface()) {
         (NetworkFault::Switch(switch), _) => {
             let with_link = switch
@@ -55,12 +55,15 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
             interfaces.extend(tied_peers(mismatches).map(|peer| (&peer.node, &peer.name)));
         }
         (NetworkFault::SharedMac(conflict), _) => {
-            interfaces.extend(conflict.interfaces.iter().map(|(node, name)| (node, name)));
+            for (node, name) in &conflict.interfaces {
+                interfaces.push((node, name));
+                let disturbed = disturbed_elements(&world.graph, node, name).into_iter();
+                elements.extend(disturbed.filter(|element| matches!(element, Element::Need(..))));
+            }
         }
         (_, interface) => interfaces.extend(interface),
     }
 
-    let mut elements = BTreeSet::new();
     for (node, name) in interfaces {
         elements.insert(Element::Iface(node.clone(), name.clone()));
         for need in world.graph.needs_through(node, name) {

@@ -10,8 +10,8 @@ use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
 use crate::state::Health;
-use crate::topology::Need;
 use crate::topology::tested::{End, Scope};
+use crate::topology::{Graph, Need};
 use crate::world::World;
 use crate::world::knet::NodePair;
 use crate::world::membership::lacks_quorum;
@@ -42,6 +42,8 @@ pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
                     .iter()
                     .map(|(node, purpose)| Element::Need(node.clone(), purpose.clone())),
             );
+            let beside = needs_on_bad_cables(&world.graph, fault).into_iter();
+            elements.extend(beside.map(|(node, need)| need.on(node)));
             if fault.place.is_at_ends && !fault.place.is_in_tunnels() {
                 elements.extend(fault.place.ends.keys().map(|end| end.element()));
             }
@@ -65,6 +67,31 @@ pub(super) fn sufferers(world: &World<'_>, kind: &Kind) -> Vec<Element> {
     elements.sort();
     elements.dedup();
     elements
+}
+
+/// Returns all needs that pass the ends at which every VLAN suffers, also those without a failed test.
+fn needs_on_bad_cables<'a>(
+    graph: &'a Graph,
+    fault: &'a PathFault,
+) -> Vec<(&'a NodeName, &'a Need)> {
+    let mut needs = Vec::new();
+    for end in fault.place.ends.keys() {
+        if hits_all_vlans(graph, fault, end) {
+            let through = graph.needs_through(&end.node, &end.port);
+            needs.extend(through.map(|need| (&end.node, need)));
+        }
+    }
+    needs
+}
+
+/// Whether all traffic at this end suffers, and not only that in the tested VLAN.
+fn hits_all_vlans(graph: &Graph, fault: &PathFault, end: &End) -> bool {
+    let is_of_cable = match fault.trouble {
+        Trouble::Mute => fault.place.is_at_ends,
+        Trouble::Lossy | Trouble::BlindBond => end.scope == Scope::All,
+        _ => false,
+    };
+    is_of_cable && !graph.is_standby_port(&end.port_id())
 }
 
 /// Returns the needs in a looped network, and their cards. A flood reaches all its nodes, also those
@@ -195,16 +222,9 @@ impl Health<'_> {
         users: &[(&NodeName, &Need)],
         problem: &mut Problem<'_>,
     ) {
-        let (graph, place) = (&self.world.graph, &fault.place);
+        let place = &fault.place;
         let mut needs = users.to_vec();
-        for end in place
-            .ends
-            .keys()
-            .filter(|end| self.hits_all_vlans(fault, end))
-        {
-            let through = graph.needs_through(&end.node, &end.port);
-            needs.extend(through.map(|need| (&end.node, need)));
-        }
+        needs.extend(needs_on_bad_cables(&self.world.graph, fault));
 
         for &(name, need) in &needs {
             let (Purpose::Corosync(link), false) = (&need.purpose, place.is_at_ends) else {
@@ -218,16 +238,6 @@ impl Health<'_> {
             }
         }
         self.add_connections(&mut problem.explains);
-    }
-
-    /// Whether all traffic at this end suffers, and not only that in the tested VLAN.
-    fn hits_all_vlans(&self, fault: &PathFault, end: &End) -> bool {
-        let is_of_cable = match fault.trouble {
-            Trouble::Mute => fault.place.is_at_ends,
-            Trouble::Lossy | Trouble::BlindBond => end.scope == Scope::All,
-            _ => false,
-        };
-        is_of_cable && !self.world.graph.is_standby_port(&end.port_id())
     }
 
     /// Whether the fault leaves the need without a path.
@@ -280,7 +290,7 @@ impl Health<'_> {
             if let Trouble::Detour(_) = fault.trouble {
                 problem.explains.insert(end.element());
             }
-            if !self.hits_all_vlans(fault, end) {
+            if !hits_all_vlans(graph, fault, end) {
                 continue;
             }
 
