@@ -8,6 +8,7 @@ use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
 use crate::state::State;
+use crate::topology::Defect;
 use crate::world::World;
 use crate::world::ceph::{self, daemon_element};
 
@@ -48,8 +49,14 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
                 marks.push((Element::Iface(node.clone(), port.clone()), state));
             }
         }
-        // The paths with the defect are broken. The rest of the node or the interface can work.
-        (Kind::Setting(SettingFault::Defect(_)), _) => marks.clear(),
+        // The paths with the defect are broken. The rest of the interface or the node can work.
+        (Kind::Setting(SettingFault::Defect(defect)), at) => {
+            marks.clear();
+            if at.interface().is_some() && matches!(defect, Defect::NoAddress(_) | Defect::NoRoute)
+            {
+                marks.push((at.clone(), State::Degraded));
+            }
+        }
         (Kind::Setting(SettingFault::Diverted { links, .. }), Element::Iface(node, _)) => {
             for link in links {
                 marks.push((Element::Need(node.clone(), link.clone()), state));
