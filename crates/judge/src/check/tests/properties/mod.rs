@@ -200,6 +200,15 @@ fn allowed_request_leaves_enough_votes() {
         }
         let situation = as_warned(situation, &verdict);
         let case = || format!("{}; {question:?}; {situation:?}", verdict.sentence());
+
+        // A reload of unchanged files takes no vote. On all nodes, only that is judged, with a warning.
+        let is_everywhere = (1..=situation.nodes).all(|id| question.nodes.contains(&id));
+        if question.action == Action::Network && is_everywhere {
+            let is_warned = against(&verdict).contains(&ReasonKind::NetworkWaits);
+            assert!(is_warned, "{}", case());
+            continue;
+        }
+
         let is_enough = by_hand::enough_stay(&situation, &question.nodes);
         // The test's own vote count ignores the tie-breaker, which keeps one half quorate with too
         // few votes.
