@@ -50,13 +50,11 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
             }
         }
         // The paths with the defect are broken. The rest of the interface or the node can work.
-        (Kind::Setting(SettingFault::Defect(defect)), at) => {
-            marks.clear();
-            if at.interface().is_some() && matches!(defect, Defect::NoAddress(_) | Defect::NoRoute)
-            {
-                marks.push((at.clone(), State::Degraded));
-            }
-        }
+        (
+            Kind::Setting(SettingFault::Defect(Defect::NoAddress(_) | Defect::NoRoute)),
+            Element::Iface(..),
+        ) => marks = vec![(fault.at.clone(), State::Degraded)],
+        (Kind::Setting(SettingFault::Defect(_)), _) => marks.clear(),
         (Kind::Setting(SettingFault::Diverted { links, .. }), Element::Iface(node, _)) => {
             for link in links {
                 marks.push((Element::Need(node.clone(), link.clone()), state));
