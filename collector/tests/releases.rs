@@ -84,3 +84,12 @@ fn released_recording_gives_its_alerts() {
     kinds.retain(|kind| kind != "changed");
     assert_eq!(kinds, ["opened", "over"].repeat(3));
 }
+
+#[test]
+fn replay_prints_the_details_of_reasons() {
+    let text = run(COLLECTOR, &["replay", "recording.jsonl.gz"]);
+    assert!(
+        text.contains("GO: never checked\n      firmware\n"),
+        "{text}"
+    );
+}

@@ -89,8 +89,13 @@ fn print_outcome(
             format!("#{} {}: {summary}", message.incident, message.kind.name())
         }
         Outcome::Verdict(verdict) => {
-            for reason in &verdict.reasons {
+            // A reason that is about several nodes is there once for each.
+            let mut reasons = Vec::from_iter(&verdict.reasons);
+            reasons.dedup_by_key(|reason| (&reason.headline, &reason.details));
+
+            for reason in reasons {
                 details.push(format!("{}: {}", reason.answer().word(), reason.headline));
+                details.extend(reason.details.iter().map(|line| format!("  {line}")));
             }
             format!("verdict: {}", verdict.sentence)
         }
