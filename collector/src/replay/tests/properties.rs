@@ -267,7 +267,13 @@ fn assert_laws_hold(paths: impl IntoIterator<Item = PathBuf>) {
 
 #[test]
 fn hold_on_some_recordings() {
-    let names = ["storage-cable", "three-nodes-mtu", "ceph-osd-killed"];
+    let names = [
+        "storage-cable",
+        "three-nodes-mtu",
+        "ceph-osd-killed",
+        "apply-storage-vlan",
+        "net-change-foreign-mac",
+    ];
     assert_laws_hold(names.map(|name| trials().join(format!("{name}.jsonl.xz"))));
 }
 

@@ -122,6 +122,21 @@ fn bond_is_degraded_until_its_last_port_fails() {
 }
 
 #[test]
+fn interface_without_its_address_is_degraded() {
+    let mut fixture = separate();
+    fixture.edit("pve-01", |report| {
+        for link in value(&mut report.links) {
+            if link.name == iface("nic1") {
+                link.addresses = Some(Vec::new());
+            }
+        }
+    });
+
+    let state = health(&fixture).state(&interface("pve-01", "nic1"));
+    assert_eq!(state, State::Degraded);
+}
+
+#[test]
 fn pulled_cable_breaks_the_guests_behind_it() {
     let mut fixture = separate();
     pull(&mut fixture, "pve-01", "nic3");
