@@ -99,7 +99,8 @@ impl Proxmox {
     /// Starts like pmxcfs: only if the node's resolver has a non-loopback address for its name.
     pub(super) fn start(machine: &Machine) -> Result<()> {
         machine.run(&format!("mount --bind {SHARED} /etc/pve/priv"))?;
-        let found = machine.output("getent ahosts $(uname -n)")?;
+        // pmxcfs also gets IPv4 addresses on a node that has only IPv6. By default, getent would map them.
+        let found = machine.output("getent --no-addrconfig ahosts $(uname -n)")?;
         let words = found.split_whitespace();
         let mut addresses = words.filter_map(|word| word.parse::<IpAddr>().ok());
         if addresses.any(|address| !address.is_loopback()) {
