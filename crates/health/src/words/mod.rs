@@ -137,9 +137,9 @@ impl Words {
         }
     }
 
-    /// Appends a detail, unless it is empty.
+    /// Appends a detail, unless it is empty or there already.
     fn and(mut self, clause: &str) -> Self {
-        if !clause.is_empty() {
+        if !clause.is_empty() && !self.details.iter().any(|known| known == clause) {
             self.details.push(clause.to_owned());
         }
         self

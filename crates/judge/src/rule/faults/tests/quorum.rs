@@ -54,6 +54,31 @@ fn names_the_port_on_which_no_peer_answers() {
 }
 
 #[test]
+fn names_the_ports_of_two_links_once() {
+    let text = "auto vmbr0
+iface vmbr0 inet static
+    address 10.10.0.{n}/24
+    bridge-ports nic0
+
+auto vmbr0.20
+iface vmbr0.20 inet static
+    address 10.20.0.{n}/24
+";
+    let mut fixture = crate::testing::network::layout(3, text, &["10.10.0", "10.20.0"], &[]);
+    for node in 1..=3 {
+        without_quorum(&mut fixture, &[node]);
+    }
+    fixture.edit_all(|_, report| {
+        for link in value(&mut report.corosync).links.iter_mut().flatten() {
+            for peer in link.peers.iter_mut().flatten() {
+                peer.connected = peer.connected.map(|_| false);
+            }
+        }
+    });
+    expect!["critical the cluster: no quorum: 1 vote in the largest of 3 parts, 2 needed; tests fail between pve-01 nic0, pve-02 nic0 and pve-03 nic0"].assert_eq(&fixture.sentences(QUORUM_LOST));
+}
+
+#[test]
 fn lossy_port_explains_the_lost_quorum_of_a_node_whose_links_are_up() {
     let mut fixture = crate::testing::network::stock(3);
     set_echoes(&mut fixture, "10.10.", bad_end(1, Delivery::Lossy));
