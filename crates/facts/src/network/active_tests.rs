@@ -89,6 +89,13 @@ pub struct EchoRound {
     pub lost: u32,
 }
 
+impl EchoRound {
+    /// Whether the round got no answer at all.
+    pub fn is_silent(self) -> bool {
+        self.sent > 0 && self.lost >= self.sent
+    }
+}
+
 impl Echo {
     /// Creates a test without a result.
     pub fn new(peer: Option<NodeName>, source: IpAddr, destination: IpAddr, bytes: u32) -> Self {

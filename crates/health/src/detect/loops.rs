@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::journal::ReturnedFrame;
 use facts::name::{IfaceName, NodeName, guest_of_interface, is_guest_interface};
-use facts::network::active_tests::Delivery;
+use facts::network::active_tests::{Delivery, Echo};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{ConnectionState, FreshNode};
@@ -20,6 +20,9 @@ use crate::world::port;
 
 /// A loop has ended if its newest line is this old.
 const ENDED_MS: u64 = 2 * LoopFault::JOURNAL_REPORTS_MS;
+/// A path drops out if this many rounds of its echo test got no answer within [`DROPOUT_WINDOW_S`].
+const MIN_SILENT_ROUNDS: usize = 2;
+const DROPOUT_WINDOW_S: u32 = 60;
 
 type Ports = BTreeMap<NodeName, BTreeSet<IfaceName>>;
 
@@ -61,7 +64,9 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
         .ports
         .keys()
         .any(|name| has_left(name) && !corosync_links(world, &fault, name).is_empty());
-    fault.has_loss = loses_member || !lossy_nodes(world, &fault, faults).is_empty();
+    fault.has_loss = loses_member
+        || !lossy_nodes(world, &fault, faults).is_empty()
+        || has_dropouts(world, &fault);
     faults.push(place(world, fault));
 }
 
@@ -130,9 +135,58 @@ fn flood(world: &World<'_>, faults: &[Fault], has_own_frames: bool) -> Option<Lo
     } else {
         2
     };
-    fault.has_loss =
-        fault.ports.len() > 1 && lossy_nodes(world, &fault, faults).len() >= enough_nodes;
+    let has_lossy_nodes = lossy_nodes(world, &fault, faults).len() >= enough_nodes;
+    fault.has_loss = fault.ports.len() > 1 && (has_lossy_nodes || has_dropouts(world, &fault));
     Some(fault)
+}
+
+/// Whether paths of the looped network drop out, and no single node can be the reason. The localiser
+/// blames nothing for that, because a firewall looks the same. But beside the signs of a loop, it is one.
+fn has_dropouts(world: &World<'_>, looped: &LoopFault) -> bool {
+    let mut pairs = Vec::new();
+    for node in &world.nodes {
+        let needs = looped_needs(world, looped, node.name());
+        for echo in node.known_echoes() {
+            if let Some(peer) = &echo.peer
+                && is_running(world, peer)
+                && needs.iter().any(|need| is_tested_by(need, echo))
+                && drops_out(echo)
+            {
+                pairs.push([node.name(), peer]);
+            }
+        }
+    }
+
+    // Nothing tells two nodes apart. If each has seen it, it was no restart of an agent.
+    if let [one, other] = Vec::from_iter(looped.ports.keys())[..] {
+        return pairs.contains(&[one, other]) && pairs.contains(&[other, one]);
+    }
+
+    let explains_all = |name| pairs.iter().all(|pair| pair.contains(name));
+    pairs
+        .first()
+        .is_some_and(|first| !first.iter().any(explains_all))
+}
+
+fn is_tested_by(need: &Need, echo: &Echo) -> bool {
+    match &echo.bridge {
+        Some(bridge) => need.uses(bridge),
+        None => need.address == Some(echo.source),
+    }
+}
+
+/// Whether a path that had answers has lately lost whole rounds.
+fn drops_out(echo: &Echo) -> bool {
+    let oldest_first = echo.rounds.iter().rev();
+    let since_answer = oldest_first.skip_while(|round| round.lost >= round.sent);
+    let silent = since_answer.filter(|round| round.is_silent() && round.age_s <= DROPOUT_WINDOW_S);
+    silent.count() >= MIN_SILENT_ROUNDS
+}
+
+fn is_running(world: &World<'_>, name: &NodeName) -> bool {
+    world
+        .node(name)
+        .is_some_and(|node| node.node.going_down().is_none())
 }
 
 /// Returns the nodes at which packets of the looped network are measured to be lost. Latency is no
@@ -145,10 +199,7 @@ fn lossy_nodes<'f>(
     let is_flood = matches!(looped.sign, LoopSign::Flood { .. });
     let is_looped = |name: &NodeName, purpose: &Purpose| {
         let needs = looped_needs(world, looped, name);
-        let is_running = world
-            .node(name)
-            .is_some_and(|node| node.node.going_down().is_none());
-        is_running && needs.iter().any(|need| need.purpose == *purpose)
+        is_running(world, name) && needs.iter().any(|need| need.purpose == *purpose)
     };
 
     let mut nodes = BTreeSet::new();

@@ -84,9 +84,9 @@ pub(super) fn find_stalls(tests: &mut [Test<'_>], testers: &Testers<'_>) {
 /// Counts the recent outages of a few rounds, with answers before and after each.
 fn count_stalls(echo: &Echo) -> u32 {
     let (mut stalls, mut silent) = (0, 0);
-    let since_answer = echo.rounds.iter().skip_while(|round| is_silent(round));
+    let since_answer = echo.rounds.iter().skip_while(|round| round.is_silent());
     for round in since_answer.take_while(|round| round.age_s <= STALL_WINDOW_S) {
-        if is_silent(round) {
+        if round.is_silent() {
             silent += 1;
             continue;
         }
@@ -187,15 +187,11 @@ fn is_lossy(test: &Probe<Station>) -> bool {
     test.delivery == Delivery::Lossy && test.figures.stalls == 0
 }
 
-fn is_silent(round: &EchoRound) -> bool {
-    round.sent > 0 && round.lost >= round.sent
-}
-
 /// Returns the rounds that have lost a part of their packets, the newest first.
 fn lossy_rounds(echo: &Echo) -> impl Iterator<Item = &EchoRound> {
     echo.rounds
         .iter()
-        .filter(|round| round.lost > 0 && !is_silent(round))
+        .filter(|round| round.lost > 0 && !round.is_silent())
 }
 
 /// Returns the packets of the last `age_s`, without outages, which have other causes.
@@ -203,7 +199,7 @@ fn partial_loss_since(echo: &Echo, age_s: u32) -> Sample {
     sum(echo
         .rounds
         .iter()
-        .filter(|round| round.age_s <= age_s && !is_silent(round)))
+        .filter(|round| round.age_s <= age_s && !round.is_silent()))
 }
 
 fn sum<'a>(rounds: impl Iterator<Item = &'a EchoRound>) -> Sample {

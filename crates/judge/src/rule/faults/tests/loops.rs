@@ -9,7 +9,7 @@ use expect_test::expect;
 use facts::corosync::cmap::{CmapValue, RECENT_LATENCY, RECENT_LOSS};
 use facts::journal::{Journal, JournalEvent, Meaning};
 use facts::name::is_guest_interface;
-use facts::network::active_tests::Delivery;
+use facts::network::active_tests::{Delivery, EchoRound};
 use health::cluster::ConnectionState;
 use health::element::Element;
 use jiff::Timestamp;
@@ -92,6 +92,62 @@ fn flood_counts_only_on_all_nodes_and_with_loss_between_them() {
     expect!["critical switch sw-b: probable network loop at switch sw-b: pve-01..03 each receive a flood of 5000 small frames a second on eno3"].assert_eq(&sentences(&all, 1));
     assert!(sentences(&all, 0).starts_with("info "));
     assert_eq!(sentences(&["pve-01", "pve-03"], 1), "");
+}
+
+/// Returns the loops that are sent if eno1 is flooded, and the echo tests of the `failing` pairs have
+/// lost so many of 12 packets in each round, the newest first.
+fn loops_with_rounds(
+    nodes: u32,
+    failing: impl Fn(&str, &str) -> bool,
+    lost: &[u32],
+) -> Vec<String> {
+    let mut fixture = ClusterFixture::with_nodes(nodes);
+    flood(&mut fixture, &[]);
+    flood_port(&mut fixture, &["pve-01", "pve-02", "pve-03"], "eno1");
+
+    let mut rounds = Vec::new();
+    for (age_s, &lost) in (0..).step_by(5).zip(lost) {
+        let sent = 12;
+        rounds.push(EchoRound { age_s, sent, lost });
+    }
+    fixture.edit_all(|node, report| {
+        for echo in &mut value(&mut report.tests).echoes {
+            if let Some(peer) = &echo.peer
+                && failing(node.as_str(), peer.as_str())
+            {
+                echo.rounds.clone_from(&rounds);
+            }
+        }
+    });
+    loops(&fixture)
+}
+
+#[test]
+fn flood_is_a_loop_if_echo_tests_drop_out_everywhere() {
+    for nodes in [2, 3] {
+        let found = loops_with_rounds(nodes, |_, _| true, &[12, 12, 12, 12, 0]);
+        assert_eq!(found.len(), 1, "{nodes} nodes");
+        assert!(found[0].starts_with("critical "), "{found:?}");
+    }
+}
+
+#[test]
+fn flood_is_no_loop_if_something_else_explains_the_dropouts() {
+    let dropout = [12, 12, 12, 12, 0];
+    let one_node = |from: &str, to: &str| [from, to].contains(&"pve-03");
+    assert_eq!(loops_with_rounds(3, one_node, &dropout), [""; 0]);
+
+    let restarted_agent = |_: &str, to: &str| to == "pve-02";
+    assert_eq!(loops_with_rounds(2, restarted_agent, &dropout), [""; 0]);
+
+    // A firewall that was always there, agents that start, and a single round.
+    for lost in [[12, 12, 12], [0, 12, 12], [0, 12, 0]] {
+        assert_eq!(
+            loops_with_rounds(3, |_, _| true, &lost),
+            [""; 0],
+            "{lost:?}"
+        );
+    }
 }
 
 #[test]
