@@ -132,8 +132,9 @@ purge() { # MACHINE PACKAGE
   check "and leaves nothing" diff "$work/$1/before" "$work/$1/after"
 }
 
+# The loader is that of libc6:arm64, like the libraries. With that of the cross-compiler, a program can hang.
 emulated() { # PROGRAM ARGUMENT...: runs it at the collector's address
-  in_network_of collector qemu-aarch64 -L /usr/aarch64-linux-gnu "$work/arm64/usr/bin/$1" "${@:2}"
+  in_network_of collector qemu-aarch64 "$work/arm64/usr/bin/$1" "${@:2}"
 }
 emulated_collector() { emulated quorate-collector "$@" --config "$work/arm64.toml"; }
 # The verdict itself can be WARN, because the nodes share this machine's load.
