@@ -70,6 +70,7 @@ fn hanging_mount_blocks_only_one_child() {
             }
         });
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
+        wait_until("the child has reached the mount", || stuck() > 0);
         assert_eq!(stuck(), 1, "one read is stuck, and no other");
 
         // A hundred later calls fail at once.
@@ -92,7 +93,9 @@ fn hanging_mount_blocks_only_one_child() {
                 Err(message) => assert!(began.elapsed() < AT_ONCE, "{message}"),
             }
         }
-        assert_eq!(stuck(), 0);
+
+        // That read did not wait for the stuck child, which may be awake but not yet have run.
+        wait_until("the child is free", || stuck() == 0);
     });
 }
 
@@ -123,22 +126,38 @@ fn is_hanging(error: &HostError) -> bool {
     }
 }
 
+fn wait_until(what: &str, is_done: impl Fn() -> bool) {
+    let began = Instant::now();
+    while !is_done() {
+        assert!(began.elapsed() < AT_ONCE, "waited in vain until {what}");
+        thread::sleep(Duration::from_millis(10));
+    }
+}
+
 /// Counts the threads of child processes that wait for a FUSE server. None of this process may.
 fn stuck() -> usize {
-    let mut count = 0;
-    for thread in threads("self") {
+    for thread in threads(Path::new("/proc/self")) {
         assert!(!waits_for_fuse(&thread));
+    }
 
-        let children = fs::read_to_string(thread.join("children")).unwrap_or_default();
-        for thread in children.split_whitespace().flat_map(threads) {
+    // The threads' `children` files would miss a child while the thread that started it exits.
+    let our_child = format!("PPid:\t{}", std::process::id());
+    let mut count = 0;
+    for process in fs::read_dir("/proc").unwrap().flatten() {
+        let status = fs::read_to_string(process.path().join("status")).unwrap_or_default();
+        if !status.lines().any(|line| line == our_child) {
+            continue;
+        }
+
+        for thread in threads(&process.path()) {
             count += usize::from(waits_for_fuse(&thread));
         }
     }
     count
 }
 
-fn threads(pid: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(format!("/proc/{pid}/task")).unwrap();
+fn threads(process: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(process.join("task")).unwrap();
     entries.flatten().map(|entry| entry.path()).collect()
 }
 
