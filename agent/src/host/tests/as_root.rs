@@ -5,6 +5,7 @@
 //! disappears with them.
 
 use std::fs::{self, File};
+use std::io;
 use std::os::fd::AsRawFd as _;
 use std::path::{Path, PathBuf};
 use std::sync::Barrier;
@@ -15,6 +16,7 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 
 use super::{Host, HostError, Timeouts};
+use crate::testing::wait_until;
 
 const DEADLINE: Duration = Duration::from_secs(2);
 /// Time limit for calls that must return immediately. It allows for a busy machine.
@@ -69,8 +71,8 @@ fn hanging_mount_blocks_only_one_child() {
                 });
             }
         });
+        wait_until(|| stuck() > 0);
         assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
-        wait_until("the child has reached the mount", || stuck() > 0);
         assert_eq!(stuck(), 1, "one read is stuck, and no other");
 
         // A hundred later calls fail at once.
@@ -95,7 +97,8 @@ fn hanging_mount_blocks_only_one_child() {
         }
 
         // That read did not wait for the stuck child, which may be awake but not yet have run.
-        wait_until("the child is free", || stuck() == 0);
+        wait_until(|| stuck() == 0);
+        assert!(began.elapsed() < AT_ONCE, "{:?}", began.elapsed());
     });
 }
 
@@ -126,17 +129,9 @@ fn is_hanging(error: &HostError) -> bool {
     }
 }
 
-fn wait_until(what: &str, is_done: impl Fn() -> bool) {
-    let began = Instant::now();
-    while !is_done() {
-        assert!(began.elapsed() < AT_ONCE, "waited in vain until {what}");
-        thread::sleep(Duration::from_millis(10));
-    }
-}
-
 /// Counts the threads of child processes that wait for a FUSE server. None of this process may.
 fn stuck() -> usize {
-    for thread in threads(Path::new("/proc/self")) {
+    for thread in threads(Path::new("/proc/self")).unwrap() {
         assert!(!waits_for_fuse(&thread));
     }
 
@@ -149,16 +144,17 @@ fn stuck() -> usize {
             continue;
         }
 
-        for thread in threads(&process.path()) {
+        // The child may have ended since its status was read.
+        for thread in threads(&process.path()).unwrap_or_default() {
             count += usize::from(waits_for_fuse(&thread));
         }
     }
     count
 }
 
-fn threads(process: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(process.join("task")).unwrap();
-    entries.flatten().map(|entry| entry.path()).collect()
+fn threads(process: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(process.join("task"))?;
+    Ok(entries.flatten().map(|entry| entry.path()).collect())
 }
 
 fn waits_for_fuse(thread: &Path) -> bool {
