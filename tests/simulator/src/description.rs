@@ -85,6 +85,8 @@ pub struct Site {
     pub weak_points: Vec<String>,
     /// Mistakes that an administrator can make on a running node, by name.
     pub mistakes: BTreeMap<String, Mistake>,
+    /// Events of ordinary life that are shell commands, by name. They must raise no alarm.
+    pub routines: BTreeMap<String, Mistake>,
     /// Pairs of cards whose cables can be swapped. Neither may have a bond or VLANs.
     pub swappable: Vec<(String, String)>,
     /// The faults that can also be there before the agents start. They must leave quorum and the
@@ -155,10 +157,37 @@ pub struct GuestGroup {
     pub stopped: bool,
     /// Whether the guests keep pinging their gateway in a trial. Others send only while they are measured.
     pub busy: bool,
+    /// What else they do on the network in a trial.
+    pub habit: Option<Habit>,
+    /// The other end of that habit, unless it is the gateway.
+    pub peer: Option<String>,
+    /// The gateway of that habit, if `gateway` is unset. Nothing is measured then, so the trial's own
+    /// pings give the agents no evidence.
+    pub router: Option<String>,
     /// A command that the guests keep running in a trial.
     pub runs: Option<String>,
     /// Whether the guests are virtual machines instead of containers. Simulator only.
     pub vm: bool,
+}
+
+/// The traffic of a guest. `tests/trial/scripts/habit.sh` plays it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Habit {
+    /// It only answers the machine that has the peer's address.
+    Serves,
+    /// It connects to its peer every 2 s.
+    Polls,
+    /// It polls for 40 s, and is then silent for four minutes.
+    Sleeps,
+    /// It polls an address behind its gateway.
+    Internet,
+    /// Only a container inside it talks, with a hardware address of its own.
+    Containers,
+    /// It passes packets on to its gateway.
+    Routes,
+    /// The guests of the group share the peer's address, and a virtual hardware address.
+    Vrrp,
 }
 
 /// A VLAN interface inside a guest.
@@ -186,10 +215,14 @@ pub struct Mistake {
     pub command: String,
     /// Whether the command runs on the switches, where `p2-nic3` is the port of that card of pve-02.
     pub on_switch: bool,
+    /// The host that the command runs on, if any.
+    pub on_host: Option<String>,
     /// The command that undoes it. The default is `ifreload -a`.
     pub repair: Option<String>,
     /// The interfaces that a right incident may be about.
     pub interfaces: Vec<String>,
+    /// The switch that a right incident is about, if the mistake hits all its ports.
+    pub whole_switch: Option<String>,
     /// Whether it makes the node collide with the next one. An incident may then be about either.
     pub collides: bool,
     /// Whether only a test can find it. An incident may then be about the whole node.
@@ -417,6 +450,7 @@ impl Site {
     /// Fills in the placeholders of a group for its guest on one node.
     fn group_on(&self, group: &GuestGroup, node: Node) -> GuestGroup {
         let mut group = group.clone();
+        group.peer = group.peer.map(|peer| self.fill(&peer, node));
         for trunk in &mut group.trunks {
             trunk.address = self.fill(&trunk.address, node);
         }

@@ -223,6 +223,8 @@ pub enum Harmless {
     Broadcasts(String),
     /// For 100 s, a TCP stream like a migration fills the queue of this card's switch port.
     Transfer(Port),
+    /// One of the site's `routines`.
+    Routine(Node, String),
     /// Something that only a recording has, because no trial can play it.
     ByHand(String),
 }
@@ -245,7 +247,9 @@ impl fmt::Display for Event {
             Self::Switch(fault, switch) => write!(f, "switch-{} {switch}", variant_name(fault)),
             Self::SwitchLinkCut(one, other) => write!(f, "switch-link-cut {one} {other}"),
             Self::Node(fault, node) => write!(f, "{} {node}", variant_name(fault)),
-            Self::Mistake(node, name) => write!(f, "{name} {node}"),
+            Self::Mistake(node, name) | Self::Harmless(Harmless::Routine(node, name)) => {
+                write!(f, "{name} {node}")
+            }
             Self::Edit(edit, node) => write!(f, "{} {node}", variant_name(edit)),
             Self::Units(edit, node) => {
                 let kind = if edit.is_fault() { "broken" } else { "edited" };
@@ -399,7 +403,7 @@ impl Event {
             }
             Self::FromStart(fault) => fault.node(site),
             Self::Node(_, node)
-            | Self::Harmless(Harmless::Ifreload(node))
+            | Self::Harmless(Harmless::Ifreload(node) | Harmless::Routine(node, _))
             | Self::Mistake(node, _)
             | Self::Edit(_, node)
             | Self::Units(_, node)
@@ -579,9 +583,12 @@ fn of_node(site: &Site, node: Node) -> Vec<Event> {
         Harmless::RebootScheduled(node),
         Harmless::Ifreload(node),
     ];
+    let routines = site.routines.keys();
+    let routines = routines.map(|name| Event::Harmless(Harmless::Routine(node, name.clone())));
     let edits = Edit::all(site).into_iter();
     faults
         .chain(mistakes)
+        .chain(routines)
         .chain(edits.map(|edit| Event::Edit(edit, node)))
         .chain(harmless.map(Event::Harmless))
         .collect()
@@ -589,11 +596,12 @@ fn of_node(site: &Site, node: Node) -> Vec<Event> {
 
 fn of_guests(site: &Site) -> Vec<Harmless> {
     let mut events = Vec::new();
-    // A guest that exists only on some nodes is a server, or uses a network that only they have.
+    // Without a habit, a guest that exists only on some nodes serves the nodes, or uses a network that
+    // only they have.
     for guest in site
         .guests()
         .iter()
-        .filter(|guest| guest.group.nodes.is_empty())
+        .filter(|guest| guest.group.nodes.is_empty() || guest.group.habit.is_some())
     {
         if guest.is_running {
             events.extend([

@@ -11,7 +11,7 @@ mod simulator;
 mod unit_edit;
 
 pub use description::{
-    Card, Edits, Guest, GuestGroup, Host, Mistake, Node, Port, Site, Storage, Trunk, edited,
+    Card, Edits, Guest, GuestGroup, Habit, Host, Mistake, Node, Port, Site, Storage, Trunk, edited,
     without_prefix,
 };
 pub use event::{Edit, Event, Harmless, NodeFault, PortFault, SwitchFault, variant_name};

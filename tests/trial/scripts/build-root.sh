@@ -11,7 +11,8 @@ shift
 # The kernel is from Debian 14: its seccomp mode makes system calls twice as fast as that of 6.12.
 # Its index expires after a week. Any signed one will do, so that an older mirror works too.
 packages="user-mode-linux/forky kmod procps util-linux openssl iproute2 iputils-ping ifupdown2 ethtool
-  corosync corosync-qdevice corosync-qnetd lldpd frr openvswitch-switch tcpdump nftables $*"
+  corosync corosync-qdevice corosync-qnetd lldpd frr openvswitch-switch tcpdump nftables iptables
+  keepalived $*"
 
 root=$dir.partial
 rm -rf --one-file-system "$root"

@@ -80,6 +80,9 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     };
     let mut waiting = Vec::new();
     for mut job in jobs(args)? {
+        if let Some(seed) = args.habits {
+            job.trial.draw_habits(seed);
+        }
         if args.frame_tests || args.hidden_faults {
             job.trial.enable_frame_tests();
         }

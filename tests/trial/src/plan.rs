@@ -7,7 +7,7 @@ use std::{fmt, fs};
 use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
-use site::{Event, NodeFault, Site, SwitchFault};
+use site::{Event, Habit, NodeFault, Site, SwitchFault};
 
 use crate::action::Action;
 
@@ -160,10 +160,31 @@ impl Trial {
         let action = draw_by_kind(actions, random).context("the site allows no action")?;
         // The replay names the trial in full, so that it survives the addition of sites and faults.
         let events = Vec::from_iter(events.iter().map(Event::to_string));
-        Ok(Self {
-            id: format!("{SEED_PREFIX}{seed}-{}", site.name),
-            ..Self::from_words(site.clone(), &events, &action.to_string())?
-        })
+        let mut trial = Self::from_words(site.clone(), &events, &action.to_string())?;
+        trial.id = format!("{SEED_PREFIX}{seed}-{}", site.name);
+        trial.draw_habits(seed);
+        Ok(trial)
+    }
+
+    /// Gives each group of ordinary guests one of the habits that need nothing but a gateway. Routers,
+    /// VRRP and NAT come with their sites.
+    pub(crate) fn draw_habits(&mut self, seed: u64) {
+        use Habit::{Containers, Internet, Polls, Serves, Sleeps};
+        let random = &mut Rng::with_seed(seed);
+        self.replay += &format!(" --habits {seed}");
+
+        let site = self.site.clone();
+        for group in self.site.guests.values_mut() {
+            let gateway = group.gateway.as_deref().unwrap_or_default();
+            let has_router = gateway.contains('.') && site.host_with(gateway).is_some();
+            if !has_router || !group.nodes.is_empty() || group.runs.is_some() {
+                continue;
+            }
+
+            let habits = [Serves, Polls, Sleeps, Internet, Containers].map(Some);
+            group.habit = random.choice([&habits[..], &[None]].concat()).flatten();
+            group.busy &= group.habit.is_none();
+        }
     }
 
     /// Returns a trial for each fault that can hide in a switch of the site. Its action takes another

@@ -507,6 +507,9 @@ fn is_mistake(subject: &Subject, name: &str, node: Node, site: &Site) -> bool {
     let Some(mistake) = site.mistakes.get(name) else {
         return false;
     };
+    if let Some(switch) = &mistake.whole_switch {
+        return is_switch(subject, switch, site);
+    }
     if mistake.hidden && is_node(subject, node) {
         return true;
     }

@@ -29,6 +29,9 @@ pub struct Trial {
     /// Perform this action, as --list prints it
     #[arg(long, value_name = "TEXT", requires = "site", conflicts_with_all = ["seed", "count", "cases"])]
     pub action: Option<String>,
+    /// Give the guests of --site the habits that this seed draws
+    #[arg(long, value_name = "SEED", requires = "action")]
+    pub habits: Option<u64>,
     /// Measure on a real Ceph the agent's CPU time, and whether 200 checks in a row are answered
     #[arg(long, exclusive = true)]
     pub measure_ceph: bool,

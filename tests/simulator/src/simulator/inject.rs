@@ -86,6 +86,7 @@ impl Simulator {
                 | Harmless::SwitchFailover(_)
                 | Harmless::Broadcasts(_)
                 | Harmless::Transfer(_)
+                | Harmless::Routine(..)
                 | Harmless::ByHand(_),
             )
             | Event::RouterDies

@@ -244,10 +244,10 @@ impl Rig {
     }
 
     fn run_for(&self, mistake: &Mistake, command: &str, node: Node) -> Result<()> {
-        let machine = if mistake.on_switch {
-            &self.fabric.machine
-        } else {
-            self.node(node)?
+        let machine = match &mistake.on_host {
+            Some(host) => self.host(host)?,
+            None if mistake.on_switch => &self.fabric.machine,
+            None => self.node(node)?,
         };
         machine.run(&self.site.fill(command, node))
     }
@@ -410,6 +410,11 @@ impl Rig {
                 self.fabric.machine.start(&format!("{BROADCAST} {index}"))
             }
             Harmless::Transfer(port) => self.start_transfer(port),
+            Harmless::Routine(node, name) => {
+                let routine = self.site.routines.get(name);
+                let routine = routine.context("the site has no such routine")?;
+                self.run_for(routine, &routine.command, *node)
+            }
             Harmless::ByHand(what) => bail!("only a person can do this: {what}"),
         }
     }

@@ -7,6 +7,7 @@ mod ceph;
 mod corosync;
 mod edit;
 mod fabric;
+mod habit;
 mod inject;
 pub(crate) mod limits;
 mod machine;
@@ -81,6 +82,7 @@ impl Rig {
             }
             rig.hosts.insert(name.clone(), machine);
         }
+        rig.prepare_habits()?;
         rig.fabric.start_lldp()?;
         if let Some(host) = site
             .qnetd

@@ -178,6 +178,7 @@ impl Rig {
                 "nsenter --net=/run/netns/ct{id} ping -q {gateway}"
             ))?;
         }
+        self.start_habit(&guest)?;
         if let Some(command) = &guest.group.runs {
             let command = self.site.fill(command, guest.node);
             machine.start(&format!("nsenter --net=/run/netns/ct{id} {command}"))?;
