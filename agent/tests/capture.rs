@@ -82,8 +82,8 @@ fn captured_report_matches_live_report() {
     let from_tree: Value = serde_json::from_slice(&from_tree.stdout).unwrap();
     for (family, reading) in live.as_object().unwrap() {
         // A captured tree has no data about this agent, the node's load, its routes or its tests.
-        // Neither can a boot be rehearsed on it.
-        if ["agent", "host", "routes", "tests", "rehearsal"].contains(&family.as_str()) {
+        // Neither can a boot be rehearsed on it, nor its packet filters be read.
+        if ["agent", "host", "routes", "tests", "rehearsal", "filters"].contains(&family.as_str()) {
             continue;
         }
         // Skip failed readings too, because a tool's error message can contain the current time.

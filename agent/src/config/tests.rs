@@ -69,7 +69,7 @@ fn unknown_keys_and_sources_are_reported_and_ignored() {
         agent.toml:4: `journal.namespace` is an unknown key: correct or remove it; `man quorate-agent.toml` lists the keys
         agent.toml:2: `max_mib` is an unknown key: correct or remove it; `man quorate-agent.toml` lists the keys
         agent.toml:1: `sokcet` is an unknown key: correct or remove it; `man quorate-agent.toml` lists the keys
-        agent.toml:6: `sources.disabled` has the unknown source "cehp": there are bonds, links, bridges, routes, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent, tests, guest_ports, logins, rehearsal"#]].assert_eq(&config.ignored.join("\n"));
+        agent.toml:6: `sources.disabled` has the unknown source "cehp": there are bonds, links, bridges, routes, interfaces, corosync, corosync_conf, cmap, quorumtool, members, ha, guests, tasks, storage, certificates, packages, lldp, ovs, ceph, journal, power, boot, time, host, agent, tests, guest_ports, logins, rehearsal, guest_traffic, filters"#]].assert_eq(&config.ignored.join("\n"));
 }
 
 #[test]

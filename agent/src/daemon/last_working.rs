@@ -1,8 +1,10 @@
 //! Saves what last worked in the state directory: the network cards, and the VLANs on each port.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use facts::name::IfaceName;
 use facts::network::port_proof::PortProof;
 use facts::proof::ProofMemory;
 use facts::proof::last_working::remember;
@@ -24,6 +26,8 @@ const TIMES_SAVED_EVERY: Duration = Duration::from_secs(1_800);
 struct Saved {
     cards: Vec<WorkingCard>,
     proofs: Vec<PortProof>,
+    #[serde(default)]
+    served_with: BTreeMap<IfaceName, u32>,
 }
 
 impl StateFile for Saved {
@@ -54,7 +58,7 @@ impl LastWorking {
         let saved = Saved::load(&Host::live(timeouts), state_dir).unwrap_or_default();
         Self {
             cards: saved.cards.clone(),
-            proofs: ProofMemory::new(saved.proofs.clone()),
+            proofs: ProofMemory::new(saved.proofs.clone(), saved.served_with.clone()),
             saved,
             saved_at: Instant::now(),
             state_dir: state_dir.to_owned(),
@@ -75,7 +79,12 @@ impl LastWorking {
         // Each change of the network brings one of these. The others come too often to look each time.
         if matches!(
             family,
-            Family::Links | Family::Bridges | Family::Ovs | Family::Tests | Family::GuestPorts
+            Family::Links
+                | Family::Bridges
+                | Family::Ovs
+                | Family::Tests
+                | Family::GuestTraffic
+                | Family::Filters
         ) {
             self.proofs.update(report, Timestamp::now());
         }
@@ -90,7 +99,10 @@ impl LastWorking {
     /// after [`TIMES_SAVED_EVERY`].
     fn needs_saving(&self) -> bool {
         let (proofs, saved) = (self.proofs.ports(), &self.saved.proofs);
-        if self.cards != self.saved.cards || proofs.len() != saved.len() {
+        if self.cards != self.saved.cards
+            || proofs.len() != saved.len()
+            || self.proofs.served_with != self.saved.served_with
+        {
             return true;
         }
         if self.saved_at.elapsed() >= TIMES_SAVED_EVERY {
@@ -106,6 +118,7 @@ impl LastWorking {
         self.saved = Saved {
             cards: self.cards.clone(),
             proofs: self.proofs.ports().to_vec(),
+            served_with: self.proofs.served_with.clone(),
         };
         self.saved_at = Instant::now();
 

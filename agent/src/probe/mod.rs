@@ -50,6 +50,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const CEPH_STATE_TIMEOUT: Duration = Duration::from_secs(6);
 /// The questions of one verdict share a reading of Ceph's state that is at most this old.
 const CEPH_STATE_SHARED_MS: u64 = 1_000;
+/// Verdicts share a reading of the packet filters that is at most this old. It starts three programs.
+const FILTERS_SHARED_MS: u64 = 5_000;
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
@@ -257,7 +259,25 @@ impl Prober {
         let published = self
             .latest_facts
             .wait_for_reading_since(Family::Rehearsal, asked_ms);
-        is_failed || timeout(GUESTS_TIMEOUT, published).await.is_ok()
+        let rehearsed = async { is_failed || timeout(GUESTS_TIMEOUT, published).await.is_ok() };
+        tokio::join!(rehearsed, self.read_filters(asked_ms)) == (true, true)
+    }
+
+    /// Has the packet filters read, unless that has just been done. Returns whether they are published.
+    async fn read_filters(&self, asked_ms: u64) -> bool {
+        let since_ms = asked_ms.saturating_sub(FILTERS_SHARED_MS);
+        let Some(last) = self.latest_facts.newest(Family::Filters) else {
+            return true;
+        };
+        if last.read_at_boottime_ms >= since_ms || !last.fact.read_state().known {
+            return true;
+        }
+
+        self.wakes.wake(Wake::Filters);
+        let published = self
+            .latest_facts
+            .wait_for_reading_since(Family::Filters, since_ms);
+        timeout(GUESTS_TIMEOUT, published).await.is_ok()
     }
 
     /// Tests the ssh logins. Returns whether the published results are those of this request.

@@ -78,6 +78,8 @@ pub(crate) enum Wake {
     Journal,
     /// A verdict waits for the steps of a boot to be tried.
     Rehearsal,
+    /// A verdict waits for the packet filters, or a guest has lost its answers.
+    Filters,
 }
 
 /// All sources, in report order.
@@ -113,6 +115,8 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::GuestPorts, |_| Fact::GuestPorts(Reading::Absent)),
     source(Family::Logins, |_| Fact::Logins(Reading::Absent)),
     source(Family::Rehearsal, |host| Fact::Rehearsal(rehearsal::collect(host))).woken_by(&[Wake::Rehearsal, Wake::Etc]),
+    source(Family::GuestTraffic, |_| Fact::GuestTraffic(Reading::Absent)),
+    source(Family::Filters, |host| Fact::Filters(network::filters::collect(host))).woken_by(&[Wake::Filters, Wake::Power]),
 ];
 
 const fn source(family: Family, collect: fn(&Host) -> Fact) -> Source {
@@ -153,6 +157,7 @@ pub(crate) fn due_in(fact: &Fact) -> Option<Duration> {
     match fact {
         Fact::Storage(reading) => proxmox::storage::due_in(reading.known()?),
         Fact::Ceph(reading) => proxmox::ceph::due_in(reading.known()?),
+        Fact::Filters(reading) => network::filters::due_in(reading.known()?),
         Fact::Tasks(reading) => proxmox::tasks::due_in(reading.known()?),
         _ => None,
     }
@@ -188,7 +193,7 @@ pub(crate) fn is_ceph_set_up(host: &Host) -> bool {
 
 /// All commands of all sources, which a capture records. The agent runs no others, except that it
 /// asks Ceph through [`Host::ask_ceph`], tests logins through [`Host::ssh`], and rehearses a boot
-/// through [`Host::run_tool`].
+/// and reads the packet filters through [`Host::run_tool`].
 pub(crate) const COMMANDS: &[&[HostCommand]] = &[
     network::links::COMMANDS,
     network::bridges::COMMANDS,

@@ -251,6 +251,12 @@ const PARSERS: &[(&str, Parser)] = &[
     ("quorumtool", |text| {
         let _ = parse::quorumtool::parse(text);
     }),
+    ("ruleset", |text| {
+        let native = parse::ruleset::nftables::parse(text, false);
+        for ruleset in native.into_iter().chain([parse::ruleset::iptables::parse(text)]) {
+            let _ = ruleset.obstructions("vmbr0", true);
+        }
+    }),
     ("sdn", |text| {
         let _ = parse::sdn::parse(text);
     }),

@@ -44,6 +44,7 @@ const PUSHED_FAMILIES: &[Family] = &[
     Family::Journal,
     Family::Tests,
     Family::GuestPorts,
+    Family::GuestTraffic,
     Family::Logins,
 ];
 
@@ -124,7 +125,8 @@ impl SourceSet {
             tester.start(move |fact| drop(sender.blocking_send(fact_now(fact))))?;
         }
         if is_wanted(&Family::GuestPorts) {
-            tokio::spawn(report_guest_ports(guest_ports, sender.clone()));
+            let watching = report_guest_ports(guest_ports, disabled.clone(), sender.clone());
+            tokio::spawn(watching);
         }
         if is_wanted(&Family::Logins) {
             tokio::spawn(report_logins(logins, sender.clone()));
@@ -172,8 +174,18 @@ async fn report_disabled(disabled: Vec<Family>, events: mpsc::Sender<HubEvent>) 
     }
 }
 
-async fn report_guest_ports(mut watcher: GuestPortWatcher, events: mpsc::Sender<HubEvent>) {
-    while events.send(fact_now(watcher.next().await)).await.is_ok() {}
+async fn report_guest_ports(
+    mut watcher: GuestPortWatcher,
+    disabled: Vec<Family>,
+    events: mpsc::Sender<HubEvent>,
+) {
+    loop {
+        for fact in watcher.next().await {
+            if !disabled.contains(&fact.family()) && events.send(fact_now(fact)).await.is_err() {
+                return;
+            }
+        }
+    }
 }
 
 async fn report_logins(mut logins: LoginTester, events: mpsc::Sender<HubEvent>) {

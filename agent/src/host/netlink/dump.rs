@@ -67,6 +67,8 @@ pub(super) struct DumpRequest {
     port: u32,
     /// `RTEXT_FILTER_*` flags that request extra link data.
     filter: Option<u32>,
+    /// The dump ends early once it has this many messages.
+    max_messages: usize,
 }
 
 const RTEXT_FILTER_VF: u32 = 1;
@@ -85,6 +87,7 @@ impl DumpRequest {
         fixed_bytes: LINK_BYTES,
         port: 0,
         filter: Some(RTEXT_FILTER_VF),
+        max_messages: usize::MAX,
     };
     pub(super) const ADDRESSES: Self = Self {
         what: "addresses",
@@ -94,6 +97,7 @@ impl DumpRequest {
         fixed_bytes: ADDRESS_BYTES,
         port: 0,
         filter: None,
+        max_messages: usize::MAX,
     };
     pub(super) const BRIDGE_VLANS: Self = Self {
         what: "VLANs of bridges",
@@ -103,6 +107,7 @@ impl DumpRequest {
         fixed_bytes: LINK_BYTES,
         port: 0,
         filter: Some(RTEXT_FILTER_BRVLAN_COMPRESSED),
+        max_messages: usize::MAX,
     };
     pub(super) const NEIGHBOURS: Self = Self {
         what: "neighbours",
@@ -112,6 +117,7 @@ impl DumpRequest {
         fixed_bytes: NEIGHBOUR_BYTES,
         port: 0,
         filter: None,
+        max_messages: usize::MAX,
     };
     pub(super) const ROUTES: Self = Self {
         what: "routes",
@@ -123,7 +129,7 @@ impl DumpRequest {
 
     /// The forwarding entries of one bridge port. The kernel applies this filter only if the
     /// request has the header of a link message.
-    pub(super) const fn forwarding(port: u32) -> Self {
+    pub(super) const fn forwarding(port: u32, max_messages: usize) -> Self {
         Self {
             what: "learnt addresses",
             message_type: libc::RTM_GETNEIGH,
@@ -132,6 +138,7 @@ impl DumpRequest {
             fixed_bytes: LINK_BYTES,
             port,
             filter: None,
+            max_messages,
         }
     }
 
@@ -227,6 +234,7 @@ fn try_once(
     let mut reader = DumpReader {
         request,
         changed: false,
+        taken: 0,
     };
     while Instant::now() < end {
         buffer.clear();
@@ -278,6 +286,7 @@ fn open_socket_with_deadline(end: Instant) -> Result<Socket, NetlinkError> {
 struct DumpReader<'a> {
     request: &'a DumpRequest,
     changed: bool,
+    taken: usize,
 }
 
 impl DumpReader<'_> {
@@ -312,6 +321,10 @@ impl DumpReader<'_> {
                 NLMSG_OVERRUN => return Ok(Some(DumpEnd::Lost)),
                 message_type if message_type == self.request.answer_type => {
                     take(message.payload());
+                    self.taken += 1;
+                    if self.taken >= self.request.max_messages {
+                        return Ok(Some(DumpEnd::Done));
+                    }
                 }
                 _ => {}
             }
@@ -356,6 +369,7 @@ mod tests {
         let mut reader = DumpReader {
             request: &DumpRequest::LINKS,
             changed: false,
+            taken: 0,
         };
         let mut taken = 0;
         let ended = match reader.read_datagram(piece, &mut |_| taken += 1) {

@@ -1,11 +1,11 @@
-//! Counts the MAC addresses that bridges have learnt (`RTM_NEWNEIGH` of `AF_BRIDGE`). Entries are
-//! not stored, so a bridge with 100,000 of them costs time but no memory.
+//! Lists the MAC addresses that a bridge has learnt on one port (`RTM_NEWNEIGH` of `AF_BRIDGE`).
 //!
 //! Only current entries learnt from frames count. The addresses of the bridge and its ports
 //! (permanent), manual entries (static, `NUD_NOARP`) and entries from a control plane
 //! (`extern_learn`) were not seen on the wire.
 
-use std::collections::BTreeMap;
+use core::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
 
 use facts::network::bridge::{Silence, Stations};
 use facts::proof::Traffic;
@@ -13,9 +13,13 @@ use netlink_packet_core::{parse_u16, parse_u32};
 use nix::libc;
 
 use super::attribute::{Attribute, ParseProblems, for_each_attribute};
+use super::dump::{DumpRequest, NetlinkError, request_dump};
 
-/// Maximum number of port and VLAN combinations counted, over all bridges.
-const MAX_COUNTS: usize = 16_384;
+/// The learnt addresses of one port that are listed. The kernel walks its table from the start for
+/// each datagram, so a guest that sent from 200,000 addresses cost 9 s a minute without this limit.
+const MAX_LEARNT: usize = 4_096;
+/// A port also has a permanent entry for each of its VLANs.
+const MAX_MESSAGES: usize = MAX_LEARNT + 4_200;
 /// Size of the kernel's `struct ndmsg`.
 const HEADER_BYTES: usize = 12;
 const NDA_MASTER: u16 = 9;
@@ -35,58 +39,51 @@ pub(crate) struct LearntPort {
 
 pub(crate) type Learnt = BTreeMap<LearntPort, Traffic>;
 
-pub(super) struct ForwardingDump {
-    /// The number of counts that earlier dumps have left for this one.
-    room: usize,
-    pub(super) learnt: Learnt,
+#[derive(Debug, Default)]
+pub(crate) struct PortTable {
+    pub(crate) learnt: Vec<(LearntPort, [u8; 6], Silence)>,
+    /// The destinations of broadcasts, if the port is a VXLAN interface.
+    pub(crate) tunnel_peers: BTreeSet<IpAddr>,
+    messages: usize,
     pub(super) unread: ParseProblems,
 }
 
-impl ForwardingDump {
-    /// Starts the dump of one more port.
-    pub(super) fn after(earlier: &Learnt) -> Self {
-        Self {
-            room: MAX_COUNTS.saturating_sub(earlier.len()),
-            learnt: Learnt::new(),
-            unread: ParseProblems::default(),
-        }
+impl PortTable {
+    /// Each port is listed by itself. The whole table also has a permanent entry for each VLAN of each
+    /// guest's port: 400,000 for 100 guests with VLANs 2-4094, too many to list in time.
+    pub(crate) fn read(port: u32) -> Result<Self, NetlinkError> {
+        let request = DumpRequest::forwarding(port, MAX_MESSAGES);
+        let mut found = request_dump(&request, Self::default, |table, message| {
+            table.messages += 1;
+            let entry = table.parse_entry(message);
+            table.learnt.extend(entry);
+        })?;
+        found.value.unread.extend(found.problems);
+        Ok(found.value)
     }
 
-    /// Counts the learnt address in one `RTM_NEWNEIGH` message for its port and VLAN.
-    pub(super) fn add_message(&mut self, message: &[u8]) {
-        let Some((place, mac, silence)) = self.parse_learnt_entry(message) else {
-            return;
-        };
+    /// Whether the port may have further addresses.
+    pub(crate) fn is_cut(&self) -> bool {
+        self.messages >= MAX_MESSAGES || self.learnt.len() > MAX_LEARNT
+    }
 
-        if let Some(traffic) = self.learnt.get_mut(&place) {
-            traffic.addresses = traffic.addresses.saturating_add(1);
-            traffic.silence = traffic.silence.min(silence);
+    /// Adds the learnt addresses to the counts of their ports and VLANs.
+    pub(super) fn count_into(&self, all: &mut Learnt) {
+        for (place, mac, silence) in &self.learnt {
+            let traffic = all.entry(*place).or_insert(Traffic {
+                addresses: 0,
+                silence: *silence,
+                stations: Stations::default(),
+            });
+            traffic.addresses += 1;
+            traffic.silence = traffic.silence.min(*silence);
             traffic.stations.add(mac);
-        } else if self.learnt.len() < self.room {
-            let mut stations = Stations::default();
-            stations.add(mac);
-            self.learnt.insert(
-                place,
-                Traffic {
-                    addresses: 1,
-                    silence,
-                    stations,
-                },
-            );
-        } else {
-            let port = place.port;
-            self.unread.add(format!(
-                "learnt addresses of interface {port}: only {MAX_COUNTS} ports and VLANs are counted separately"
-            ));
         }
     }
 
     /// Returns the port, the address and the age of a learnt entry. Returns `None` for other entries, and for those
     /// that belong to a device's own table instead of a bridge.
-    fn parse_learnt_entry<'a>(
-        &mut self,
-        message: &'a [u8],
-    ) -> Option<(LearntPort, &'a [u8], Silence)> {
+    fn parse_entry<'a>(&mut self, message: &'a [u8]) -> Option<(LearntPort, [u8; 6], Silence)> {
         let (Some(Ok(port)), Some(Ok(state)), Some(flags), Some(attributes)) = (
             message.get(4..8).map(parse_u32),
             message.get(8..10).map(parse_u16),
@@ -99,10 +96,11 @@ impl ForwardingDump {
         };
 
         let (mut bridge, mut vlan, mut silence) = (None, None, Silence::Long);
-        let mut mac: &[u8] = &[];
+        let (mut mac, mut peer): (&[u8], &[u8]) = (&[], &[]);
         let take = |attribute: Attribute<'a>| {
             match attribute.kind {
                 libc::NDA_LLADDR => mac = attribute.bytes,
+                libc::NDA_DST => peer = attribute.bytes,
                 NDA_MASTER => bridge = Some(attribute.u32()?),
                 libc::NDA_VLAN => vlan = Some(attribute.u16()?),
                 libc::NDA_CACHEINFO => {
@@ -117,6 +115,13 @@ impl ForwardingDump {
         for_each_attribute(attributes, take, |why| {
             unread.add(format!("learnt addresses of interface {port}: {why}"));
         });
+
+        let mac: [u8; 6] = mac.try_into().ok()?;
+        if mac == [0; 6] {
+            let ipv4 = <[u8; 4]>::try_from(peer).map(IpAddr::from);
+            let peer = ipv4.or(<[u8; 16]>::try_from(peer).map(IpAddr::from));
+            self.tunnel_peers.extend(peer);
+        }
 
         let is_learnt =
             state & (libc::NUD_PERMANENT | libc::NUD_NOARP) == 0 && flags & NTF_EXT_LEARNED == 0;

@@ -37,7 +37,7 @@ use facts::network::link::Link;
 use facts::text::error_chain;
 
 pub(crate) use dump::NetlinkError;
-pub(crate) use forwarding::Learnt;
+pub(crate) use forwarding::{Learnt, PortTable};
 #[cfg(test)]
 pub(crate) use listen::KernelNotice;
 pub(crate) use listen::listen;
@@ -152,22 +152,15 @@ pub(crate) fn bridge_vlans(names: &Names) -> Result<KernelAnswer<Vec<PortVlans>>
 }
 
 /// Returns how many addresses the bridge ports with these indexes have learnt, by port and VLAN.
-///
-/// Each port is queried by itself. The whole table also has a permanent entry for each VLAN of each
-/// guest's port: 400,000 for 100 guests with VLANs 2-4094, too many to list in time.
+/// A list that is cut short is no problem, because any guest can cause that.
 pub(crate) fn learnt_addresses(
     ports: impl IntoIterator<Item = u32>,
 ) -> Result<KernelAnswer<Learnt>, NetlinkError> {
     let (mut learnt, mut unread) = (Learnt::new(), ParseProblems::default());
     for port in ports {
-        let found = request_dump(
-            &DumpRequest::forwarding(port),
-            || forwarding::ForwardingDump::after(&learnt),
-            forwarding::ForwardingDump::add_message,
-        )?;
-        learnt.extend(found.value.learnt);
-        unread.merge(found.value.unread);
-        unread.extend(found.problems);
+        let table = PortTable::read(port)?;
+        table.count_into(&mut learnt);
+        unread.merge(table.unread);
     }
     Ok(answer_with_problems(learnt, unread, Vec::new()))
 }

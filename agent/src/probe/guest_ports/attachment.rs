@@ -42,6 +42,12 @@ impl Wiring {
         self.follow(port, ovs).err().unwrap_or(Attachment::Attached)
     }
 
+    pub(super) fn has_firewall_bridge(&self, port: &GuestPort) -> bool {
+        let own = self.links.get(port.name.as_str());
+        let master = own.and_then(|link| link.master.as_ref());
+        master.is_some_and(|name| name.as_str().starts_with("fwbr"))
+    }
+
     fn follow(&self, port: &GuestPort, ovs: Option<&Ovs>) -> Result<(), Attachment> {
         let own = self.links.get(port.name.as_str()).ok_or(Attachment::Gone)?;
         let outer = self.pass_firewall(own)?;

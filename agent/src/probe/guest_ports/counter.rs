@@ -15,6 +15,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use facts::name::is_guest_interface;
+use facts::network::guest_traffic::Counts;
 use nix::ifaddrs::getifaddrs;
 use nix::libc;
 use nix::sys::socket::{LinkAddr, MsgFlags, bind, getsockopt, recv};
@@ -30,7 +31,7 @@ const SOCKET: &str = "/run/quorate/counter.sock";
 pub(crate) const PROCESS_NAME: &str = "quorate-counter";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Each card takes four sockets.
+/// Each card takes five sockets.
 const MAX_CARDS: usize = 1_000;
 /// The time in each round for opening sockets. Each waits some milliseconds for the kernel.
 const SETUP_TIME: Duration = Duration::from_secs(2);
@@ -43,8 +44,15 @@ const SAMPLES_PER_ROUND: usize = 4;
 pub(super) struct Request {
     /// By the name of their interface.
     pub(super) cards: BTreeMap<String, Card>,
-    /// The addresses of the node and of its guests.
+    pub(super) addresses: Addresses,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Addresses {
+    /// All addresses on the node: its own, and those of and inside its guests.
     pub(super) locals: Vec<Mac>,
+    /// The further addresses behind each card, by its index: those of containers, or one that routers share.
+    pub(super) inner: BTreeMap<u32, Vec<Mac>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,16 +61,7 @@ pub(super) struct Card {
     pub(super) mac: Mac,
 }
 
-/// The frames of one card since the last request. [`filter`] defines the four kinds.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Counts {
-    pub(super) questions: u32,
-    pub(super) answers: u32,
-    pub(super) lookups: u32,
-    pub(super) replies: u32,
-}
-
-/// The counts by interface. A card is left out if it was not watched in this round.
+/// The frames since the last request, by interface. A card is left out if it was not watched in this round.
 pub(super) type Round = BTreeMap<String, Counts>;
 
 /// The agent's end of the connection.
@@ -119,7 +118,7 @@ pub(crate) fn serve() -> io::Result<()> {
 #[derive(Default)]
 pub(super) struct Counter {
     watched: BTreeMap<Card, Sockets>,
-    locals: Vec<Mac>,
+    known: Addresses,
     /// The frames that each interface had passed at the last round.
     totals: BTreeMap<String, u64>,
     /// The guests' interfaces by their index. No other one is ever watched.
@@ -132,9 +131,9 @@ impl Counter {
         let until = Instant::now() + SETUP_TIME;
         let before = std::mem::replace(&mut self.totals, total_frames()?);
         let mut unused = std::mem::take(&mut self.watched);
-        if request.locals != self.locals {
-            self.locals = request.locals;
-            unused.retain(|card, sockets| sockets.set_locals(card.mac, &self.locals).is_ok());
+        if request.addresses != self.known {
+            self.known = request.addresses;
+            unused.retain(|card, sockets| sockets.attach(programs(*card, &self.known)).is_ok());
         }
 
         let (mut round, mut busy) = (Round::new(), Vec::new());
@@ -188,15 +187,27 @@ impl Counter {
                 .collect();
         }
 
-        // Answers come first and are read last, so that none is missed whose question is counted.
         let address = self.addresses.get(&index).ok_or(io::ErrorKind::NotFound)?;
-        Ok(Sockets {
-            answers: open_socket(address, &filter::answers(card.mac, &self.locals))?,
-            replies: open_socket(address, &filter::replies(card.mac))?,
-            questions: open_socket(address, &filter::questions(card.mac, &self.locals))?,
-            lookups: open_socket(address, &filter::lookups(card.mac))?,
-        })
+        let mut sockets = Vec::new();
+        for program in programs(card, &self.known) {
+            sockets.push(open_socket(address, &program)?);
+        }
+        Ok(Sockets(sockets))
     }
+}
+
+/// Returns the filters of a card. Answers come first and are read last, so that none is missed whose
+/// question is counted.
+fn programs(card: Card, Addresses { locals, inner }: &Addresses) -> [Vec<Op>; 5] {
+    let mut own = vec![card.mac];
+    own.extend(inner.get(&card.index).into_iter().flatten());
+    [
+        filter::answers(&own, locals),
+        filter::replies(&own, locals),
+        filter::questions(&own, locals),
+        filter::calls(card.mac),
+        filter::broadcasts(locals),
+    ]
 }
 
 /// Returns the number of frames that each interface has received and sent.
@@ -215,25 +226,24 @@ fn total_frames() -> io::Result<BTreeMap<String, u64>> {
     Ok(totals)
 }
 
-struct Sockets {
-    questions: Socket,
-    answers: Socket,
-    lookups: Socket,
-    replies: Socket,
-}
+/// One socket for each of a card's [`programs`].
+struct Sockets(Vec<Socket>);
 
 impl Sockets {
-    fn set_locals(&self, card: Mac, locals: &[Mac]) -> io::Result<()> {
-        filter::attach(&self.questions, &filter::questions(card, locals))?;
-        filter::attach(&self.answers, &filter::answers(card, locals))
+    fn attach(&self, programs: [Vec<Op>; 5]) -> io::Result<()> {
+        let mut pairs = self.0.iter().zip(programs);
+        pairs.try_for_each(|(socket, program)| filter::attach(socket, &program))
     }
 
     fn take_counts(&self) -> Counts {
+        let mut sockets = self.0.iter().rev();
+        let mut next = || sockets.next().map_or(0, take_count);
         Counts {
-            questions: take_count(&self.questions),
-            lookups: take_count(&self.lookups),
-            answers: take_count(&self.answers),
-            replies: take_count(&self.replies),
+            broadcasts: next(),
+            calls: next(),
+            questions: next(),
+            replies: next(),
+            answers: next(),
         }
     }
 }

@@ -23,6 +23,8 @@ const AND: u16 = 0x54;
 const SUBTRACT_X: u16 = 0x1c;
 const SKIP: u16 = 0x05;
 const IF_EQUAL: u16 = 0x15;
+const IF_ABOVE: u16 = 0x25;
+const LOAD_LENGTH: u16 = 0x80;
 const RETURN: u16 = 0x06;
 
 /// The value is the number of bytes that the socket gets. Zero would not be counted.
@@ -32,6 +34,8 @@ const IGNORE: Op = op(RETURN, 0);
 /// SKF_AD_OFF plus SKF_AD_PKTTYPE. Seen from the node, the frames for a guest are outgoing.
 const DIRECTION: Op = op(LOAD_WORD, 0xffff_f004);
 const OUTGOING: u32 = 4;
+/// SKF_AD_OFF plus SKF_AD_VLAN_TAG_PRESENT.
+const IS_TAGGED: Op = op(LOAD_WORD, 0xffff_f030);
 
 // Offsets in a frame. The kernel keeps a VLAN tag elsewhere.
 const DESTINATION: u32 = 0;
@@ -42,6 +46,7 @@ const ETHER_TYPE: Op = op(LOAD_HALF, 12);
 const ARP: u32 = 0x0806;
 const ARP_OPERATION: Op = op(LOAD_HALF, PAYLOAD + 6);
 const ICMP_TYPE: Op = op(LOAD_BYTE_AFTER_IP, PAYLOAD);
+const TCP_FLAGS: Op = op(LOAD_BYTE_AFTER_IP, PAYLOAD + 13);
 const ICMP: u32 = 1;
 const TCP: u32 = 6;
 const UDP: u32 = 17;
@@ -61,10 +66,12 @@ pub(super) fn attach(socket: &Socket, program: &[Op]) -> std::io::Result<()> {
 
 /// Picks what the card sends beyond its node and expects an answer to. That includes the lookups with
 /// which it checks a neighbour that it knows, because only those go to one address.
-pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
+pub(super) fn questions(own: &[Mac], locals: &[Mac]) -> Program {
+    // A reset ends a connection, or refuses one.
+    const RESETS: [u32; 2] = [0x04, 0x14];
     let port = op(LOAD_HALF_AFTER_IP, PAYLOAD + 2);
     let protocols = [
-        when(TCP, &[COUNT]),
+        when(TCP, &count_except(TCP_FLAGS, &RESETS)),
         when(UDP, &count_only(port, &ANSWERED_PORTS)),
         when(ICMP, &count_only(ICMP_TYPE, &[PING])),
         when(
@@ -75,7 +82,7 @@ pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
     ];
 
     [
-        from_card(card),
+        from_card(own),
         // The lowest bit marks multicast.
         vec![op(LOAD_BYTE, DESTINATION), op(AND, 1)],
         require(0),
@@ -89,10 +96,9 @@ pub(super) fn questions(card: Mac, locals: &[Mac]) -> Program {
 
 /// Picks what the card gets from beyond its node. That leaves out the questions of others, which also
 /// arrive if only the way out is cut, and ARP, which passes a firewall that drops all else.
-pub(super) fn answers(card: Mac, locals: &[Mac]) -> Program {
+pub(super) fn answers(own: &[Mac], locals: &[Mac]) -> Program {
     const SYN: u32 = 0x02;
     const SYN_WITH_ECN: u32 = 0xc2;
-    let flags = op(LOAD_BYTE_AFTER_IP, PAYLOAD + 13);
     let no_answers = [
         PING6,
         ROUTER_ADVERTISEMENT,
@@ -100,14 +106,14 @@ pub(super) fn answers(card: Mac, locals: &[Mac]) -> Program {
         NEIGHBOUR_ADVERTISEMENT,
     ];
     let protocols = [
-        when(TCP, &count_except(flags, &[SYN, SYN_WITH_ECN])),
+        when(TCP, &count_except(TCP_FLAGS, &[SYN, SYN_WITH_ECN])),
         when(ICMP, &count_except(ICMP_TYPE, &[PING])),
         when(ICMP6, &count_except(ICMP_TYPE, &no_answers)),
         vec![COUNT],
     ];
 
     [
-        to_card(card),
+        to_card(own),
         ignore_addresses(SOURCE, locals),
         by_ip_protocol(&protocols.concat()),
         count_except(ETHER_TYPE, &[ARP]),
@@ -115,42 +121,41 @@ pub(super) fn answers(card: Mac, locals: &[Mac]) -> Program {
     .concat()
 }
 
-/// Picks the card's requests for a neighbour's address. Nobody answers those that test or announce
-/// its own address.
-pub(super) fn lookups(card: Mac) -> Program {
+/// Picks the ARP requests by which every other node must learn the card's own address.
+///
+/// If they do not, the network gets the blame. So this leaves out all that a tenant could send to
+/// feign that: frames with a tag or another source, and those that are too large to pass. It also
+/// leaves out neighbour discovery, which switches need not flood.
+pub(super) fn calls(card: Mac) -> Program {
+    const MAX_BYTES: u32 = 128;
+    let [first, second, ..] = card;
     let (sender, target) = (op(LOAD_WORD, PAYLOAD + 14), op(LOAD_WORD, PAYLOAD + 24));
-    let arp = [
+
+    [
+        from_card(&[card]),
+        vec![op(LOAD_HALF, SOURCE)],
+        require(u16::from_be_bytes([first, second]).into()),
+        vec![op(LOAD_LENGTH, 0), Op(IF_ABOVE, 0, 1, MAX_BYTES), IGNORE],
+        broadcast_arp(),
+        // Nobody answers a card that tests or announces its own address.
         vec![sender],
         when(0, &[IGNORE]),
         vec![op(COPY_TO_X, 0), target, op(SUBTRACT_X, 0)],
         when(0, &[IGNORE]),
         count_only(ARP_OPERATION, &[1]),
-    ];
-    let ipv6_source = op(LOAD_WORD, PAYLOAD + 8);
-    let discovery = [
-        require(ICMP6),
-        vec![ipv6_source],
-        when(0, &[IGNORE]),
-        count_only(ICMP_TYPE, &[NEIGHBOUR_SOLICITATION]),
-    ];
-
-    [
-        from_card(card),
-        by_ip_protocol(&discovery.concat()),
-        require(ARP),
-        arp.concat(),
     ]
     .concat()
 }
 
-/// Picks the replies to [`lookups`], also those from within the node.
-pub(super) fn replies(card: Mac) -> Program {
+/// Picks the replies to ARP and neighbour discovery that come from beyond the node.
+pub(super) fn replies(own: &[Mac], locals: &[Mac]) -> Program {
     let discovery = [
         require(ICMP6),
         count_only(ICMP_TYPE, &[NEIGHBOUR_ADVERTISEMENT]),
     ];
     [
-        to_card(card),
+        to_card(own),
+        ignore_addresses(SOURCE, locals),
         by_ip_protocol(&discovery.concat()),
         require(ARP),
         count_only(ARP_OPERATION, &[2]),
@@ -158,24 +163,58 @@ pub(super) fn replies(card: Mac) -> Program {
     .concat()
 }
 
-fn from_card(card: Mac) -> Program {
+/// Picks the broadcast ARP frames from beyond the node. All guests of a network get the same ones.
+pub(super) fn broadcasts(locals: &[Mac]) -> Program {
     [
         vec![DIRECTION],
-        when(OUTGOING, &[IGNORE]),
-        vec![load_address(SOURCE)],
-        require(tail(card)),
+        require(OUTGOING),
+        broadcast_arp(),
+        ignore_addresses(SOURCE, locals),
+        vec![COUNT],
     ]
     .concat()
 }
 
-fn to_card(card: Mac) -> Program {
+/// Ignores the frame unless it is ARP for everybody, without a tag.
+fn broadcast_arp() -> Program {
+    [
+        vec![ETHER_TYPE],
+        require(ARP),
+        vec![op(LOAD_HALF, DESTINATION)],
+        require(u16::MAX.into()),
+        vec![load_address(DESTINATION)],
+        require(u32::MAX),
+        vec![IS_TAGGED],
+        require(0),
+    ]
+    .concat()
+}
+
+fn from_card(own: &[Mac]) -> Program {
+    [
+        vec![DIRECTION],
+        when(OUTGOING, &[IGNORE]),
+        require_address(SOURCE, own),
+    ]
+    .concat()
+}
+
+fn to_card(own: &[Mac]) -> Program {
     [
         vec![DIRECTION],
         require(OUTGOING),
-        vec![load_address(DESTINATION)],
-        require(tail(card)),
+        require_address(DESTINATION, own),
     ]
     .concat()
+}
+
+fn require_address(offset: u32, addresses: &[Mac]) -> Program {
+    let mut program = vec![load_address(offset)];
+    for (address, to_end) in addresses.iter().zip(1..=u8::MAX).rev() {
+        program.push(Op(IF_EQUAL, to_end, 0, tail(*address)));
+    }
+    program.push(IGNORE);
+    program
 }
 
 fn ignore_addresses(offset: u32, addresses: &[Mac]) -> Program {

@@ -1,10 +1,10 @@
-//! Watches each running guest at its own interface: is it attached to its bridge, and does it get
-//! answers from beyond the node?
+//! Watches each running guest at its own interface: is it attached to its bridge, and what does it
+//! send to and get from beyond the node? It also lists what the bridges hear.
 
 mod attachment;
 pub(crate) mod counter;
 mod filter;
-mod history;
+mod listing;
 #[cfg(test)]
 mod tests;
 
@@ -15,9 +15,12 @@ use std::time::Duration;
 
 use facts::name::IfaceName;
 use facts::name::hardware_address::HardwareAddress;
+use facts::network::bridge::fnv1a;
 use facts::network::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
+use facts::network::guest_traffic::{
+    CardTraffic, GuestFirewall, GuestTraffic, MAX_ROUNDS, ROUND_MS,
+};
 use facts::network::link::BridgePortState;
-use facts::network::stack::is_nic;
 use facts::parse::firewall;
 use facts::proxmox::guests::{Guest, GuestKind, GuestNet};
 use facts::report::read_error::ReadError;
@@ -28,19 +31,26 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use self::attachment::Wiring;
-use self::counter::{Card, Connection, Request, Round};
+use self::counter::{Addresses, Card, Connection, Request, Round};
 use self::filter::Mac;
-use self::history::History;
 use crate::config::Config;
 use crate::host::netlink::NetlinkError;
 use crate::host::{Host, Timeouts};
 use crate::probe::network_test::Snapshot;
+use crate::process::cost::cpu_time_spent;
 use crate::process::lock::locked;
 use crate::source::Wake;
 use crate::source::latest_facts::LatestFacts;
 use crate::source::wakes::{Subscriber, Wakes};
 
-const ROUND: Duration = Duration::from_secs(5);
+const ROUND: Duration = Duration::from_millis(ROUND_MS);
+/// The counts are reported, and the bridges listed, once in this many rounds.
+const ROUNDS_PER_LISTING: u64 = 3;
+/// A listing is followed by at least this many times its duration without one, up to a minute.
+const REST_PER_LISTING: u32 = 1_000;
+/// A steady talker that has had no answer for so many rounds has the filters read. A filter is seen
+/// dropping only if it is read more than once.
+const SUSPICIOUS_ROUNDS: std::ops::Range<usize> = 3..12;
 /// Once a minute the ports are reported without a reason, and a failed counter is tried again.
 const ROUNDS_PER_MINUTE: u64 = 12;
 /// The kernel announces each change of the wiring. It is read this seldom without one.
@@ -76,8 +86,10 @@ impl GuestPortWatcher {
             round: 0,
             ports: BTreeMap::new(),
             configured: Vec::new(),
-            locals: Vec::new(),
-            link_changes: (0, 0),
+            addresses: Addresses::default(),
+            next_card: 0,
+            next_listing: 0,
+            not_forwarding: BTreeSet::new(),
             reported: None,
         };
         Self {
@@ -88,7 +100,7 @@ impl GuestPortWatcher {
     }
 
     /// Watches until there is something to report.
-    pub(crate) async fn next(&mut self) -> Fact {
+    pub(crate) async fn next(&mut self) -> Vec<Fact> {
         loop {
             let has_changed = timeout_at(self.next_round, self.changes.woken())
                 .await
@@ -104,19 +116,13 @@ impl GuestPortWatcher {
             let state = Arc::clone(&self.state);
             let why = match spawn_blocking(move || locked(&state).step(has_changed, is_round)).await
             {
-                Ok(Ok(None)) => continue,
-                Ok(Ok(Some(value))) => {
-                    return Fact::GuestPorts(Reading::Known {
-                        value,
-                        at: Timestamp::now(),
-                        problems: Vec::new(),
-                    });
-                }
+                Ok(Ok(facts)) if facts.is_empty() => continue,
+                Ok(Ok(facts)) => return facts,
                 Ok(Err(error)) => error.to_string(),
                 Err(panic) => panic.to_string(),
             };
             locked(&self.state).reported = None;
-            return Family::GuestPorts.failed(ReadError::other(why));
+            return vec![Family::GuestPorts.failed(ReadError::other(why))];
         }
     }
 }
@@ -141,9 +147,11 @@ struct State {
     ports: BTreeMap<IfaceName, Watched>,
     /// The cards of the running guests. They are kept while `/etc/pve` cannot be read.
     configured: Vec<(GuestPort, Option<Mac>)>,
-    locals: Vec<Mac>,
-    /// How often the node's own cards have lost or got a link, and the round of the last time.
-    link_changes: (u64, u64),
+    addresses: Addresses,
+    /// The index of the card whose inner addresses are listed next, and the round of the next listing.
+    next_card: u32,
+    next_listing: u64,
+    not_forwarding: BTreeSet<IfaceName>,
     reported: Option<GuestPorts>,
 }
 
@@ -152,16 +160,12 @@ struct Watched {
     port: GuestPort,
     /// `None` if its frames are not to be counted.
     card: Option<Card>,
-    history: History,
+    traffic: CardTraffic,
 }
 
 impl State {
-    /// Returns the ports if they are to be reported.
-    fn step(
-        &mut self,
-        has_changed: bool,
-        is_round: bool,
-    ) -> Result<Option<GuestPorts>, NetlinkError> {
+    /// Returns the facts that are to be reported.
+    fn step(&mut self, has_changed: bool, is_round: bool) -> Result<Vec<Fact>, NetlinkError> {
         let facts = Snapshot::of(
             &self.latest_facts,
             &[Family::Guests, Family::Links, Family::Ovs],
@@ -178,50 +182,54 @@ impl State {
         if is_old || has_changed || is_reconfigured || is_suspect {
             self.follow_wiring(&facts)?;
         }
+        if is_old || has_changed || is_reconfigured || is_due {
+            self.follow_addresses(&facts, is_due);
+        }
         if is_round {
             self.count_frames(is_due);
         }
 
-        let report = Some(self.report());
-        if !is_due && report == self.reported {
-            return Ok(None);
+        let (mut news, report) = (Vec::new(), self.report());
+        if is_due || self.reported.as_ref() != Some(&report) {
+            self.reported = Some(report.clone());
+            news.push(Fact::GuestPorts(known(report)));
         }
-        self.reported.clone_from(&report);
-        Ok(report)
+        if is_round && self.round >= self.next_listing {
+            news.push(Fact::GuestTraffic(known(self.list(&facts))));
+        }
+        Ok(news)
     }
 
-    /// Takes over what the other sources have read. Returns whether the guests' cards have changed.
+    /// Takes over the running guests. Returns whether their cards have changed.
     fn follow_facts(&mut self, facts: &Snapshot) -> bool {
-        let cards = facts.known_links().iter().filter(|link| is_nic(link));
-        let changes = cards
-            .filter_map(|link| link.statistics.as_ref()?.carrier_changes)
-            .sum();
-        if changes != self.link_changes.0 {
-            self.link_changes = (changes, self.round);
-        }
-
         let Some(guests) = facts.guests() else {
             return false;
         };
-        let mut locals = BTreeSet::from_iter(facts.known_links().iter().flat_map(|link| &link.mac));
+
         let mut configured = Vec::new();
-        for guest in &guests.here {
-            locals.extend(guest.hardware_addresses());
-            if guest.running == Some(true) {
-                configured.extend(
-                    guest
-                        .plugged_cards()
-                        .filter_map(|card| port_of(guest, card)),
-                );
-            }
+        for guest in guests.here.iter().filter(|it| it.running == Some(true)) {
+            let cards = guest.plugged_cards();
+            configured.extend(cards.filter_map(|card| port_of(guest, card)));
+        }
+        std::mem::replace(&mut self.configured, configured) != self.configured
+    }
+
+    /// Finds the addresses that are not beyond the node. Those inside guests are listed only if
+    /// `is_due`: each change costs new filters for all cards, and a tenant can cause one at will.
+    fn follow_addresses(&mut self, facts: &Snapshot, is_due: bool) {
+        if is_due && !matches!(self.counting, Counting::Off) {
+            let cards = self.ports.values().filter_map(|watched| watched.card);
+            let cards = cards.map(|card| (card.index, card.mac)).collect();
+            self.next_card =
+                listing::update_inner(&mut self.addresses.inner, &cards, self.next_card);
         }
 
-        self.locals = locals
-            .into_iter()
-            .filter_map(bytes_of)
-            .take(MAX_LOCALS)
-            .collect();
-        std::mem::replace(&mut self.configured, configured) != self.configured
+        // A card is on the node also before its bridge has learnt it, and under Open vSwitch.
+        let own = facts.known_links().iter().flat_map(|link| &link.mac);
+        let mut locals = BTreeSet::from_iter(own.filter_map(bytes_of));
+        locals.extend(self.configured.iter().filter_map(|(_, mac)| *mac));
+        let inner = self.addresses.inner.values().flatten().copied();
+        self.addresses.locals = locals.into_iter().chain(inner).take(MAX_LOCALS).collect();
     }
 
     fn follow_wiring(&mut self, facts: &Snapshot) -> Result<(), NetlinkError> {
@@ -257,13 +265,15 @@ impl State {
             };
 
             let same = before.filter(|before| before.card == card && before.port == port);
-            let history = same.map(|before| before.history).unwrap_or_default();
+            let mut traffic = same.map(|before| before.traffic).unwrap_or_default();
+            traffic.station = mac.map(|mac| fnv1a(&mac));
+            traffic.has_firewall_bridge = wiring.has_firewall_bridge(&port);
             self.ports.insert(
                 port.name.clone(),
                 Watched {
                     port,
                     card,
-                    history,
+                    traffic,
                 },
             );
         }
@@ -279,20 +289,30 @@ impl State {
             _ => {}
         }
 
-        let counts = match self.ask_counter() {
-            Ok(counts) => counts,
-            Err(_) if has_failed => return,
-            Err(error) => {
-                return tracing::warn!(
+        let counts = self.ask_counter().inspect_err(|error| {
+            if !has_failed {
+                tracing::warn!(
                     "cannot count the frames of guests: {error}; see `systemctl status quorate-counter.socket`"
                 );
             }
-        };
+        });
 
         let host = Host::live(&self.timeouts);
-        for (name, Watched { port, history, .. }) in &mut self.ports {
-            if let Some(counts) = counts.get(name.as_str()) {
-                history.record(self.round, *counts, || has_firewall(&host, port.guest));
+        for (name, Watched { port, traffic, .. }) in &mut self.ports {
+            let Ok(counts) = &counts else {
+                traffic.rounds.clear();
+                continue;
+            };
+
+            // A busy card is left out between its samples, and has not fallen silent for that.
+            let Some(counts) = counts.get(name.as_str()).or(traffic.rounds.first()) else {
+                continue;
+            };
+            let before = traffic.answers();
+            traffic.rounds.insert(0, *counts);
+            traffic.rounds.truncate(MAX_ROUNDS);
+            if traffic.answers() == Answers::Missing && before != Answers::Missing {
+                traffic.firewall = firewall_of(&host, port.guest);
             }
         }
     }
@@ -308,7 +328,7 @@ impl State {
             cards: ports
                 .filter_map(|(name, watched)| Some((name.to_string(), watched.card?)))
                 .collect(),
-            locals: self.locals.clone(),
+            addresses: self.addresses.clone(),
         })?;
         self.counting = match self.ports.is_empty() {
             true => Counting::Resting,
@@ -318,28 +338,49 @@ impl State {
     }
 
     fn report(&self) -> GuestPorts {
-        // An answer speaks for a network only if it came after a neighbour there began to miss its own.
-        let mut doubted = BTreeMap::new();
-        for Watched { port, history, .. } in self.ports.values() {
-            let round = doubted
-                .entry((&port.bridge, port.vlan))
-                .or_insert(self.link_changes.1);
-            *round = history.unanswered_since().unwrap_or(0).max(*round);
-        }
-
-        let is_counted = !matches!(self.counting, Counting::Off | Counting::Failed);
         let mut ports = Vec::new();
-        for Watched { port, history, .. } in self.ports.values() {
-            let answers = match doubted.get(&(&port.bridge, port.vlan)) {
-                Some(doubted_round) if is_counted => history.answers(self.round, *doubted_round),
-                _ => Answers::Idle,
-            };
+        for Watched { port, traffic, .. } in self.ports.values() {
             ports.push(GuestPort {
-                answers,
+                answers: traffic.answers(),
                 ..port.clone()
             });
         }
+
+        let is_counted = !matches!(self.counting, Counting::Off | Counting::Failed);
         GuestPorts { is_counted, ports }
+    }
+
+    fn list(&mut self, facts: &Snapshot) -> GuestTraffic {
+        let mut all = GuestTraffic::default();
+        for (name, Watched { traffic, .. }) in &self.ports {
+            all.cards.insert(name.clone(), traffic.clone());
+            let quiet = traffic.quiet_rounds().unwrap_or(0);
+            if SUSPICIOUS_ROUNDS.contains(&quiet) && traffic.was_steady() {
+                self.wakes.wake(Wake::Filters);
+            }
+        }
+
+        let before = cpu_time_spent();
+        listing::add_bridges(&mut all, &Host::live(&self.timeouts), facts.known_links());
+        let rest = cpu_time_spent().saturating_sub(before) * REST_PER_LISTING;
+
+        // Somebody who turns forwarding off on purpose has removed the NAT rule too.
+        if all.not_forwarding != self.not_forwarding {
+            self.not_forwarding.clone_from(&all.not_forwarding);
+            self.wakes.wake(Wake::Filters);
+        }
+
+        let rounds = rest.as_secs() / ROUND.as_secs();
+        self.next_listing = self.round + rounds.clamp(ROUNDS_PER_LISTING, ROUNDS_PER_MINUTE);
+        all
+    }
+}
+
+fn known<T>(value: T) -> Reading<T> {
+    Reading::Known {
+        value,
+        at: Timestamp::now(),
+        problems: Vec::new(),
     }
 }
 
@@ -367,10 +408,13 @@ fn bytes_of(address: &HardwareAddress) -> Option<Mac> {
     address.as_bytes().try_into().ok()
 }
 
-/// Whether the guest's own firewall is on, or may be.
-fn has_firewall(host: &Host, guest: u32) -> bool {
+fn firewall_of(host: &Host, guest: u32) -> GuestFirewall {
     match host.read(&format!("etc/pve/firewall/{guest}.fw")) {
-        Ok(file) => file.is_some_and(|file| firewall::is_on(&file.text, "enable")),
-        Err(_) => true,
+        Ok(Some(file)) if !firewall::is_on(&file.text, "enable") => GuestFirewall::Nothing,
+        // The filter is an option, or a set with a name such as `ipfilter-net0`.
+        Ok(Some(file)) if file.text.contains("ipfilter") => GuestFirewall::Anything,
+        Ok(Some(_)) => GuestFirewall::AllButArp,
+        Ok(None) => GuestFirewall::Nothing,
+        Err(_) => GuestFirewall::Anything,
     }
 }

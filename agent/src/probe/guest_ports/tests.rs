@@ -3,19 +3,23 @@
 use std::os::fd::AsRawFd as _;
 use std::process::Command;
 
+use facts::network::guest_traffic::Counts;
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::if_nametoindex;
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::socket::bind;
 use socket2::{Domain, Socket, Type};
 
-use super::counter::{Card, Counter, Counts, Request};
+use super::counter::{Addresses, Card, Counter, Request};
 use super::filter::Mac;
 
 const GUEST: Mac = [2, 0, 0, 1, 0, 0];
 const ROUTER: Mac = [2, 0, 0, 2, 0, 0];
 /// The first and the last of 300 neighbours on the node.
 const NEIGHBOURS: [Mac; 2] = [[2, 0, 0, 0, 0, 0], [2, 0, 0, 0, 1, 43]];
+/// A container in the guest, and an address that differs from the guest's only at its start.
+const INNER: Mac = [2, 0, 0, 3, 0, 0];
+const FORGED: Mac = [6, 0, 0, 1, 0, 0];
 const EVERYBODY: Mac = [0xff; 6];
 
 struct Lab {
@@ -67,13 +71,16 @@ impl Lab {
             .map(|[high, low]| [2, 0, 0, 0, high, low]);
         let request = Request {
             cards: [(name.to_owned(), card)].into(),
-            locals: locals.collect(),
+            addresses: Addresses {
+                locals: locals.collect(),
+                inner: [(card.index, vec![INNER])].into(),
+            },
         };
         self.counter.count(request).unwrap().remove(name)
     }
 
     fn send(&self, from: Mac, to: Mac, payload: &[u8], times: usize) {
-        let socket = if from == GUEST {
+        let socket = if [GUEST, INNER, FORGED].contains(&from) {
             &self.inside
         } else {
             &self.outside
@@ -109,12 +116,28 @@ fn arp(operation: u8, sender: u8, target: u8) -> Vec<u8> {
     .concat()
 }
 
+/// Sends each frame, and checks that it is counted as the named kind, or not at all.
+fn assert_counted(frames: &[(&str, Mac, Mac, Vec<u8>, &str)]) {
+    let mut lab = Lab::new();
+    for (what, from, to, payload, kind) in frames {
+        lab.send(*from, *to, payload, 50);
+        let count = |wanted: &str| if kind.contains(wanted) { 50 } else { 0 };
+        let expected = Counts {
+            questions: count("question"),
+            answers: count("answer"),
+            calls: count("call"),
+            broadcasts: count("broadcast"),
+            replies: count("reply"),
+        };
+        assert_eq!(lab.count("veth1i0"), Some(expected), "{what}");
+    }
+}
+
 #[test]
 #[ignore = "needs root"]
-fn kernel_counts_each_kind_of_frame() {
+fn kernel_counts_questions_and_answers() {
     let tcp = |flags: u8| ipv4(6, &[flags; 14]);
-    let mut lab = Lab::new();
-    for (what, from, to, payload, kind) in [
+    assert_counted(&[
         ("TCP", GUEST, ROUTER, tcp(2), "question"),
         (
             "tagged",
@@ -141,23 +164,57 @@ fn kernel_counts_each_kind_of_frame() {
         ("flooded", ROUTER, NEIGHBOURS[0], tcp(0x10), ""),
         ("called", ROUTER, GUEST, tcp(2), ""),
         ("pinged", ROUTER, GUEST, ipv4(1, &[8]), ""),
-        ("ARP", GUEST, EVERYBODY, arp(1, 5, 1), "lookup"),
-        ("announcement", GUEST, EVERYBODY, arp(1, 5, 5), ""),
-        ("ARP probe", GUEST, EVERYBODY, arp(1, 0, 5), ""),
-        ("ARP check", GUEST, ROUTER, arp(1, 5, 1), "question lookup"),
+        ("refused", GUEST, ROUTER, tcp(0x14), ""),
+        ("from a container", INNER, ROUTER, tcp(2), "question"),
+        ("to a container", ROUTER, INNER, tcp(0x12), "answer"),
+    ]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn kernel_counts_arp_and_neighbour_discovery() {
+    assert_counted(&[
+        ("ARP", GUEST, EVERYBODY, arp(1, 5, 1), "call"),
+        ("forged ARP", FORGED, EVERYBODY, arp(1, 5, 1), ""),
         (
-            "solicitation",
+            "tagged ARP",
             GUEST,
             EVERYBODY,
-            ipv6(0xfe, 58, &[135]),
-            "lookup",
+            [vec![0x81, 0, 0, 30], arp(1, 5, 1)].concat(),
+            "",
         ),
+        (
+            "large ARP",
+            GUEST,
+            EVERYBODY,
+            [arp(1, 5, 1), vec![0; 200]].concat(),
+            "",
+        ),
+        ("others' ARP", ROUTER, EVERYBODY, arp(1, 1, 9), "broadcast"),
+        (
+            "a neighbour's ARP",
+            NEIGHBOURS[0],
+            EVERYBODY,
+            arp(1, 1, 9),
+            "",
+        ),
+        (
+            "a neighbour's reply",
+            NEIGHBOURS[0],
+            GUEST,
+            arp(2, 1, 5),
+            "",
+        ),
+        ("announcement", GUEST, EVERYBODY, arp(1, 5, 5), ""),
+        ("ARP probe", GUEST, EVERYBODY, arp(1, 0, 5), ""),
+        ("ARP check", GUEST, ROUTER, arp(1, 5, 1), "question"),
+        ("solicitation", GUEST, EVERYBODY, ipv6(0xfe, 58, &[135]), ""),
         (
             "IPv6 check",
             GUEST,
             ROUTER,
             ipv6(0xfe, 58, &[135]),
-            "question lookup",
+            "question",
         ),
         ("IPv6 probe", GUEST, EVERYBODY, ipv6(0, 58, &[135]), ""),
         ("ARP reply", ROUTER, GUEST, arp(2, 1, 5), "reply"),
@@ -168,17 +225,7 @@ fn kernel_counts_each_kind_of_frame() {
             ipv6(0xfe, 58, &[136]),
             "reply",
         ),
-    ] {
-        lab.send(from, to, &payload, 50);
-        let count = |wanted: &str| if kind.contains(wanted) { 50 } else { 0 };
-        let expected = Counts {
-            questions: count("question"),
-            answers: count("answer"),
-            lookups: count("lookup"),
-            replies: count("reply"),
-        };
-        assert_eq!(lab.count("veth1i0"), Some(expected), "{what}");
-    }
+    ]);
 }
 
 #[test]

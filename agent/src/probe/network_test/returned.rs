@@ -8,6 +8,7 @@ use std::io;
 
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, VlanId};
+use facts::network::guest_traffic::learning_bridge;
 use facts::network::link::Link;
 use facts::proxmox::guests::GuestNet;
 use facts::report::Facts;
@@ -16,8 +17,6 @@ use crate::host::netlink::routing::Kernel;
 
 /// The maximum number of cards that are looked up in each network. A loop hits all its guests that send.
 const MAX_CARDS: usize = 16;
-/// The VLAN of a card without a tag, on a VLAN-aware bridge.
-const DEFAULT_VLAN: u16 = 1;
 
 /// Returns the running guests that their bridge has learnt on an uplink, each with that uplink.
 pub(super) fn returned_guests(facts: &impl Facts) -> io::Result<Vec<(u32, IfaceName)>> {
@@ -68,34 +67,13 @@ pub(super) fn uplink_with(
     let Some((bridge, vlan)) = learning_bridge(bridge, tag, links) else {
         return Ok(None);
     };
-    let Some(port) = kernel.bridge_port(bridge, vlan, mac)? else {
+    let Some(port) = kernel.bridge_port(bridge.ifindex.unwrap_or(0), vlan, mac)? else {
         return Ok(None);
     };
 
     // The links leave out the interfaces of guests.
     let uplink = links.iter().find(|link| link.ifindex == Some(port));
     Ok(uplink.map(|link| link.name.clone()))
-}
-
-/// Returns the index of the Linux bridge that learns a guest network's addresses, and its VLAN for them.
-fn learning_bridge(name: &str, tag: Option<VlanId>, links: &[Link]) -> Option<(u32, Option<u16>)> {
-    let find_bridge = |name: &str| {
-        let link = links.iter().find(|link| link.name.as_str() == name)?;
-        (link.kind.as_deref() == Some("bridge")).then_some(link)
-    };
-
-    let bridge = find_bridge(name)?;
-    let tag = tag.map(VlanId::get);
-    if bridge.vlan_filtering == Some(true) {
-        return Some((bridge.ifindex?, Some(tag.unwrap_or(DEFAULT_VLAN))));
-    }
-
-    // Otherwise Proxmox VE makes a bridge for each tag.
-    let bridge = match tag {
-        Some(tag) => find_bridge(&format!("{name}v{tag}"))?,
-        None => bridge,
-    };
-    Some((bridge.ifindex?, None))
 }
 
 #[cfg(test)]

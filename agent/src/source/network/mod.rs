@@ -2,6 +2,7 @@
 
 pub(crate) mod bonding;
 pub(crate) mod bridges;
+pub(crate) mod filters;
 pub(crate) mod interfaces;
 pub(crate) mod links;
 pub(crate) mod lldp;

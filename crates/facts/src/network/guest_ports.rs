@@ -22,6 +22,7 @@ pub struct GuestPort {
     pub bridge: IfaceName,
     pub vlan: Option<VlanId>,
     pub attachment: Attachment,
+    /// The agent's own summary of the card's counts. Agents of 0.1.0 send nothing else.
     pub answers: Answers,
 }
 
@@ -59,7 +60,7 @@ pub enum Answers {
     /// There is no evidence: the guest expects no answer, or talks only within the node.
     Idle,
     Occasional,
-    /// It talks all the time, and hardly ever in vain. A lack of answers would mean something.
+    /// It is answered all the time. A lack of answers would mean something.
     Steady,
     /// It keeps asking, and gets no answer.
     Missing,

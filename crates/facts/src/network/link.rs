@@ -105,6 +105,11 @@ impl Link {
         all.filter(|address| !matches!(address.scope.as_deref(), Some("link" | "host")))
     }
 
+    /// Whether this is a Linux bridge.
+    pub fn is_bridge(&self) -> bool {
+        self.kind.as_deref() == Some("bridge")
+    }
+
     /// Whether this is a VXLAN interface. Other kinds of tunnel do not count.
     pub fn is_tunnel(&self) -> bool {
         self.kind.as_deref() == Some("vxlan")

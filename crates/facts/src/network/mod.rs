@@ -6,7 +6,9 @@
 pub mod active_tests;
 pub mod bond;
 pub mod bridge;
+pub mod filters;
 pub mod guest_ports;
+pub mod guest_traffic;
 pub mod interfaces;
 pub mod link;
 pub mod lldp;

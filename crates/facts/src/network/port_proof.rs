@@ -19,8 +19,8 @@ pub struct PortProof {
     pub at: Timestamp,
     /// Ordered by VLAN.
     pub vlans: Vec<VlanProof>,
-    /// Whether a guest has got answers through it. Only that shows that bridge, firewall and switch
-    /// pass the frames of guests.
+    /// Whether a guest has got answers through it, with the present bridge and filters. Only that
+    /// shows that these and the switch pass the frames of guests.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_served_guests: bool,
 }

@@ -34,6 +34,7 @@ pub mod pkgupdates;
 pub mod proc;
 pub mod pve_version;
 pub mod quorumtool;
+pub mod ruleset;
 pub mod sdn;
 mod section_config;
 pub mod shutdown;

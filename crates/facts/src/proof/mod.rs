@@ -4,6 +4,7 @@
 //! Only frames from a cable or a tunnel count. A guest cannot prove a VLAN on its own node.
 
 pub mod endpoints;
+mod guests;
 pub mod last_working;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,13 +18,9 @@ use crate::network::bridge::{Bridge, LearntAddresses, Silence, Stations};
 use crate::network::link::Link;
 use crate::network::lldp::{Neighbour, chassis_on};
 use crate::network::ovs::{Ovs, OvsBondMode};
-use crate::network::planned::Running;
 use crate::network::port_proof::{Cable, PortProof};
 use crate::network::routes::Routes;
-use crate::network::stack::Stack;
-use crate::network::view::NodeView;
 use crate::proof::last_working::{has_quorum, own_mac};
-use crate::report::reading::Reading;
 use crate::report::{Facts, NodeReport};
 use crate::system::boot::Boot;
 use crate::system::power::{Power, PowerState};
@@ -253,46 +250,6 @@ impl<'a> Readings<'a> {
         ports
     }
 
-    /// Returns the uplinks of the guests that get answers.
-    fn ports_that_serve_guests(&self, report: &NodeReport) -> BTreeSet<IfaceName> {
-        let mut networks = BTreeSet::new();
-        // Answers from before a change of the links may have come through another cable.
-        if let Reading::Known { value, at, .. } = &report.guest_ports
-            && let Reading::Known { at: links_at, .. } = &report.links
-            && at >= links_at
-        {
-            let answered = value.ports.iter().filter(|port| port.answers.arrive());
-            networks.extend(answered.map(|port| (&port.bridge, port.vlan)));
-        }
-
-        let Self {
-            links,
-            bonds,
-            bridges,
-            ovs,
-            routes,
-            ..
-        } = *self;
-        let view = NodeView::new(
-            &Running {
-                links,
-                bonds,
-                bridges,
-                ovs,
-                routes,
-            },
-            None,
-        );
-        let mut ports = BTreeSet::new();
-        for (bridge, vlan) in networks {
-            let stack = Stack::of_guest(&view, bridge, vlan);
-            if stack.tunnel.is_none() {
-                ports.extend(stack.ports.into_iter().map(|port| port.name));
-            }
-        }
-        ports
-    }
-
     /// Collects the values that identify a port's connection, so that a change of cabling can be
     /// detected.
     fn cable_identity(&self, link: &Link) -> Cable {
@@ -341,13 +298,18 @@ pub struct ProofMemory {
     ports: Vec<PortProof>,
     /// When each active port of an active-backup bond was first seen active.
     active_since: BTreeMap<String, Timestamp>,
+    /// For each port, a hash of the bridge and the filters with which it last served a guest.
+    pub served_with: BTreeMap<IfaceName, u32>,
+    /// The present such hash of each port, and since when it has had that and its cable.
+    setups: BTreeMap<IfaceName, (u32, Timestamp)>,
 }
 
 impl ProofMemory {
-    pub fn new(ports: Vec<PortProof>) -> Self {
+    pub fn new(ports: Vec<PortProof>, served_with: BTreeMap<IfaceName, u32>) -> Self {
         Self {
             ports,
-            active_since: BTreeMap::new(),
+            served_with,
+            ..Self::default()
         }
     }
 
@@ -381,13 +343,11 @@ impl ProofMemory {
                 proof.at = now;
             }
         }
-        let serving = readings.ports_that_serve_guests(report);
         for (port, vlan) in carried {
             if !waiting.contains(port.as_str())
                 && let Some(proof) = self.get_or_add_port(&readings, port, now)
             {
                 proof.add(vlan, now);
-                proof.has_served_guests |= serving.contains(port);
             }
         }
 
@@ -401,6 +361,7 @@ impl ProofMemory {
                 proof.add(vlan, earlier);
             }
         }
+        self.track_guests(&readings, report, &waiting, now);
     }
 
     /// Drops the proofs of ports whose connection has changed, and refreshes the connection details
@@ -414,6 +375,8 @@ impl ProofMemory {
 
             let cable = readings.cable_identity(link);
             if !proof.cable.is_same(&cable) {
+                self.served_with.remove(&proof.name);
+                self.setups.remove(&proof.name);
                 return false;
             }
             if link.carrier == Some(true) {

@@ -24,7 +24,9 @@ use crate::name::IfaceName;
 use crate::network::active_tests::{Echo, NetworkTests};
 use crate::network::bond::Bond;
 use crate::network::bridge::Bridge;
+use crate::network::filters::Filters;
 use crate::network::guest_ports::{GuestPort, GuestPorts};
+use crate::network::guest_traffic::GuestTraffic;
 use crate::network::interfaces::Interfaces;
 use crate::network::link::Link;
 use crate::network::lldp::Neighbour;
@@ -342,6 +344,9 @@ families! {
     // The agent repeats its last results. It logs in far less often.
     logins: Logins(Logins) every 300 s format 1,
     rehearsal: Rehearsal(Rehearsal) every 300 s format 1,
+    guest_traffic: GuestTraffic(GuestTraffic) every 15 s format 1,
+    // The filters are also read for a verdict, and when a guest loses its answers.
+    filters: Filters(Filters) every 300 s format 1,
 }
 
 impl Fact {

@@ -100,6 +100,8 @@ impl Fact {
             Self::Host(_) | Self::Lldp(_) | Self::Certificates(_) => 0,
             // These are the agent's own results.
             Self::Agent(_) | Self::Tests(_) | Self::GuestPorts(_) | Self::Logins(_) => 0,
+            // These count only together, and a guest that loses its answers has the filters read.
+            Self::GuestTraffic(_) | Self::Filters(_) => 0,
         }
     }
 }

@@ -66,6 +66,9 @@ impl Input {
             Family::Ha => Self::new("HA state", Advice, Refusal),
             Family::Guests => Self::new("guests", ForShutdown, Refusal),
             Family::GuestPorts => Self::new("guests' interfaces", Advice, WarnIfMissing).sent_late(),
+            // Agents of 0.1.0 send neither. A verdict then lists what they would show as not checked.
+            Family::GuestTraffic => Self::new("guests' traffic", Advice, Advice).part_of(Family::GuestPorts).sent_late(),
+            Family::Filters => Self::new("packet filters", Advice, Advice).sent_late(),
             Family::Tasks => Self::new("tasks", ForShutdown, Refusal),
             // A guest that has to migrate gets a warning of its own without them.
             Family::Logins => Self::new("ssh logins", Advice, Unused).sent_late(),

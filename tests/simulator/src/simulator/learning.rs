@@ -13,8 +13,10 @@ use super::frames::Tag;
 use super::machine::Power;
 
 /// The readings that an agent takes its proofs from.
-const PROOF_SOURCES: [Family; 9] = [
+const PROOF_SOURCES: [Family; 11] = [
     Family::GuestPorts,
+    Family::GuestTraffic,
+    Family::Filters,
     Family::Links,
     Family::Bonds,
     Family::Bridges,

@@ -3,6 +3,7 @@
 //! They need no capability and no sysctl. Another node's agent answers each packet. A server's kernel
 //! answers with ICMP, because the packets go to a closed port.
 
+mod forgery;
 mod history;
 mod path;
 mod responder;
@@ -16,6 +17,7 @@ use std::time::{Duration, Instant};
 use facts::network::active_tests::{Delivery, Echo};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
+use forgery::Forgeries;
 use path::Path;
 use responder::Responder;
 pub(super) use target::{Own, Plan};
@@ -33,11 +35,13 @@ const SHORT_WAIT: Duration = Duration::from_millis(40);
 pub(super) struct Echoes {
     paths: Vec<Path>,
     responder: Option<Responder>,
+    forgeries: Forgeries,
 }
 
 impl Echoes {
     pub(super) fn results(&self) -> Vec<Echo> {
-        self.paths.iter().filter_map(Path::result).collect()
+        let all = self.paths.iter().filter_map(Path::result);
+        all.filter(|echo| !self.forgeries.spoil(echo)).collect()
     }
 
     pub(super) fn has_failure(&self) -> bool {
@@ -65,6 +69,8 @@ impl Echoes {
     /// Runs one round. It takes milliseconds if all packets are answered, and a second at most.
     pub(super) fn run(&mut self, plan: Plan) {
         self.update_responder(&plan);
+        let pairs = plan.pairs();
+        self.forgeries.look(&pairs);
         self.update_paths(plan);
 
         for path in &mut self.paths {
@@ -81,6 +87,7 @@ impl Echoes {
         for path in &mut self.paths {
             path.finish();
         }
+        self.forgeries.look(&pairs);
     }
 
     /// Sends more packets on all paths from an address that has lost some. Those that lose none then

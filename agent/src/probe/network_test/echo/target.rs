@@ -84,6 +84,17 @@ impl Plan {
         }
     }
 
+    /// Returns the nodes that this one tests with or answers.
+    pub(super) fn pairs(&self) -> BTreeSet<Pair> {
+        let mut pairs = self.callers.clone();
+        for target in &self.targets {
+            if let Target::Node(pair) = target {
+                pairs.insert(pair.clone());
+            }
+        }
+        pairs
+    }
+
     /// Lets the tests of the `whole` cluster go on although nodes have left it. Packet loss can be
     /// the reason why they left, and only these tests show where it is.
     pub(in crate::probe::network_test) fn keep_while_answered(&mut self, whole: Self) {

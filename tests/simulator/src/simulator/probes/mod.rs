@@ -273,8 +273,11 @@ impl Simulator {
         }
 
         let mut bridges = endpoints::overlays(&readings);
-        for (bridge, _) in endpoints::guest_bridges(&readings, &untagged.iter().collect()) {
-            bridges.push(bridge);
+        for (bridge, uplink) in endpoints::guest_bridges(&readings, &untagged.iter().collect()) {
+            // An agent tests only where it hears the guests of other nodes, which takes an uplink.
+            if uplink != bridge.bridge {
+                bridges.push(bridge);
+            }
         }
         Ok(bridges)
     }

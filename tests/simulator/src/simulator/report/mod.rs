@@ -128,6 +128,8 @@ impl Sources<'_> {
 
             Family::Guests => Fact::Guests(self.known(self.guests()?)),
             Family::GuestPorts => Fact::GuestPorts(self.known(self.guest_ports()?)),
+            Family::GuestTraffic => Fact::GuestTraffic(self.known(self.guest_traffic()?)),
+            Family::Filters => Fact::Filters(self.known(Default::default())),
             Family::Ha => Fact::Ha(self.known(self.ha()?)),
             Family::Storage => Fact::Storage(self.known(self.storage()?)),
             Family::Ceph => Fact::Ceph(self.ceph()?),

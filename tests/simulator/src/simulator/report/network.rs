@@ -10,6 +10,7 @@ use facts::network::active_tests::{Delivery, Echo, NetworkTests};
 use facts::network::bond::{Bond, BondPort, Churn};
 use facts::network::bridge::{Bridge, LearntAddresses, Silence};
 use facts::network::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
+use facts::network::guest_traffic::{CardTraffic, Counts, GuestTraffic, MAX_ROUNDS};
 use facts::network::interfaces::Interfaces;
 use facts::network::link::{Link, Statistics};
 use facts::network::lldp::{Chassis, Neighbour};
@@ -182,6 +183,24 @@ impl Sources<'_> {
         }
         let is_counted = self.site.guests.values().any(|group| group.busy);
         Ok(GuestPorts { is_counted, ports })
+    }
+
+    /// Returns counts that sum up to the cards' answers. Who hears whom is left to the trials.
+    pub(super) fn guest_traffic(&self) -> Result<GuestTraffic> {
+        let mut traffic = GuestTraffic::default();
+        for port in self.guest_ports()?.ports {
+            let round = Counts {
+                questions: u32::from(port.answers != Answers::Idle),
+                answers: u32::from(port.answers.arrive()),
+                ..Counts::default()
+            };
+            let card = CardTraffic {
+                rounds: vec![round; MAX_ROUNDS],
+                ..CardTraffic::default()
+            };
+            traffic.cards.insert(port.name, card);
+        }
+        Ok(traffic)
     }
 
     pub(super) fn interfaces(&self) -> Interfaces {
