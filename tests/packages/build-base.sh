@@ -10,7 +10,7 @@ set -eu
 suite=${1:?usage: build-base.sh SUITE TAR}
 tar=${2:?usage: build-base.sh SUITE TAR}
 shift 2
-packages=systemd,tzdata,ca-certificates,procps,dbus,corosync,libcfg7,libcmap4,libquorum5,libvotequorum8
+packages=systemd,tzdata,ca-certificates,procps,dbus,iptables,corosync,libcfg7,libcmap4,libquorum5,libvotequorum8
 
 # A private mount namespace removes all mounts on exit, even after a kill.
 unshare --mount --propagation private mmdebstrap --quiet --variant=minbase --include="$packages $*" \

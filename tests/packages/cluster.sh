@@ -98,6 +98,32 @@ upgrade_all() {
   check "the new collector shows all nodes" retry shows_all_nodes on pve-01 quorate
 }
 
+# Whether the filters that pve-02 sends after a restart pass a jq test.
+filters_are() { # TEST
+  on pve-02 systemctl restart quorate-agent && sleep 5 &&
+    on collector sh -c 'rm -f /tmp/r.gz; quorate export --keep-names --out /tmp/r.gz >&2 && zcat /tmp/r.gz' |
+    jq -se "[.. | arrays | select(.[0]? == \"filters\") | .[1].known?] | last | $1"
+}
+
+# The agent's unit cannot read the rules of iptables-legacy itself, and the firewall of Proxmox VE uses them.
+read_filters() {
+  local rules
+  rules=$(dirname "$0")/../../crates/facts/fixtures/filters/pve-firewall.txt
+  in_network_of pve-02 ip link add vmbr1 up type bridge nf_call_iptables 1
+  check "pve-02 gets a firewall" on pve-02 iptables-legacy-restore --counters <"$rules"
+  on pve-02 iptables-legacy --policy FORWARD DROP
+  check "Docker's policy is read as an obstruction" retry filters_are 'any(.bridges[]; .bridge == "vmbr1" and .drops_all)'
+  on pve-02 iptables-legacy --policy FORWARD ACCEPT
+  check "the firewall alone is none" retry filters_are '.bridges == []'
+
+  # shellcheck disable=SC2016
+  check "the counter gets its socket, and is not root" on pve-02 perl -MIO::Socket::UNIX -e '
+    my $socket = IO::Socket::UNIX->new("/run/quorate/counter.sock") or die $!;
+    print $socket qq({"cards":{},"addresses":{"locals":[],"inner":{}}}\n);
+    <$socket> =~ /"Ok"/ or die "it cannot count";
+    exec qw(pgrep --euid daemon --full ^quorate-counter)'
+}
+
 has_incident() { on collector quorate status --json | grep -q "\"$1\""; }
 
 reboot_quietly() {
@@ -174,6 +200,7 @@ report_to_arm64() {
 build_site
 install_all
 upgrade_all
+read_filters
 reboot_quietly
 purge collector quorate-collector
 [ -z "$arm64" ] || report_to_arm64

@@ -10,6 +10,8 @@ const UNITS: &[&str] = &[
     "quorate-collector.service",
     "quorate-counter.socket",
     "quorate-counter@.service",
+    "quorate-iptables.socket",
+    "quorate-iptables@.service",
     "quorate-notify.socket",
     "quorate-notify@.service",
     "quorate-shutdown.service",
@@ -66,6 +68,7 @@ fn systemd_understands_every_unit() {
         let text = fs::read_to_string(unit(name)).unwrap();
         let text = text
             .replace("/usr/libexec/quorate/notify", "/bin/true")
+            .replace("/usr/sbin/iptables-legacy-save", "/bin/true")
             .replace("/usr/bin/quorate-agent", "/bin/true")
             .replace("/usr/bin/quorate-collector", "/bin/true");
         fs::write(dir.path().join(name), text).unwrap();
