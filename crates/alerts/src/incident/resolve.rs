@@ -47,6 +47,11 @@ pub(super) fn assess_recovery(fault: &Fault, scene: &Scene<'_>) -> RecoveryState
         return RecoveryState::Unconfirmed(why);
     }
 
+    // Guests that are cut off can stop calling, and other nodes then no longer miss them.
+    if scene.health().is_in_doubt(element) {
+        return RecoveryState::Unconfirmed(format!("the guests in {element} still get no answers"));
+    }
+
     let status = scene.health().status(element);
     if status.is_absent || status.state <= State::Assumed || scene.world().is_unused(element) {
         return works;

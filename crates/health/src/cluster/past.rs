@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::awaited::AwaitedGuests;
 use super::settings::{self, SettingChange};
-use super::talk::Talks;
+use super::talk::{HeardStations, Talks};
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
 use facts::corosync::cmap::Cmap;
@@ -491,6 +491,11 @@ pub struct NodePast {
     pub last_ceph: Option<Box<Ceph>>,
     #[serde(default, skip_serializing_if = "Talks::is_empty")]
     pub talks: Talks,
+    #[serde(default, skip_serializing_if = "HeardStations::is_empty")]
+    pub heard: HeardStations,
+    /// When a filter that drops all traffic of a bridge was last seen to have dropped more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub filter_dropped_ms: Option<u64>,
     #[serde(default, skip_serializing_if = "AwaitedGuests::is_empty")]
     pub awaited: AwaitedGuests,
     /// The gateways and servers that have answered an echo test at some time.
@@ -651,9 +656,7 @@ impl NodePast {
         {
             self.awaited.learn_guests(guests, self.going_down.is_some());
         }
-        if has_new_fact(Family::GuestPorts, before, seen) {
-            self.talks.learn(before, seen, now.mono_ms);
-        }
+        self.learn_guest_traffic(before, seen, now);
         if has_new_fact(Family::Corosync, before, seen) {
             self.learn_quorum(before, seen, now);
             self.learn_corosync_restart(seen, now);
@@ -667,6 +670,23 @@ impl NodePast {
             && let Some(ha) = seen.ha()
         {
             self.learn_ha(ha, now);
+        }
+    }
+
+    fn learn_guest_traffic(&mut self, before: &NodeFacts, seen: &NodeFacts, now: Now) {
+        // Agents of 0.1.0 send no counts.
+        let talk = match seen.guest_traffic() {
+            Some(_) => Family::GuestTraffic,
+            None => Family::GuestPorts,
+        };
+        if has_new_fact(talk, before, seen) {
+            self.talks.learn(seen, now.mono_ms);
+            self.heard.learn(seen, now.mono_ms);
+        }
+        if let (Some(was), Some(is)) = (before.filters(), seen.filters())
+            && is.dropped() > was.dropped()
+        {
+            self.filter_dropped_ms = Some(now.mono_ms);
         }
     }
 

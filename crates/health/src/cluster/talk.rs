@@ -1,14 +1,17 @@
-//! Remembers which cards of guests talk steadily, and since when they miss their answers. An agent
-//! knows neither after its restart, or for a guest that has just arrived.
+//! Remembers how the cards of guests were answered, and which machines a node has heard. An agent
+//! keeps only the last minutes of that, and nothing for a guest that has just arrived.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use facts::name::{IfaceName, guest_of_interface};
 use facts::network::guest_ports::Answers;
+use facts::network::guest_traffic::{MAX_ROUNDS, ROUND_MS};
 use facts::report::Facts;
 use serde::{Deserialize, Serialize};
 
 const MAX_CARDS: usize = 4_096;
+const MAX_STATIONS: usize = 16_384;
 
 /// By the name of the card's interface, which is the same on every node.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -18,9 +21,17 @@ pub struct Talks(BTreeMap<IfaceName, Talk>);
 pub struct Talk {
     /// When the card was last known to be answered steadily.
     pub steady_ms: Option<u64>,
+    /// When it was last answered at all, since its guest started on this node.
+    #[serde(default)]
+    pub answered_ms: Option<u64>,
     /// Only an answer ends this, or that the guest stops or leaves.
     pub unanswered_since_ms: Option<u64>,
 }
+
+/// The machines that a node's bridges have ever heard on their uplinks, each with the time of the last
+/// listing in which it was recent.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct HeardStations(Arc<BTreeMap<u32, u64>>);
 
 impl Talks {
     pub fn of(&self, card: &IfaceName) -> Talk {
@@ -37,35 +48,91 @@ impl Talks {
         talk.steady_ms.get_or_insert(since_ms);
     }
 
-    pub(super) fn learn(&mut self, before: &impl Facts, seen: &impl Facts, now_ms: u64) {
+    pub(super) fn learn(&mut self, seen: &impl Facts, now_ms: u64) {
         if self.0.len() >= MAX_CARDS {
             self.0.clear();
         }
 
-        // A fact is sent when it changes, so the one before was true until now.
-        for port in before.known_guest_ports().chain(seen.known_guest_ports()) {
-            let talk = self.0.entry(port.name.clone()).or_default();
-            if port.answers == Answers::Steady {
-                talk.steady_ms = Some(now_ms);
+        if let Some(traffic) = seen.guest_traffic() {
+            for (name, card) in &traffic.cards {
+                // The older half of the rounds is left to tell whether it was steady.
+                let quiet = card.quiet_rounds().filter(|quiet| *quiet < MAX_ROUNDS / 2);
+                let answered_ms = quiet.map(|quiet| now_ms.saturating_sub(quiet as u64 * ROUND_MS));
+                let talk = self.0.entry(name.clone()).or_default();
+                talk.learn(card.answers(), answered_ms, card.was_steady(), now_ms);
             }
-            if port.answers.arrive() {
-                talk.unanswered_since_ms = None;
-            } else if port.answers.stay_out() {
-                talk.unanswered_since_ms.get_or_insert(now_ms);
+        } else {
+            for port in seen.known_guest_ports() {
+                let answered_ms = port.answers.arrive().then_some(now_ms);
+                let talk = self.0.entry(port.name.clone()).or_default();
+                talk.learn(
+                    port.answers,
+                    answered_ms,
+                    port.answers == Answers::Steady,
+                    now_ms,
+                );
             }
         }
 
         let Some(guests) = seen.guests() else {
             return;
         };
+        let running = guests
+            .here
+            .iter()
+            .filter(|guest| guest.running != Some(false));
+        let running = BTreeSet::from_iter(running.map(|guest| Some(guest.id)));
         for (card, talk) in &mut self.0 {
-            talk.unanswered_since_ms.take_if(|_| {
-                let id = guest_of_interface(card.as_str());
-                !guests
-                    .here
-                    .iter()
-                    .any(|guest| Some(guest.id) == id && guest.running != Some(false))
-            });
+            if !running.contains(&guest_of_interface(card.as_str())) {
+                (talk.answered_ms, talk.unanswered_since_ms) = (None, None);
+            }
+        }
+    }
+}
+
+impl Talk {
+    fn learn(&mut self, answers: Answers, answered_ms: Option<u64>, was_steady: bool, now_ms: u64) {
+        if answered_ms.is_some() {
+            self.answered_ms = answered_ms;
+            if was_steady {
+                self.steady_ms = answered_ms;
+            }
+        }
+
+        if answers.stay_out() {
+            self.unanswered_since_ms.get_or_insert(now_ms);
+        } else if answered_ms.is_some() {
+            self.unanswered_since_ms = None;
+        }
+    }
+}
+
+impl HeardStations {
+    pub fn contains(&self, station: u32) -> bool {
+        self.0.contains_key(&station)
+    }
+
+    pub fn recent_ms(&self, station: u32) -> Option<u64> {
+        self.0.get(&station).copied()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn learn(&mut self, seen: &impl Facts, now_ms: u64) {
+        // To forget costs no more than an alert, and only until the guests are heard again.
+        if self.0.len() >= MAX_STATIONS {
+            self.0 = Arc::default();
+        }
+
+        let bridges = seen.guest_traffic().into_iter();
+        for heard in bridges.flat_map(|all| all.heard.values()).flatten() {
+            let stations = Arc::make_mut(&mut self.0);
+            stations.extend(heard.recent.iter().map(|station| (*station, now_ms)));
+            for station in &heard.earlier {
+                stations.entry(*station).or_default();
+            }
         }
     }
 }

@@ -1,9 +1,12 @@
-//! Finds guests that are off their bridge, or that ask and get no answer from beyond their node.
+//! Finds the faults that a node can read between its guests and its uplinks, and shows the guests that
+//! get no answers. [`super::path`] has the faults beyond the uplinks.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::network::guest_ports::{Answers, Attachment, GuestPort};
-use facts::proof::Readings;
+use facts::name::{IfaceName, NodeName};
+use facts::network::filters::FIREWALL_BRIDGE;
+use facts::network::guest_ports::{Attachment, GuestPort};
 use facts::report::{Facts as _, Family};
 
 use crate::cluster::{FreshNode, RememberedValue};
@@ -11,189 +14,251 @@ use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
 use crate::fault::{CardFault, CardTrouble, Fault, GuestCard, Kind};
-use crate::topology::{PortId, Stack, network_of};
+use crate::topology::{Need, network_of};
 use crate::world::World;
+use crate::world::filter::Filtering;
+use crate::world::guest_network::{GuestNetwork, Sign, TroubledCard};
 use crate::world::traffic::network_of_port;
 
-/// A guest is a steady talker for this long after it was last seen to be one, which covers a reboot.
-const STEADY_FOR_MS: u64 = 900_000;
-
-/// The cards of one node that get no answers in one network, and their uplink.
-type Outage = (PortId, Vec<GuestCard>);
-
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
-    let mut outages: BTreeMap<Purpose, Vec<Outage>> = BTreeMap::new();
     for node in &world.nodes {
-        let mut detached: BTreeMap<_, Vec<GuestCard>> = BTreeMap::new();
-        let mut unanswered: BTreeMap<_, Vec<GuestCard>> = BTreeMap::new();
-        for card in node
-            .known_guest_ports()
-            .filter_map(|port| troubled_card(world, node, port))
-        {
-            match card.port.attachment {
-                Attachment::Attached => unanswered
-                    .entry(network_of_port(&card.port))
-                    .or_default()
-                    .push(card),
-                _ => detached
-                    .entry(card.port.bridge.clone())
-                    .or_default()
-                    .push(card),
+        let mut detached: BTreeMap<_, Vec<&GuestPort>> = BTreeMap::new();
+        for port in node.known_guest_ports() {
+            if port.attachment != Attachment::Attached {
+                detached.entry(&port.bridge).or_default().push(port);
             }
         }
-
-        for (bridge, cards) in detached {
-            faults.push(fault(
-                Element::Iface(node.name().clone(), bridge),
-                CardTrouble::Detached,
-                cards,
-            ));
+        for (bridge, ports) in detached {
+            let at = Element::Iface(node.name().clone(), bridge.clone());
+            faults.extend(of_cards(node, at, CardTrouble::Detached, ports));
         }
-        for (network, cards) in unanswered {
-            if let Some(outage) = judge_network(world, node, &network, cards, faults) {
-                outages.entry(network).or_default().push(outage);
-            }
+
+        filtered(world, node, faults);
+        for (purpose, network) in world.guest_networks().of(node.name()) {
+            faults.extend(unanswered(node, purpose, network));
+            faults.extend(unheard(node, network));
         }
+        not_forwarded(world, node, faults);
     }
-
-    let mut places: BTreeMap<Element, (BTreeSet<PortId>, Vec<GuestCard>)> = BTreeMap::new();
-    for outages in outages.into_values() {
-        let (all_uplinks, all_cards) = places.entry(place(world, &outages)).or_default();
-        for (uplink, cards) in outages {
-            all_uplinks.insert(uplink);
-            all_cards.extend(cards);
-        }
-    }
-    for (at, (uplinks, cards)) in places {
-        let uplinks = uplinks.iter().map(|port| world.plug(port)).collect();
-        faults.push(fault(at, CardTrouble::NetworkUnanswered { uplinks }, cards));
-    }
+    missing_tunnel_peers(world, faults);
 }
 
-/// Returns the card of a running guest, if it is detached or unanswered.
-fn troubled_card(world: &World<'_>, node: &FreshNode<'_>, port: &GuestPort) -> Option<GuestCard> {
-    let since_ms = node.node.past.talks.of(&port.name).unanswered_since_ms;
-    let is_unanswered =
-        since_ms.is_some() && !port.answers.arrive() && node.guest_ports()?.is_counted;
-    if port.attachment == Attachment::Attached && !is_unanswered {
-        return None;
-    }
+/// Shows the guests that have lost their answers. A single one that has only fallen silent is no news.
+fn unanswered(node: &FreshNode<'_>, purpose: &Purpose, network: &GuestNetwork) -> Option<Fault> {
+    let is_doubt = network.sign.is_doubt();
+    let mut cards = Vec::from_iter(&network.troubled);
+    cards.retain(|card| is_doubt || (card.asks && card.was_steady));
 
-    // The two readings differ for a moment when a guest stops, or gets another network.
-    let guest = node
-        .known_guests()
-        .find(|guest| guest.id == port.guest && guest.running == Some(true))?;
-    guest
-        .plugged_cards()
-        .find(|card| network_of(card) == Some(network_of_port(port)))?;
-
-    let was_steady = world.enrolled().any(|former| {
-        let steady_ms = former.past.talks.of(&port.name).steady_ms;
-        // A node that has died has sent no later fact.
-        let mut last = former.seen.known_guest_ports();
-        steady_ms.is_some_and(|at_ms| {
-            Some(at_ms + STEADY_FOR_MS) >= since_ms
-                || last.any(|last| last.name == port.name && last.answers == Answers::Steady)
-        })
-    });
-    Some(GuestCard {
-        guest: Guest::new(node.name(), guest),
-        port: port.clone(),
-        was_steady: is_unanswered && was_steady,
-    })
-}
-
-/// Returns the outage if these unanswered cards put their network in doubt. Adds a fault if they are
-/// alone with their trouble.
-fn judge_network(
-    world: &World<'_>,
-    node: &FreshNode<'_>,
-    network: &Purpose,
-    mut cards: Vec<GuestCard>,
-    faults: &mut Vec<Fault>,
-) -> Option<Outage> {
-    let need = world.graph.need(node.name(), network)?;
-    let stack = need.stacks().find(|stack| stack.leaves_node())?;
-    let all = Vec::from_iter(
-        node.known_guest_ports()
-            .filter(|port| network_of_port(port) == *network),
-    );
-
-    if all.iter().any(|port| port.answers.arrive()) {
-        cards.retain(|card| card.was_steady);
-        faults.push(fault(
-            Element::Guest(cards.first()?.guest.id),
-            CardTrouble::Unanswered,
-            cards,
-        ));
-        return None;
-    }
-
-    // A guest without a record may ask for something that does not exist, so the bridge must agree.
-    let is_witnessed = all.iter().all(|port| port.answers.stay_out()) && hears_nothing(node, stack);
-    cards.retain(|card| card.was_steady || is_witnessed);
-    let uplink = (
-        node.name().clone(),
-        stack.tunnel.as_ref().or(stack.card())?.clone(),
-    );
-    (!cards.is_empty()).then_some((uplink, cards))
-}
-
-/// Whether the bridges know no machine behind the stack's ports in its VLAN.
-fn hears_nothing(node: &FreshNode<'_>, stack: &Stack) -> bool {
-    let traffic = Readings::of(node).traffic();
-    let is_read = node.is_fully_read(Family::Bridges) || node.is_fully_read(Family::Ovs);
-    is_read
-        && stack.tunnel.is_none()
-        && !stack
-            .ports
-            .iter()
-            .any(|port| traffic.contains_key(&(&port.name, stack.outer_vlan())))
-}
-
-/// Returns what the outages of one network have in common. A switch that the nodes use themselves
-/// would show its fault in their own tests.
-fn place(world: &World<'_>, outages: &[Outage]) -> Element {
-    if let [((node, uplink), _)] = outages {
-        return Element::Iface(node.clone(), uplink.clone());
-    }
-
-    let mut switches = BTreeSet::new();
-    for (uplink @ (name, port), _) in outages {
-        let is_untested = world
-            .node(name)
-            .is_some_and(|node| !world.carries_own_traffic(node, port));
-        switches.insert(world.switch_name(uplink).filter(|_| is_untested));
-    }
-    match Vec::from_iter(switches)[..] {
-        [Some(switch)] => Element::Switch(switch.to_owned()),
-        _ => Element::Cluster,
-    }
-}
-
-fn fault(at: Element, trouble: CardTrouble, cards: Vec<GuestCard>) -> Fault {
-    let nodes = BTreeSet::from_iter(cards.iter().map(|card| card.guest.node.clone()));
-    let mut recalls = Vec::new();
-    for GuestCard { guest, port, .. } in cards.iter().filter(|card| card.was_steady) {
-        recalls.push((
-            guest.node.clone(),
-            RememberedValue::CutOff {
-                card: port.name.clone(),
-            },
-        ));
-    }
-
-    // Guests that have stopped asking say nothing about the time after another fault's repair.
-    let is_current = trouble == CardTrouble::Detached
-        || cards
-            .iter()
-            .any(|card| card.port.answers == Answers::Missing);
-    let fault = Fault {
-        recalls,
-        last_event_ms: (!is_current).then_some(0),
-        ..Fault::new(at, Kind::Card(CardFault { trouble, cards }))
+    let at = Element::Need(node.name().clone(), purpose.clone());
+    let trouble = CardTrouble::Unanswered {
+        asks: cards.iter().any(|card| card.asks),
+        is_doubt,
     };
-    fault
-        .seen_by(&nodes, Family::GuestPorts)
-        .seen_by(&nodes, Family::Guests)
+    let mut fault = of_cards(node, at, trouble, cards.iter().map(|card| &card.port))?;
+    for card in cards.iter().filter(|card| card.asks && card.was_steady) {
+        let card = card.port.name.clone();
+        fault = fault.recalling(node.name(), Some(RememberedValue::CutOff { card }));
+    }
+    Some(fault)
+}
+
+/// Finds guests that are cut off although their neighbours are not, as by a limit on the addresses of
+/// a switch port.
+fn unheard(node: &FreshNode<'_>, network: &GuestNetwork) -> Option<Fault> {
+    if network.sign != Sign::Answered {
+        return None;
+    }
+
+    let cards = network.troubled.iter().filter(|card| card.is_unheard);
+    let ports = Vec::from_iter(cards.map(|card| &card.port));
+    let at = Element::Iface(node.name().clone(), ports.first()?.bridge.clone());
+    of_cards(node, at, CardTrouble::Unheard, ports)
+}
+
+/// Finds a filter that is seen to drop the traffic of guests. One that only would is left to the verdicts.
+fn filtered(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
+    let mut by_bridge: BTreeMap<_, Vec<&GuestPort>> = BTreeMap::new();
+    for (purpose, network) in world.guest_networks().of(node.name()) {
+        let Filtering::Drops(filter) = world.filtering(node, purpose) else {
+            continue;
+        };
+
+        for card in &network.troubled {
+            let traffic = node
+                .guest_traffic()
+                .and_then(|all| all.cards.get(&card.port.name));
+            let has_firewall_bridge = traffic.is_some_and(|traffic| traffic.has_firewall_bridge);
+            if (has_firewall_bridge || filter.bridge != FIREWALL_BRIDGE) && is_dropped(node, card) {
+                let ports = by_bridge.entry((&card.port.bridge, filter.tool));
+                ports.or_default().push(&card.port);
+            }
+        }
+    }
+
+    for ((bridge, tool), ports) in by_bridge {
+        let at = Element::Iface(node.name().clone(), bridge.clone());
+        let fault = of_cards(node, at, CardTrouble::Filtered(tool), ports);
+        faults.extend(fault.map(|fault| fault.seen_by([node.name()], Family::Filters)));
+    }
+}
+
+/// Whether packets of or for a card have run into a filter that drops everything. A server sends none,
+/// so only the filter's counter shows those of its clients. nftables has no counter for a policy.
+fn is_dropped(node: &FreshNode<'_>, card: &TroubledCard) -> bool {
+    card.asks || node.node.past.filter_dropped_ms > card.answered_ms
+}
+
+/// Finds a bridge that the node should route, and does not.
+fn not_forwarded(world: &World<'_>, node: &FreshNode<'_>, faults: &mut Vec<Fault>) {
+    let routed = node.filters().into_iter().flat_map(|all| &all.routed);
+    for bridge in routed.filter(|bridge| forwards(node, bridge) == Some(false)) {
+        // If no node routes it, the NAT rule may be a leftover.
+        let is_certain = world.nodes.iter().any(|other| {
+            let is_routed = other
+                .filters()
+                .is_some_and(|all| all.routed.contains(bridge));
+            is_routed && forwards(other, bridge) == Some(true)
+        });
+
+        let needs = world.graph.needs_through(node.name(), bridge);
+        let needs = Vec::from_iter(needs.filter(|need| need.purpose.is_guest_network()));
+        if needs.iter().any(|need| need.is_in_use()) {
+            let ports = node.known_guest_ports();
+            let fault = CardFault {
+                trouble: CardTrouble::NotForwarded { is_certain },
+                cards: cards_of(node, ports.filter(|port| port.bridge == *bridge)),
+                networks: networks_of(node, needs),
+            };
+            let fault =
+                Fault::on_iface(node.name(), bridge, Kind::Card(fault), Family::GuestTraffic);
+            faults.push(fault.seen_by([node.name()], Family::Filters));
+        }
+    }
+}
+
+fn forwards(node: &FreshNode<'_>, bridge: &IfaceName) -> Option<bool> {
+    Some(!node.guest_traffic()?.not_forwarding.contains(bridge))
+}
+
+/// Finds the nodes of a VXLAN zone to which others send no broadcasts. The tests do not show that,
+/// because they pass over addresses that the tunnels have learnt.
+fn missing_tunnel_peers(world: &World<'_>, faults: &mut Vec<Fault>) {
+    let mut zones: BTreeMap<&IfaceName, Vec<(&FreshNode<'_>, &BTreeSet<IpAddr>)>> = BTreeMap::new();
+    for node in &world.nodes {
+        for (tunnel, peers) in node
+            .guest_traffic()
+            .iter()
+            .flat_map(|all| &all.tunnel_peers)
+        {
+            // EVPN lists only the peers that are up, and a multicast group stands for all.
+            let mut stacks = world
+                .graph
+                .needs_through(node.name(), tunnel)
+                .flat_map(Need::stacks);
+            if !stacks.any(|stack| stack.is_evpn) && !peers.iter().any(IpAddr::is_multicast) {
+                zones.entry(tunnel).or_default().push((node, peers));
+            }
+        }
+    }
+
+    for (tunnel, members) in zones {
+        let lists = |peers: &BTreeSet<IpAddr>, node: &FreshNode<'_>| {
+            let mut links = node.known_links().iter();
+            links.any(|link| peers.iter().any(|peer| link.has_address(*peer)))
+        };
+        for &(omitted, own_peers) in &members {
+            // Tunnels of one name need not be one zone, unless somebody has listed one for the other.
+            let is_listed = members.iter().any(|(_, peers)| lists(peers, omitted));
+            let mut omitting = Vec::new();
+            for &(node, peers) in &members {
+                let is_one_zone = lists(own_peers, node) || (is_listed && !peers.is_empty());
+                if node.name() != omitted.name() && is_one_zone && !lists(peers, omitted) {
+                    omitting.push(node);
+                }
+            }
+
+            let at = match omitting[..] {
+                [] => continue,
+                [only] => only,
+                _ => omitted,
+            };
+            let mut networks = BTreeSet::new();
+            for node in omitting.iter().chain([&omitted]) {
+                networks.extend(networks_of(
+                    node,
+                    world.graph.needs_through(node.name(), tunnel),
+                ));
+            }
+            let trouble = CardTrouble::PeerMissing {
+                omitted: omitted.name().clone(),
+                on: omitting.iter().map(|node| node.name().clone()).collect(),
+            };
+            if !networks.is_empty() {
+                let cards = Vec::new();
+                let kind = Kind::Card(CardFault {
+                    trouble,
+                    cards,
+                    networks,
+                });
+                let fault = Fault::new(Element::Iface(at.name().clone(), tunnel.clone()), kind);
+                faults
+                    .push(fault.seen_by(omitting.iter().map(|it| it.name()), Family::GuestTraffic));
+            }
+        }
+    }
+}
+
+fn networks_of<'a>(
+    node: &FreshNode<'_>,
+    needs: impl IntoIterator<Item = &'a Need>,
+) -> BTreeSet<(NodeName, Purpose)> {
+    let purposes = needs.into_iter().map(|need| need.purpose.clone());
+    purposes
+        .map(|purpose| (node.name().clone(), purpose))
+        .collect()
+}
+
+/// Returns the fault of these ports, unless all their guests have just stopped.
+fn of_cards<'a>(
+    node: &FreshNode<'_>,
+    at: Element,
+    trouble: CardTrouble,
+    ports: impl IntoIterator<Item = &'a GuestPort>,
+) -> Option<Fault> {
+    let cards = cards_of(node, ports);
+    cards.first()?;
+
+    let networks = cards
+        .iter()
+        .map(|card| (node.name().clone(), network_of_port(&card.port)));
+    let fault = CardFault {
+        trouble,
+        networks: networks.collect(),
+        cards,
+    };
+    let fault = Fault::new(at, Kind::Card(fault)).seen_by([node.name()], Family::GuestPorts);
+    Some(fault.seen_by([node.name()], Family::Guests))
+}
+
+fn cards_of<'a>(
+    node: &FreshNode<'_>,
+    ports: impl IntoIterator<Item = &'a GuestPort>,
+) -> Vec<GuestCard> {
+    let mut cards = Vec::new();
+    for port in ports {
+        // The two readings differ for a moment when a guest stops, or gets another network.
+        let network = Some(network_of_port(port));
+        let mut guests = node.known_guests();
+        if let Some(guest) = guests.find(|it| it.id == port.guest && it.running == Some(true))
+            && guest
+                .plugged_cards()
+                .any(|card| network_of(card) == network)
+        {
+            cards.push(GuestCard {
+                guest: Guest::new(node.name(), guest),
+                port: port.clone(),
+            });
+        }
+    }
+    cards
 }

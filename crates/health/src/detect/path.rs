@@ -1,4 +1,4 @@
-//! Turns the places at which echo tests and frame tests fail into faults.
+//! Turns the places at which echo tests, frame tests or the traffic of guests fail into faults.
 
 use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,6 +11,7 @@ use crate::fault::{Fault, Kind, LinkFault, PathFault, Trouble};
 use crate::topology::locate::Loss;
 use crate::topology::tested::{End, Scope, ServerFault};
 use crate::topology::{Graph, Need, PortId, Stack};
+use crate::world::guest_network::Sign;
 use crate::world::place::{Blame, Extent, Place};
 use crate::world::{World, port};
 use facts::network::stack::Failover;
@@ -20,7 +21,13 @@ const SERVER_LOSS_LINGERS_MS: u64 = 120_000;
 
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     let tested = &world.graph.tested;
-    if tested.drops.is_empty() && tested.splits.is_empty() && tested.server_faults.is_empty() {
+    let of_guests = world.guest_networks();
+    if tested.drops.is_empty()
+        && tested.splits.is_empty()
+        && tested.server_faults.is_empty()
+        && of_guests.drops.is_empty()
+        && of_guests.splits.is_empty()
+    {
         return;
     }
 
@@ -30,7 +37,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             let is_selected = |loss: Loss| matches!(loss, Loss::Large(_)) == is_large;
             let blame = Blame {
                 faulty: faulty.clone(),
-                ..select(&world.graph, is_selected, is_needed)
+                ..select(world, is_selected, is_needed)
             };
 
             let mut places = Vec::new();
@@ -72,7 +79,8 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
 
 /// Returns the failed tests with these losses: those that harm a need if `is_needed`, and else those
 /// in VLANs that only other nodes use.
-fn select(graph: &Graph, is_selected: impl Fn(Loss) -> bool, is_needed: bool) -> Blame {
+fn select(world: &World<'_>, is_selected: impl Fn(Loss) -> bool, is_needed: bool) -> Blame {
+    let (graph, of_guests) = (&*world.graph, world.guest_networks());
     let tested = &graph.tested;
     let harms_a_need = |end: &End, loss: Loss| !graph.needs_at(end, loss).is_empty();
 
@@ -80,7 +88,8 @@ fn select(graph: &Graph, is_selected: impl Fn(Loss) -> bool, is_needed: bool) ->
         sound: tested.sound.clone(),
         ..Blame::default()
     };
-    for (end, &loss) in &tested.drops {
+    blame.sound.extend(of_guests.sound.iter().map(End::port_id));
+    for (end, &loss) in tested.drops.iter().chain(&of_guests.drops) {
         // A bond that loses the frames stands for its ports.
         let bond = tested.receiver(end);
         let is_bond_blamed = bond != *end && tested.drops.contains_key(&bond);
@@ -99,7 +108,7 @@ fn select(graph: &Graph, is_selected: impl Fn(Loss) -> bool, is_needed: bool) ->
         blame.drops.insert(end, loss);
     }
 
-    for split in &tested.splits {
+    for split in tested.splits.iter().chain(&of_guests.splits) {
         // A split harms a need only if both sides use the VLAN.
         let is_used = split
             .sides
@@ -226,7 +235,17 @@ fn fault_at(world: &World<'_>, place: Place, is_needed: bool) -> Fault {
     for &server in &servers {
         fault.figures.merge(graph.tested.figures_of(server));
     }
-    fault.trouble = classify(graph, &fault.place, &stacks);
+
+    for (node, purpose) in &fault.users {
+        if world.guest_sign(node, purpose) == Sign::CutOff {
+            fault.cut_off.insert((node.clone(), purpose.clone()));
+        }
+    }
+    let mut ends = fault.place.ends.keys();
+    fault.trouble = match ends.all(|end| end.scope == Scope::Guests) {
+        true => Trouble::GuestsCutOff,
+        false => classify(graph, &fault.place, &stacks),
+    };
     fault.is_congested = fault.trouble == Trouble::Lossy
         && fault.figures.stalls == 0
         && !fault.figures.is_heavy_loss()
@@ -253,11 +272,12 @@ fn fault_at(world: &World<'_>, place: Place, is_needed: bool) -> Fault {
     // A need that is unknown would make these look harmless.
     let has_needs = matches!(fault.trouble, Trouble::LacksVlans | Trouble::Narrow(_));
     let is_slow_to_end = fault.trouble == Trouble::Lossy && !servers.is_empty();
+    let family = fault.trouble.family();
     let mut fault = Fault::new(at, Kind::Path(fault));
     fault.last_event_ms =
         is_slow_to_end.then(|| world.now.mono_ms.saturating_sub(SERVER_LOSS_LINGERS_MS));
     fault
-        .seen_by(&nodes, Family::Tests)
+        .seen_by(&nodes, family)
         .seen_by(nodes.iter().filter(|_| has_needs), Family::Guests)
 }
 

@@ -2,75 +2,98 @@
 
 use std::collections::BTreeSet;
 
+use facts::name::NodeName;
+use facts::network::filters::FilterTool;
 use facts::network::guest_ports::{Attachment, GuestPort};
 
-use crate::element::Element;
+use super::Effect;
 use crate::element::guest::Guest;
+use crate::element::purpose::Purpose;
 use crate::rule::RuleId;
 use crate::world::delay::Delay;
-use crate::world::place::Plug;
-use crate::world::traffic::network_of_port;
 
 crate::rules! {
     GUEST_DETACHED: "guest-detached", GuestNetwork, AtOnce, NeverExpected, BINDING, "no guest is detached any more";
-    GUEST_UNANSWERED: "guest-unanswered", GuestNetwork, AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
+    GUEST_UNANSWERED: "guest-unanswered", GuestNetwork, WeakPoint, ExpectedOnTarget, ACCEPTABLE, "no guest waits for answers there any more";
+    GUEST_CUT_OFF: "guest-cut-off", GuestNetwork, AtOnce, ExpectedOnTarget, ACCEPTABLE, "no guest is cut off there any more";
+    GUEST_FILTERED: "guest-filtered", GuestNetwork, AtOnce, NeverExpected, ACCEPTABLE, "no guest is cut off by the filter any more";
+    FORWARDING_OFF: "forwarding-off", GuestNetwork, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "forwarding is on again (or no longer needed)";
+    VXLAN_PEER_MISSING: "vxlan-peer-missing", GuestNetwork, IfItLasts, ExpectedOnTarget, ACCEPTABLE, "the nodes list each other as peers again";
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CardFault {
     pub trouble: CardTrouble,
-    /// There is at least one.
     pub cards: Vec<GuestCard>,
+    pub networks: BTreeSet<(NodeName, Purpose)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CardTrouble {
     /// The cards are not plugged in as their configuration says.
     Detached,
-    /// They get no answers, and neither does any other guest of their networks behind these uplinks.
-    NetworkUnanswered { uplinks: Vec<Plug> },
-    /// They get no answers, while their neighbours do.
-    Unanswered,
+    /// They get no answers. Their peers can be the reason, so this is only shown.
+    Unanswered {
+        /// False if they have only fallen silent.
+        asks: bool,
+        /// Whether their network is not seen to work either.
+        is_doubt: bool,
+    },
+    /// Other nodes have stopped hearing them, while their neighbours get answers.
+    Unheard,
+    /// A filter on their node drops their traffic.
+    Filtered(FilterTool),
+    /// Their node should route for them. It is certain that it is meant to if another node does.
+    NotForwarded { is_certain: bool },
+    /// The VXLAN interfaces `on` some nodes send no broadcasts to another one.
+    PeerMissing {
+        omitted: NodeName,
+        on: BTreeSet<NodeName>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GuestCard {
     pub guest: Guest,
     pub port: GuestPort,
-    /// Whether it was answered steadily until its answers stopped, on any node.
-    pub was_steady: bool,
-}
-
-impl GuestCard {
-    pub(crate) fn need(&self) -> Element {
-        Element::Need(self.guest.node.clone(), network_of_port(&self.port))
-    }
 }
 
 impl CardFault {
     pub(super) fn rule(&self) -> RuleId {
         match self.trouble {
             CardTrouble::Detached => GUEST_DETACHED,
-            _ => GUEST_UNANSWERED,
+            CardTrouble::Unanswered { .. } => GUEST_UNANSWERED,
+            CardTrouble::Unheard => GUEST_CUT_OFF,
+            CardTrouble::Filtered(_) => GUEST_FILTERED,
+            CardTrouble::NotForwarded { .. } => FORWARDING_OFF,
+            CardTrouble::PeerMissing { .. } => VXLAN_PEER_MISSING,
         }
     }
 
-    /// Whether their networks are down. It takes two guests to show that: one can feign anything.
-    pub(crate) fn breaks_networks(&self) -> bool {
-        let steady = self.cards.iter().filter(|card| card.was_steady);
-        matches!(self.trouble, CardTrouble::NetworkUnanswered { .. })
-            && BTreeSet::from_iter(steady.map(|card| card.guest.id)).len() > 1
+    pub(super) fn effect(&self) -> Effect {
+        match self.trouble {
+            CardTrouble::Unanswered {
+                is_doubt: false, ..
+            } => Effect::Harmless,
+            CardTrouble::Unanswered { is_doubt: true, .. } => Effect::Minor,
+            CardTrouble::Detached
+            | CardTrouble::Unheard
+            | CardTrouble::Filtered(_)
+            | CardTrouble::NotForwarded { .. }
+            | CardTrouble::PeerMissing { .. } => Effect::Impairs,
+        }
     }
 
     pub(super) fn delay(&self) -> Delay {
-        // A container loses its card some time before it has stopped.
-        match self
-            .cards
-            .iter()
-            .all(|card| card.port.attachment == Attachment::Gone)
-        {
-            true => Delay::LASTING,
-            false => Delay::SPREAD,
+        let is_gone = |card: &GuestCard| card.port.attachment == Attachment::Gone;
+        match self.trouble {
+            // A container loses its card some time before it has stopped.
+            CardTrouble::Detached if self.cards.iter().all(is_gone) => Delay::LASTING,
+            CardTrouble::Detached | CardTrouble::Filtered(_) => Delay::SPREAD,
+            // A reload of the network or of SDN passes through these states, on one node after the other.
+            CardTrouble::NotForwarded { .. } | CardTrouble::PeerMissing { .. } => Delay::LASTING,
+            // The neighbours of an unheard guest are often about to lose their answers too.
+            CardTrouble::Unanswered { .. } | CardTrouble::Unheard => Delay::LASTING,
         }
     }
 }

@@ -144,12 +144,13 @@ impl Kind {
             Self::Presence(fault) => fault.effect(),
             Self::Host(fault) => fault.effect(),
             Self::Own(fault) => fault.effect(),
+            Self::Card(fault) => fault.effect(),
 
             Self::Path(fault) if !fault.is_needed => Effect::Harmless,
             Self::Loop(fault) if !fault.does_harm() => Effect::Harmless,
             // A failed probe shows that a place loses something, not that all of it is broken. The
             // needs that it breaks have their own evidence.
-            Self::Path(_) | Self::Card(_) | Self::Knet(_) | Self::Loop(_) => Effect::Impairs,
+            Self::Path(_) | Self::Knet(_) | Self::Loop(_) => Effect::Impairs,
             Self::Qdevice(fault) if fault.votes_for_others => Effect::Impairs,
             Self::Qdevice(_) | Self::Quorum(_) | Self::Watchdog(_) => Effect::Breaks,
             Self::Storage(_) | Self::Unexplained => Effect::Breaks,

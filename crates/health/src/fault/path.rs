@@ -4,9 +4,10 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
+use facts::report::Family;
 
 use super::Rate;
-use super::{MTU_MISMATCH, VLAN_MISSING};
+use super::{GUEST_CUT_OFF, MTU_MISMATCH, VLAN_MISSING};
 use crate::element::purpose::Purpose;
 use crate::rule::RuleId;
 use crate::topology::locate::Figures;
@@ -32,6 +33,7 @@ crate::rules! {
 
 /// An agent repeats a failed round of echo tests after this time.
 const NEXT_ROUND_MS: u64 = 10_000;
+const NEXT_LISTING_MS: u64 = Family::GuestTraffic.read_every_s() * 1_000;
 /// knet starts with small packets on a new link, and probes larger ones at this interval.
 const PMTUD_INTERVAL_MS: u64 = 60_000;
 
@@ -43,6 +45,8 @@ pub struct PathFault {
     pub figures: Figures,
     /// The needs whose traffic passes the place now.
     pub users: BTreeSet<(NodeName, Purpose)>,
+    /// Those of them whose guests are known to be cut off.
+    pub cut_off: BTreeSet<(NodeName, Purpose)>,
     /// False if the tests fail only in VLANs that just other nodes use.
     pub is_needed: bool,
     /// Whether traffic fills the place, and so explains a light loss.
@@ -65,6 +69,8 @@ pub enum Trouble {
     Detour(Detour),
     /// VXLAN passes nothing, while the network below it works.
     Tunnels,
+    /// Only the traffic of guests shows it.
+    GuestsCutOff,
     /// One server of a storage is lost, while another answers.
     ServerLost,
     /// The peers have lost a silent node on its agent's card, and still reach it elsewhere.
@@ -145,6 +151,7 @@ impl PathFault {
     pub(super) fn rule(&self) -> RuleId {
         match self.trouble {
             Trouble::LacksVlans => VLAN_MISSING,
+            Trouble::GuestsCutOff => GUEST_CUT_OFF,
             Trouble::Narrow(_) => MTU_MISMATCH,
             Trouble::Unreachable => PORT_UNREACHABLE,
             Trouble::NoGateway(_) => GATEWAY_DOWN,
@@ -158,6 +165,7 @@ impl PathFault {
             place,
             figures: Figures::default(),
             users: BTreeSet::new(),
+            cut_off: BTreeSet::new(),
             is_needed: true,
             is_congested: false,
         }
@@ -181,11 +189,33 @@ impl PathFault {
             // The kernel tries again several times. One node's warning is sent later anyway.
             Trouble::NoGateway(_) if ports > 1 => Delay::LASTING,
             Trouble::NoGateway(_) => Delay::CONFIRM,
+            // The nodes list what they hear at different times, and only all lists show the extent.
+            Trouble::GuestsCutOff => Delay::timer(NEXT_LISTING_MS),
             // A transfer overflows queues until it ends.
             _ if self.is_congested => Delay::TREND,
             // The next round of a third node often tells which of two ports it is.
             _ if !is_located && ports <= 2 && !self.figures.is_heavy_loss() => Delay::LASTING,
             _ => Delay::CONFIRM.after_timer(NEXT_ROUND_MS),
+        }
+    }
+}
+
+impl Trouble {
+    /// Returns the kind of fact that shows it.
+    pub(crate) fn family(&self) -> Family {
+        match self {
+            Self::Unreachable => Family::Links,
+            Self::NoGateway(_) | Self::Unrouted => Family::Routes,
+            Self::GuestsCutOff => Family::GuestTraffic,
+            Self::Mute
+            | Self::LacksVlans
+            | Self::LacksUntagged
+            | Self::Lossy
+            | Self::BlindBond
+            | Self::Narrow(_)
+            | Self::Detour(_)
+            | Self::Tunnels
+            | Self::ServerLost => Family::Tests,
         }
     }
 }

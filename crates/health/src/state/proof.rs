@@ -16,7 +16,9 @@ use crate::cluster::FreshNode;
 use crate::element::purpose::Purpose;
 use crate::topology::network_of;
 use crate::topology::{Need, Stack};
-use crate::world::traffic::{carried_at, has_listened_for, network_of_port, remembered};
+use crate::world::filter::Filtering;
+use crate::world::guest_network::Sign;
+use crate::world::traffic::{carried_at, has_listened_for, remembered};
 
 /// Every switch passes packets of this size.
 const STANDARD_MTU: u32 = 1_500;
@@ -24,7 +26,8 @@ const STANDARD_MTU: u32 = 1_500;
 /// What the bridges of one node have learnt, by port and by the tag on its cable.
 pub(super) type NodeTraffic = BTreeMap<(IfaceName, Option<VlanId>), Traffic>;
 
-/// The evidence that a need works beyond the node's own ports, or the reason why there is none.
+/// The evidence that a need works beyond the node's own ports, or the reason why there is none. The best
+/// comes first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Proof {
     Traffic,
@@ -34,6 +37,8 @@ pub enum Proof {
     Unmeasured,
     /// There was traffic earlier, and nothing speaks against it since.
     Remembered,
+    /// The node routes it, and nothing tests that.
+    Routed,
     NeverSeen,
     /// Frames arrive, but that does not show that those of guests get out and back.
     NoGuestAnswered,
@@ -41,17 +46,25 @@ pub enum Proof {
     Strangers,
     /// There was traffic earlier, but now only other nodes have it.
     FellSilent,
+    GuestsFellSilent,
     Unanswered,
     /// Only a test shows that a switch passes jumbo frames, and none gets an answer.
     SizeUntested(u32),
+    /// The guests that run there ask in vain.
+    GuestsUnanswered,
+    /// The node's packet filter would drop the traffic.
+    Filtered,
 }
 
 impl Proof {
+    /// Whether a move may rely on it.
     pub fn is_proven(self) -> bool {
-        matches!(
-            self,
-            Self::Traffic | Self::Answer | Self::Test | Self::Unmeasured | Self::Remembered
-        )
+        self <= Self::Routed
+    }
+
+    /// Whether nothing is known against a guest network, so that moving one guest there would settle it.
+    pub fn can_be_tried(self) -> bool {
+        (Self::NeverSeen..=Self::GuestsFellSilent).contains(&self)
     }
 
     /// Whether it would show a new fault on a switch, so that a frame test adds nothing.
@@ -67,7 +80,10 @@ impl Proof {
             | Self::NeverSeen
             | Self::Strangers
             | Self::FellSilent => Family::Bridges,
-            Self::NoGuestAnswered => Family::GuestPorts,
+            Self::NoGuestAnswered | Self::GuestsFellSilent | Self::GuestsUnanswered => {
+                Family::GuestPorts
+            }
+            Self::Routed | Self::Filtered => Family::Filters,
             Self::Answer => Family::Routes,
             Self::Test | Self::Unanswered | Self::SizeUntested(_) => Family::Tests,
             Self::Remembered => Family::Agent,
@@ -76,7 +92,7 @@ impl Proof {
 
     /// Converts the proof into a status: working if it is proven, and otherwise assumed.
     pub(super) fn status(self) -> Status {
-        let state = match self.is_proven() {
+        let state = match self.is_proven() && self != Self::Routed {
             true => State::Working,
             false => State::Assumed,
         };
@@ -92,8 +108,14 @@ impl fmt::Display for Proof {
             Self::Test => f.write_str("tests pass"),
             Self::Unmeasured => f.write_str("traffic arrives, but loss is not measured"),
             Self::Remembered => f.write_str("traffic has arrived before"),
+            Self::Routed => f.write_str("the node routes it, which is not checked"),
+            Self::GuestsFellSilent => f.write_str("its guests have all fallen silent"),
+            Self::GuestsUnanswered => f.write_str("its guests get no answers"),
+            Self::Filtered => f.write_str("a packet filter on the node drops bridged traffic"),
             Self::NeverSeen => f.write_str("no traffic was ever seen"),
-            Self::NoGuestAnswered => f.write_str("no guest there has got an answer through it yet"),
+            Self::NoGuestAnswered => {
+                f.write_str("no guest has got an answer through it as it is now")
+            }
             Self::Strangers => f.write_str("it hears other machines than the other nodes do"),
             Self::FellSilent => f.write_str("traffic has stopped, but not on other nodes"),
             Self::Unanswered => f.write_str("no neighbour has answered"),
@@ -106,8 +128,15 @@ impl Health<'_> {
     /// Returns the evidence that a need works beyond the node's own ports. `None` if the need stays
     /// inside the node, has no known port, or has a daemon that reports on it.
     pub fn proof(&self, node: &FreshNode<'_>, need: &Need) -> Option<Proof> {
-        let stack = need.stacks().find(|stack| stack.leaves_node())?;
+        if let Purpose::Guests { bridge, .. } = &need.purpose
+            && node
+                .filters()
+                .is_some_and(|all| all.routed.contains(bridge))
+        {
+            return Some(Proof::Routed);
+        }
 
+        let stack = need.stacks().find(|stack| stack.leaves_node())?;
         match need.purpose {
             Purpose::Corosync(_) | Purpose::ZoneExit(_) => None,
             Purpose::Guests { .. } => Some(self.guest_network_proof(node, need, stack)),
@@ -145,14 +174,18 @@ impl Health<'_> {
     /// A guest network is proven by a guest that gets answers in it. Otherwise some guest must have got
     /// answers through its uplink, and its VLAN needs evidence of its own.
     fn guest_network_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
-        let mut answered = node
-            .known_guest_ports()
-            .filter(|port| port.answers.arrive());
-        // The guests of one node can feign answers, but not that the uplink receives.
-        if answered.any(|port| network_of_port(port) == need.purpose)
-            && self.traffic_on(node, stack).is_some()
-        {
-            return self.proof_with_traffic(node, stack);
+        let filtering = self.world.filtering(node, &need.purpose);
+        match (self.world.guest_sign(node.name(), &need.purpose), filtering) {
+            // Proxmox VE's firewall lets the connections that are open pass first.
+            (_, Filtering::Drops(_)) => return Proof::Filtered,
+            // The guests of one node can feign answers, but not that the uplink receives.
+            (Sign::Answered, _) if self.traffic_on(node, stack).is_none() && !is_flooded(node) => {}
+            // Only ARP is seen to pass, and a filter can drop all else.
+            (Sign::Passes, Filtering::Unclear) => return Proof::GuestsUnanswered,
+            (Sign::Answered | Sign::Passes, _) => return self.proof_with_traffic(node, stack),
+            (Sign::FellSilent, _) => return Proof::GuestsFellSilent,
+            (Sign::Unanswered | Sign::CutOff, _) => return Proof::GuestsUnanswered,
+            (Sign::None, _) => {}
         }
 
         // A tunnel has tests of its own, and under EVPN the node itself answers its guests.
@@ -176,9 +209,11 @@ impl Health<'_> {
     /// traffic seen earlier.
     fn vlan_proof(&self, node: &FreshNode<'_>, need: &Need, stack: &Stack) -> Proof {
         let traffic = self.traffic_on(node, stack);
+        // A guest that floods the bridges pushes all other machines out of their lists.
+        let can_compare = !self.world.nodes.iter().any(is_flooded);
         let hears_strangers = traffic
             .as_ref()
-            .is_some_and(|heard| self.are_strangers(node, need, &heard.stations));
+            .is_some_and(|heard| can_compare && self.are_strangers(node, need, &heard.stations));
         if !hears_strangers
             && traffic
                 .as_ref()
@@ -206,7 +241,7 @@ impl Health<'_> {
             };
         }
 
-        match self.misses_traffic_of_peers(node, need, stack) {
+        match !is_flooded(node) && self.misses_traffic_of_peers(node, need, stack) {
             true => Proof::FellSilent,
             false => Proof::Remembered,
         }
@@ -438,6 +473,11 @@ impl Health<'_> {
                 .collect()
         }))
     }
+}
+
+fn is_flooded(node: &FreshNode<'_>) -> bool {
+    node.guest_traffic()
+        .is_some_and(|all| !all.flooded.is_empty())
 }
 
 /// Whether a standby port carried the stack's VLAN when it was last in use.

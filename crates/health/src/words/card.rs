@@ -3,28 +3,51 @@
 use std::collections::BTreeSet;
 
 use facts::name::list::listed;
+use facts::network::filters::FilterTool;
 use facts::network::guest_ports::Attachment;
 use facts::proxmox::guests::GuestKind;
 use facts::report::Family;
 use facts::shell;
 
 use super::Words;
-use super::path::{list_ports, name_plug};
 use crate::element::Element;
 use crate::element::purpose;
 use crate::fault::{CardFault, CardTrouble, GuestCard};
-use crate::world::traffic::network_of_port;
 
 /// The number of cards in the evidence.
 const MAX_SHOWN: usize = 8;
 
 pub(super) fn describe(at: &Element, fault: &CardFault) -> Words {
-    let Some(first) = fault.cards.first() else {
-        return Words::default();
-    };
-    let mut words = match fault.trouble {
-        CardTrouble::Detached => detached(first, fault.cards.len()),
-        _ => unanswered(at, fault, first),
+    let node = listed(at.node());
+    let bridge = at
+        .interface()
+        .map(|(_, name)| name.to_string())
+        .unwrap_or_default();
+
+    let mut words = match (&fault.trouble, fault.cards.first()) {
+        (CardTrouble::Filtered(tool), _) => filtered(*tool, &node, &bridge),
+        (CardTrouble::NotForwarded { .. }, _) => Words::new(
+            format!("{node} does not forward the packets of {bridge}"),
+            "IP forwarding is off, although its guests leave by NAT or routing",
+        )
+        .seen("forwarding is 0")
+        .fix(format!("On {node}, run `sysctl -w net.ipv4.ip_forward=1`.")),
+        (CardTrouble::PeerMissing { omitted, on }, _) => Words::new(
+            format!("{omitted} is no peer of {bridge} on {}", listed(on)),
+            format!("guests there cannot find those on {omitted}"),
+        )
+        .seen(format!("{bridge} sends no broadcasts to {omitted}"))
+        .fix(format!("Add the address of {omitted} to the peers of the VXLAN zone, and apply the SDN configuration.")),
+        (_, None) => Words::default(),
+        (CardTrouble::Detached, Some(first)) => detached(first, fault.cards.len()),
+        (CardTrouble::Unheard, Some(first)) => Words::new(
+            format!("no other node hears {} on {node}", guests(fault, first)),
+            "other guests there get answers",
+        )
+        .fix(format!("Check the switch port of {bridge} on {node} for a limit on MAC addresses.")),
+        (CardTrouble::Unanswered { asks, is_doubt }, Some(first)) => {
+            unanswered(fault, first, *asks, *is_doubt)
+        }
     };
 
     for card in fault.cards.iter().take(MAX_SHOWN) {
@@ -49,51 +72,58 @@ fn detached(first: &GuestCard, count: usize) -> Words {
         .fix("In future, apply network changes with `ifreload -a`. A restart of networking detaches all guests.")
 }
 
-fn unanswered(at: &Element, fault: &CardFault, first: &GuestCard) -> Words {
-    let guests = BTreeSet::from_iter(fault.cards.iter().map(|card| &card.guest));
-    let nodes = listed(BTreeSet::from_iter(guests.iter().map(|guest| &guest.node)));
-    let networks = BTreeSet::from_iter(fault.cards.iter().map(|card| network_of_port(&card.port)));
-    let who = match guests.len() {
-        _ if fault.breaks_networks() => format!("guests on {nodes} get"),
-        1 => format!("{} on {nodes} gets", first.guest),
-        count => format!("{count} guests on {nodes} get"),
+/// A rule that accepts the guests' traffic could come before those of their own firewalls, so the step
+/// only shows what drops it.
+pub fn filter_step(tool: FilterTool, node: &str) -> String {
+    let rules = match tool {
+        FilterTool::IptablesLegacy => {
+            "`iptables-legacy -S FORWARD`. Docker sets its policy to DROP"
+        }
+        FilterTool::IptablesNft => "`iptables-nft -S FORWARD`. Docker sets its policy to DROP",
+        FilterTool::Nftables => "the forward chains in `nft list ruleset`",
     };
-    let headline = format!("{who} no answers in {}", purpose::listed(&networks));
+    format!("On {node}, look at {rules}.")
+}
 
-    let words = match &fault.trouble {
-        CardTrouble::NetworkUnanswered { uplinks } => match uplinks.as_slice() {
-            [plug] => Words::new(headline, format!("the cause can be a filter on {nodes}, {}, or the network behind it", name_plug(plug)))
-                .fix(format!(
-                    "On {nodes}, run `iptables -S FORWARD` and `nft list ruleset`. A rule that drops forwarded \
-                     packets also hits guests; Docker adds one."))
-                .fix(format!(
-                    "Check that {} carries the guests' VLANs, and accepts their MAC addresses.", name_plug(plug))),
-            _ => {
-                let ports = list_ports(&uplinks.iter().map(|plug| plug.id.clone()).collect());
-                let switches = match at {
-                    Element::Switch(_) => at.to_string(),
-                    _ => "the switches".to_owned(),
-                };
-                Words::new(headline, format!("the fault is probably at {switches} or at the guests' router"))
-                    .fix(format!("Check the guests' router and the VLANs of its port, then {switches} at {ports}."))
-            }
-        },
-        _ => Words::new(headline, "other guests there do")
-            .fix("Check that the guest's peers run, that nobody else has its MAC or IP address, and that no switch or firewall filters it."),
+fn filtered(tool: FilterTool, node: &str, bridge: &str) -> Words {
+    let name = match tool {
+        FilterTool::IptablesLegacy | FilterTool::IptablesNft => "iptables",
+        FilterTool::Nftables => "nftables",
     };
-    words.fix(format!(
-        "`{}` on {} shows what goes unanswered.",
-        shell!("tcpdump -eni {}", first.port.name),
-        first.guest.node
-    ))
+    Words::new(
+        format!("{name} on {node} drops the traffic of {bridge}"),
+        "",
+    )
+    .fix(filter_step(tool, node))
+}
+
+fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubt: bool) -> Words {
+    let networks = purpose::listed(fault.networks.iter().map(|(_, purpose)| purpose));
+    let (who, node) = (guests(fault, first), &first.guest.node);
+    let headline = match asks {
+        true => format!("{networks} has no answers for {who} on {node}"),
+        false => format!("{who} on {node} fell silent together in {networks}"),
+    };
+    let detail = match is_doubt {
+        true => "the cause can be the network, or the machines at the other end",
+        false => "the network works, so the machine at the other end may be off",
+    };
+
+    let command = shell!("tcpdump -eni {}", first.port.name);
+    Words::new(headline, detail).fix(format!("`{command}` on {node} shows what goes unanswered."))
+}
+
+fn guests(fault: &CardFault, first: &GuestCard) -> String {
+    match BTreeSet::from_iter(fault.cards.iter().map(|card| card.guest.id)).len() {
+        1 => first.guest.to_string(),
+        count => format!("{count} guests"),
+    }
 }
 
 fn reading(card: &GuestCard) -> String {
     let name = &card.port.name;
     match &card.port.attachment {
-        Attachment::Attached => {
-            format!("{name} sends packets, and gets no answer from beyond the node")
-        }
+        Attachment::Attached => format!("{name} gets no answer from beyond the node"),
         Attachment::Loose(part) => format!("{part} is plugged into no bridge"),
         Attachment::Disabled(part) => format!("{part} is down"),
         Attachment::NoVlan(part) => format!("{part} has lost its VLAN"),

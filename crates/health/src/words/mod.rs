@@ -34,6 +34,7 @@ use facts::report::Family;
 /// The size of the IPv4 and ICMP headers.
 const PING_HEADERS_BYTES: u32 = 28;
 
+pub use card::filter_step;
 pub use host::{dispute_remedy, symptom};
 pub use own::unmatched_route;
 pub use path::plugged_into;

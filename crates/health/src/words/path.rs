@@ -55,6 +55,10 @@ pub(super) fn describe(fault: &PathFault) -> Words {
             );
             (words.fix(fix), "the gateway does not answer")
         }
+        (Trouble::GuestsCutOff, _) => (
+            guests_cut_off(fault),
+            "broadcasts of the guests' network are lost",
+        ),
         _ => {
             let words =
                 failed_tests(fault).fix("`quorate network test` shows whether that has helped.");
@@ -62,15 +66,26 @@ pub(super) fn describe(fault: &PathFault) -> Words {
         }
     };
 
-    let family = match fault.trouble {
-        Trouble::Unreachable => Family::Links,
-        Trouble::NoGateway(_) | Trouble::Unrouted => Family::Routes,
-        _ => Family::Tests,
-    };
+    let family = fault.trouble.family();
     for (node, port) in place.ports() {
         words = words.seen_on(&node, family, format!("{port}: {reading}"));
     }
     words
+}
+
+fn guests_cut_off(fault: &PathFault) -> Words {
+    let (place, networks) = (&fault.place, fault.users.iter().map(|(_, purpose)| purpose));
+    let (name, networks) = (name(place), purpose::listed(BTreeSet::from_iter(networks)));
+
+    let fix = match place.extent {
+        Extent::Port(_) => "Check the VLANs and the port security of that switch port.".to_owned(),
+        _ => format!(
+            "Check {} on the switches at {}.",
+            traffic(place).0,
+            list_ports(&place.ports())
+        ),
+    };
+    Words::new(format!("{name} does not pass {networks}"), "").fix(fix)
 }
 
 fn failed_tests(fault: &PathFault) -> Words {

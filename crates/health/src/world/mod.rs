@@ -5,6 +5,8 @@ pub mod ceph;
 pub mod configured;
 pub mod contradiction;
 pub mod delay;
+pub mod filter;
+pub(crate) mod guest_network;
 pub mod ha;
 pub mod input;
 pub mod knet;
@@ -61,6 +63,7 @@ pub struct World<'a> {
     nodelist: OnceLock<Option<usize>>,
     topology: OnceLock<Arc<Topology>>,
     presences: OnceLock<BTreeMap<NodeName, presence::Presence>>,
+    guest_networks: OnceLock<guest_network::GuestNetworks>,
 }
 
 impl<'a> World<'a> {
@@ -77,6 +80,7 @@ impl<'a> World<'a> {
             nodelist: OnceLock::new(),
             topology: OnceLock::new(),
             presences: OnceLock::new(),
+            guest_networks: OnceLock::new(),
         }
     }
 

@@ -208,7 +208,8 @@ impl World<'_> {
             let is_located = switch.is_some() || blame.mute.contains(port);
             is_located && self.switch_name(port) == switch && !blame.faulty.contains(port)
         };
-        if !can_be_switch(port) || losses.iter().all(|(.., scope)| *scope != Scope::All) {
+        let is_of_node = |(.., scope): &(_, _, Scope)| matches!(scope, Scope::Overlay | Scope::Own);
+        if !can_be_switch(port) || losses.iter().all(is_of_node) {
             return Extent::Port(self.plug(port));
         }
 

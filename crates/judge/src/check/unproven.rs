@@ -1,5 +1,6 @@
 //! Warns if HA can move a guest to a node on which one of its networks was never seen working.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
@@ -7,6 +8,7 @@ use super::verdict::Reason;
 use crate::finding::text::Text;
 use crate::forecast::placement::{GuestOutcome, Unproven};
 use crate::request::kind::ReasonKind;
+use crate::rule::faults::NETWORK_UNPROVEN;
 use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName, first_few};
 use facts::report::Facts as _;
@@ -17,34 +19,55 @@ use health::element::purpose::{self, Purpose};
 use health::state::Guest;
 use health::state::proof::Proof;
 use health::topology::Stack;
+use health::words::filter_step;
+use health::world::filter::Filtering;
 
 /// The maximum number of further guests that a reason names.
 const MAX_NAMED: usize = 8;
 
-/// Warns of networks that were never seen working where HA can move a guest. There is one warning
-/// for each card or bond, because its switch ports are the place to look at.
+/// Returns one warning for all networks that are not known to work where HA can move a guest, and a
+/// note for each kind of gap in the evidence for the others.
 pub(super) fn unproven_path_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    let mut by_card: BTreeMap<(&NodeName, &IfaceName), Vec<&Unproven>> = BTreeMap::new();
+    let mut unproven = Vec::new();
     let mut untested: BTreeMap<Proof, Vec<&Unproven>> = BTreeMap::new();
     for path in outcomes.iter().flat_map(|outcome| &outcome.unproven) {
         if path.proof.is_proven() {
             untested.entry(path.proof).or_default().push(path);
-        } else if let Some(card) = path.stack.card() {
-            by_card.entry((&path.node, card)).or_default().push(path);
+        } else if path.stack.card().is_some() {
+            unproven.push(path);
         }
     }
 
-    let mut reasons = Vec::new();
-    for ((node, card), paths) in by_card {
-        if let Some(node) = case.node(node) {
-            reasons.extend(unproven_card_warning(case, node, card, &paths));
-        }
-    }
+    let mut reasons = Vec::from_iter(unproven_warning(case, &unproven));
     for (proof, paths) in untested {
         reasons.push(untested_networks_note(proof, &paths));
     }
     reasons.extend(uncounted_note(case));
+    reasons.extend(unclear_filter_note(case));
     reasons
+}
+
+/// Names the destinations with a packet filter that is unread, or might drop some of a guest's traffic.
+fn unclear_filter_note(case: &Case<'_>) -> Option<Reason> {
+    let world = &case.health.world;
+    let mut nodes = Vec::from_iter(&world.nodes);
+    nodes.retain(|node| {
+        let needs = world.graph.needs_of(node.name()).iter();
+        let mut networks = needs.filter(|need| need.purpose.is_guest_network());
+        case.guests_moving_to(node.name()).next().is_some()
+            && networks.any(|need| {
+                let filtering = world.filtering(node, &need.purpose);
+                matches!(filtering, Filtering::Unread | Filtering::Unclear)
+            })
+    });
+    if nodes.is_empty() {
+        return None;
+    }
+
+    let nodes = listed(nodes.into_iter().map(FreshNode::name));
+    let detail = format!("what the packet filter on {nodes} does to guests");
+    let text = Text::new("not checked", detail);
+    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
 }
 
 /// Names the destinations that do not count the frames of their guests.
@@ -75,6 +98,13 @@ fn untested_networks_note(proof: Proof, paths: &[&Unproven]) -> Reason {
     let networks = purpose::listed(BTreeSet::from_iter(paths.iter().map(|path| &path.purpose)));
 
     let detail = match proof {
+        Proof::Routed => {
+            let text = Text::new(
+                "not checked",
+                format!("the routing of {networks} on {nodes}"),
+            );
+            return Reason::note(ReasonKind::NotChecked, Element::Cluster, text);
+        }
         Proof::Unmeasured => format!("packet loss in {networks} on {nodes}"),
         _ => format!("switch changes since {networks} last had traffic on {nodes}"),
     };
@@ -83,56 +113,60 @@ fn untested_networks_note(proof: Proof, paths: &[&Unproven]) -> Reason {
         .remedy("With frame tests enabled, `quorate network test` tests this.")
 }
 
-/// Builds the warning for one card or bond that is not known to carry the networks which moved
-/// guests would need.
-fn unproven_card_warning(
-    case: &Case<'_>,
-    node: &FreshNode<'_>,
-    card: &IfaceName,
-    paths: &[&Unproven],
-) -> Option<Reason> {
-    let first = paths
+/// Builds the warning. Its headline, subject and first step are about the path with the worst evidence.
+fn unproven_warning(case: &Case<'_>, paths: &[&Unproven]) -> Option<Reason> {
+    let worst = paths
         .iter()
-        .min_by_key(|path| (&path.guest, &path.purpose))?;
-    let (name, guest) = (node.name(), &first.guest);
-    let headline = match &first.purpose {
+        .min_by_key(|path| (Reverse(path.proof), &path.guest, &path.node, &path.purpose))?;
+    let (name, guest) = (&worst.node, &worst.guest);
+    let headline = match &worst.purpose {
         Purpose::Migration if guest.node == *name => format!("{guest} might fail to leave {name}"),
         Purpose::Migration => format!("{guest} might fail to migrate to {name}"),
         Purpose::Storage(_) => format!("{guest} might lose its disks if HA moves it to {name}"),
         _ => format!("{guest} might lose its network if HA moves it to {name}"),
     };
 
-    let mut by_proof: BTreeMap<Proof, BTreeSet<&Purpose>> = BTreeMap::new();
+    let mut by_proof: BTreeMap<Reverse<Proof>, Vec<&Unproven>> = BTreeMap::new();
     for path in paths {
-        by_proof
-            .entry(path.proof)
-            .or_default()
-            .insert(&path.purpose);
+        by_proof.entry(Reverse(path.proof)).or_default().push(path);
     }
 
-    let (mut text, mut evidence) = (Text::from(headline), Vec::new());
-    for (proof, purposes) in by_proof {
-        let networks = purpose::listed(purposes);
-        text = text.and(&format!(
-            "{card} is not known to carry {networks} ({proof})"
-        ));
-        evidence.extend(case.evidence(node, proof.family(), format!("{networks}: {proof}")));
+    let (mut text, mut evidence, mut steps) = (Text::from(headline), Vec::new(), Vec::new());
+    for (Reverse(proof), paths) in by_proof {
+        let mut by_node: BTreeMap<&NodeName, BTreeSet<&Purpose>> = BTreeMap::new();
+        for path in &paths {
+            by_node.entry(&path.node).or_default().insert(&path.purpose);
+        }
+
+        let mut by_networks: BTreeMap<String, Vec<&NodeName>> = BTreeMap::new();
+        for (name, purposes) in by_node {
+            let networks = purpose::listed(purposes);
+            let words = format!("{networks}: {proof}");
+            evidence.extend(case.evidence(case.node(name)?, proof.family(), words));
+            by_networks.entry(networks).or_default().push(name);
+        }
+        for (networks, nodes) in by_networks {
+            let nodes = listed(nodes);
+            text = text.and(&format!("{nodes} might not carry {networks} ({proof})"));
+        }
+
+        let first = paths
+            .iter()
+            .min_by_key(|path| (&path.node, &path.purpose))?;
+        let step = step_to_test_path(case, case.node(&first.node)?, first);
+        if !steps.contains(&step) {
+            steps.push(step);
+        }
     }
 
     let mut others = BTreeSet::from_iter(paths.iter().map(|path| &path.guest));
     others.remove(guest);
     let text = text.and(&other_guests_clause(others));
 
-    let mut steps = Vec::new();
-    for step in paths.iter().map(|path| step_to_test_path(node, path)) {
-        if !steps.contains(&step) {
-            steps.push(step);
-        }
-    }
-
-    let subject = Element::Iface(name.clone(), card.clone());
+    let subject = Element::Iface(name.clone(), worst.stack.card()?.clone());
     let reason = Reason::warning(ReasonKind::PathUnproven, subject, text);
-    Some(reason.seen(evidence).remedy_in_steps(steps))
+    let reason = reason.seen(evidence).remedy_in_steps(steps);
+    Some(case.unless_accepted(reason, case.finding(NETWORK_UNPROVEN, &Element::Cluster)))
 }
 
 /// Names further affected guests as `likewise A, B and 3 more`. Empty if there are none.
@@ -145,16 +179,28 @@ fn other_guests_clause(guests: BTreeSet<&Guest>) -> String {
 }
 
 /// Returns the step after which the path is either proven or known to be broken.
-fn step_to_test_path(node: &FreshNode<'_>, path: &Unproven) -> String {
+fn step_to_test_path(case: &Case<'_>, node: &FreshNode<'_>, path: &Unproven) -> String {
     let name = node.name();
+    if let Filtering::Drops(filter) = case.health.world.filtering(node, &path.purpose) {
+        return filter_step(filter.tool, name.as_str());
+    }
+    if path.proof == Proof::GuestsUnanswered {
+        return format!(
+            "On {name}, let a guest of {} ping its gateway.",
+            path.purpose
+        );
+    }
     if let Proof::SizeUntested(_) = path.proof {
         return "Allow UDP port 9 to the storage server, or UDP ports 7460 to 7468 between the nodes. Then \
                 run `quorate network test`."
             .to_owned();
     }
-    if matches!(path.proof, Proof::NoGuestAnswered | Proof::Strangers) {
+    if matches!(
+        path.proof,
+        Proof::NoGuestAnswered | Proof::Strangers | Proof::GuestsFellSilent
+    ) {
         return format!(
-            "Migrate one guest of {} to {name} that you can do without, and let it ping its gateway. Then check again.",
+            "Migrate a guest that you can do without to {name}, and let it ping its gateway in {}.",
             path.purpose
         );
     }

@@ -64,7 +64,7 @@ fn remember(fixture: &mut ClusterFixture) {
     let now = Timestamp::from_millisecond(fixture.now.unix_ms).unwrap();
     fixture.edit("pve-02", |report| {
         let file = serde_json::to_string(&value(&mut report.agent).proofs).unwrap();
-        let mut memory = ProofMemory::new(serde_json::from_str(&file).unwrap());
+        let mut memory = ProofMemory::new(serde_json::from_str(&file).unwrap(), BTreeMap::new());
         memory.update(report, now);
         value(&mut report.agent).proofs = memory.ports().to_vec();
     });
@@ -305,7 +305,7 @@ fn standby_port_keeps_only_the_vlans_that_it_carried_to_the_end() {
     hear(&mut fixture, "pve-02", Some((3, Silence::Long)));
 
     fixture.edit("pve-02", |report| {
-        let mut memory = ProofMemory::new(value(&mut report.agent).proofs.clone());
+        let mut memory = ProofMemory::new(value(&mut report.agent).proofs.clone(), BTreeMap::new());
         for (seconds, active) in [(0, "nic0"), (400, "nic0"), (410, "nic1")] {
             value(&mut report.bonds)[0].active_slave = Some(iface(active));
             memory.update(report, start + SignedDuration::from_secs(seconds));

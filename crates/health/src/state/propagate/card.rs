@@ -3,41 +3,66 @@
 use std::collections::BTreeSet;
 
 use facts::name::NodeName;
+use facts::network::guest_ports::GuestPort;
 use facts::report::Facts as _;
 
-use super::Problem;
+use super::{Problem, Stake, Stakes};
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
-use crate::fault::{CardFault, CardTrouble, Kind};
+use crate::fault::{CardFault, CardTrouble, GuestCard};
 use crate::state::{Health, State};
 use crate::topology::Need;
-use crate::world::traffic::network_of_port;
+
+/// Whether the card certainly passes nothing.
+fn is_cut(fault: &CardFault, card: &GuestCard) -> bool {
+    match fault.trouble {
+        CardTrouble::Detached => card.port.attachment.is_cut(),
+        CardTrouble::Filtered(_) => true,
+        CardTrouble::NotForwarded { is_certain } => is_certain,
+        // A switch that inspects ARP lets a tenant feign this for its own guest.
+        CardTrouble::Unheard => false,
+        CardTrouble::Unanswered { .. } | CardTrouble::PeerMissing { .. } => false,
+    }
+}
+
+fn needs(fault: &CardFault) -> impl Iterator<Item = Element> {
+    let networks = fault.networks.iter().cloned();
+    networks.map(|(node, purpose)| Element::Need(node, purpose))
+}
 
 pub(super) fn marks(at: &Element, fault: &CardFault) -> Vec<(Element, State)> {
-    let state = |is_broken| {
-        if is_broken {
-            State::Broken
-        } else {
-            State::Degraded
-        }
-    };
-    let network_state = state(fault.breaks_networks());
-
-    let mut marks = BTreeSet::new();
-    // The state of the cluster is that of its votes.
-    if *at != Element::Cluster {
-        marks.insert((at.clone(), State::Degraded));
+    let mut marks = BTreeSet::from([(at.clone(), State::Degraded)]);
+    if fault.trouble != CardTrouble::Detached {
+        marks.extend(needs(fault).map(|need| (need, State::Degraded)));
     }
     for card in &fault.cards {
-        marks.insert(match fault.trouble {
-            CardTrouble::NetworkUnanswered { .. } => (card.need(), network_state),
-            _ => (
-                Element::Guest(card.guest.id),
-                state(card.port.attachment.is_cut()),
-            ),
-        });
+        let state = match is_cut(fault, card) {
+            true => State::Broken,
+            false => State::Degraded,
+        };
+        marks.insert((Element::Guest(card.guest.id), state));
     }
     Vec::from_iter(marks)
+}
+
+/// Returns what a guest that arrives would meet.
+pub(super) fn stakes(at: &Element, fault: &CardFault) -> Stakes {
+    let mut stakes = Stakes::new();
+    for (node, purpose) in &fault.networks {
+        let state = match fault.trouble {
+            // It does not share the trouble of a single card, and a doubt is a missing proof.
+            CardTrouble::Detached | CardTrouble::Unanswered { .. } => continue,
+            CardTrouble::Filtered(_) | CardTrouble::NotForwarded { is_certain: true } => {
+                State::Broken
+            }
+            CardTrouble::PeerMissing { .. } if at.node() == Some(node) => State::Broken,
+            CardTrouble::Unheard
+            | CardTrouble::NotForwarded { is_certain: false }
+            | CardTrouble::PeerMissing { .. } => State::Degraded,
+        };
+        stakes.insert(Stake::Need(node.clone(), purpose.clone()), state);
+    }
+    stakes
 }
 
 impl Health<'_> {
@@ -48,49 +73,38 @@ impl Health<'_> {
     ) {
         problem
             .nodes
-            .extend(fault.cards.iter().map(|card| &card.guest.node));
-        if fault.trouble == CardTrouble::Detached {
-            problem.hurt = self.detached_guests(fault);
-            return;
-        }
+            .extend(fault.networks.iter().map(|(node, _)| node));
+        problem.hurt = self.cut_guests(fault);
 
-        problem.shows_at = fault.cards.iter().map(|card| card.need()).collect();
-        if fault.trouble == CardTrouble::Unanswered {
-            // Stopping the guest ends the problem too, but the loss of its whole network does not.
-            problem.ends_with = problem.shows_at.first().cloned();
-            return;
-        }
-
-        let networks = fault
-            .cards
-            .iter()
-            .map(|card| (&card.guest.node, network_of_port(&card.port)));
-        let networks = BTreeSet::from_iter(networks).into_iter();
-        let needs = networks
-            .filter_map(|(name, network)| Some((name, self.world.graph.need(name, &network)?)));
-        match fault.breaks_networks() {
-            true => problem.lost_needs.extend(needs),
-            false => problem.impaired_needs.extend(needs),
+        match fault.trouble {
+            CardTrouble::Detached | CardTrouble::Unanswered { .. } => {}
+            CardTrouble::Unheard => problem.shows_at = needs(fault).collect(),
+            CardTrouble::Filtered(_)
+            | CardTrouble::NotForwarded { .. }
+            | CardTrouble::PeerMissing { .. } => {
+                problem.explains = needs(fault).collect();
+                for (node, purpose) in &fault.networks {
+                    let need = self.world.graph.need(node, purpose);
+                    problem.impaired_needs.extend(need.map(|need| (node, need)));
+                }
+            }
         }
     }
 
-    fn detached_guests(&self, fault: &CardFault) -> Vec<HurtGuest> {
+    fn cut_guests(&self, fault: &CardFault) -> Vec<HurtGuest> {
+        let is_lost = |port: &GuestPort| {
+            let mut cards = fault.cards.iter();
+            port.attachment.is_cut() || cards.any(|card| card.port == *port && is_cut(fault, card))
+        };
+
         let mut hurt = Vec::new();
-        for card in fault
-            .cards
-            .iter()
-            .filter(|card| card.port.attachment.is_cut())
-        {
-            let mut ports = self
-                .world
-                .cluster
-                .last_facts(&card.guest.node)
-                .known_guest_ports();
-            let harm =
-                match ports.any(|port| port.guest == card.guest.id && !port.attachment.is_cut()) {
-                    true => Harm::OneNetwork,
-                    false => Harm::NoNetwork,
-                };
+        for card in fault.cards.iter().filter(|card| is_cut(fault, card)) {
+            let node = self.world.cluster.last_facts(&card.guest.node);
+            let mut ports = node.known_guest_ports();
+            let harm = match ports.any(|port| port.guest == card.guest.id && !is_lost(port)) {
+                true => Harm::OneNetwork,
+                false => Harm::NoNetwork,
+            };
             hurt.push(HurtGuest {
                 harm,
                 guest: card.guest.clone(),
@@ -101,28 +115,34 @@ impl Health<'_> {
         hurt
     }
 
-    /// Returns those of the node's selected networks in which no guest gets answers.
+    /// Returns those of the node's selected networks in which guests have lost their answers.
     pub(super) fn unanswered_networks(
         &self,
         name: &NodeName,
         is_selected: impl Fn(&Need) -> bool,
     ) -> Vec<Element> {
-        let selected = self.needs_of(name).filter(|need| is_selected(need));
-        selected
-            .map(|need| need.on(name))
-            .filter(|need| self.is_unanswered(need))
-            .collect()
+        let mut elements = Vec::new();
+        for (purpose, network) in self.world.guest_networks().of(name) {
+            let need = self.world.graph.need(name, purpose);
+            if network.sign.is_doubt() || network.troubled.iter().any(|card| card.asks) {
+                elements.extend(
+                    need.filter(|need| is_selected(need))
+                        .map(|need| need.on(name)),
+                );
+            }
+        }
+        elements
     }
 
-    fn is_unanswered(&self, network: &Element) -> bool {
-        self.faults_on(network)
-            .any(|(fault, _)| matches!(fault.kind, Kind::Card(_)))
+    /// Whether this is a guest network whose guests suffer, and that is not seen to work.
+    pub fn is_in_doubt(&self, element: &Element) -> bool {
+        matches!(element, Element::Need(node, purpose) if self.world.guest_sign(node, purpose).is_doubt())
     }
 
     /// Whether guests run in a network, and nothing but echo tests between bridges speaks against it.
     pub(in crate::state) fn lacks_second_witness(&self, name: &NodeName, need: &Need) -> bool {
         !need.guests.is_empty()
             && self.world.has_only_bridge_echoes(name, need)
-            && !self.is_unanswered(&need.on(name))
+            && !self.is_in_doubt(&need.on(name))
     }
 }

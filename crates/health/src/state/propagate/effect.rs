@@ -68,18 +68,8 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
         (Kind::Network(kind), at) => marks.extend(network::marks(world, at, kind, state)),
         (Kind::Card(fault), at) => return super::card::marks(at, fault),
         (Kind::Host(fault), Element::Cluster) => return host::marks(fault, state),
-        (kind @ (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_)), at) => {
-            // The state of the cluster is that of its votes.
-            marks.retain(|_| *at != Element::Cluster);
-            // A switch that boots has its links long before it forwards.
-            if matches!(at, Element::Switch(_)) && super::path::passes_nothing(kind) {
-                marks = vec![(at.clone(), State::Broken)];
-            }
-            marks.extend(
-                super::path::sufferers(world, kind)
-                    .into_iter()
-                    .map(|element| (element, state)),
-            );
+        (Kind::Path(_) | Kind::Knet(_) | Kind::Loop(_), _) => {
+            return path_marks(world, fault, state);
         }
         // Other nodes can still reach the storage.
         (Kind::Storage(storage), Element::Storage(id)) => {
@@ -109,6 +99,27 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
             marks.extend(ceph_storages(world).map(|storage| (storage, state)));
         }
         _ => {}
+    }
+    marks
+}
+
+fn path_marks(world: &World<'_>, fault: &Fault, state: State) -> Vec<(Element, State)> {
+    let mut marks = match &fault.at {
+        // The state of the cluster is that of its votes.
+        Element::Cluster => Vec::new(),
+        // A switch that boots has its links long before it forwards.
+        at @ Element::Switch(_) if super::path::passes_nothing(&fault.kind) => {
+            vec![(at.clone(), State::Broken)]
+        }
+        at => vec![(at.clone(), state)],
+    };
+    for element in super::path::sufferers(world, &fault.kind) {
+        marks.push((element, state));
+    }
+    if let Kind::Path(path) = &fault.kind {
+        for (node, purpose) in path.cut_off.iter().cloned() {
+            marks.push((Element::Need(node, purpose), State::Broken));
+        }
     }
     marks
 }

@@ -187,6 +187,12 @@ impl Health<'_> {
                 }
             }
             Trouble::Unreachable => {}
+            // Whatever a node can read about these networks comes first.
+            Trouble::GuestsCutOff => {
+                problem.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+                let first = fault.cut_off.first().cloned();
+                problem.ends_with = first.map(|(name, purpose)| Element::Need(name, purpose));
+            }
             // A fault of the ports at which it shows explains a loss on the way to a server.
             _ if matches!(place.extent, Extent::Servers { .. }) => {
                 problem.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
@@ -242,11 +248,20 @@ impl Health<'_> {
 
     /// Whether the fault leaves the need without a path.
     fn breaks(&self, fault: &PathFault, name: &NodeName, need: &Need) -> bool {
+        if fault
+            .cut_off
+            .contains(&(name.clone(), need.purpose.clone()))
+        {
+            return true;
+        }
+
         let by_tests = self.world.graph.tested.breaks_all(name, need, &need.paths);
         match fault.trouble {
             Trouble::Unreachable => true,
             // Servers in the node's own subnets do not need it.
             Trouble::NoGateway(_) | Trouble::Unrouted => false,
+            // This node has only failed to hear the guests of another.
+            Trouble::GuestsCutOff => false,
             Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_) | Trouble::ServerLost => {
                 by_tests
             }

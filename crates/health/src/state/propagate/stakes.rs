@@ -97,9 +97,9 @@ impl Health<'_> {
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)
             }
-            Kind::Card(_)
-            | Kind::Path(PathFault {
-                trouble: Trouble::NoGateway(_),
+            Kind::Card(fault) => super::card::stakes(&problem.fault.at, fault),
+            Kind::Path(PathFault {
+                trouble: Trouble::NoGateway(_) | Trouble::GuestsCutOff,
                 ..
             }) => stakes_of_users(problem),
             Kind::Link(_)
@@ -239,7 +239,6 @@ fn boot_stakes(fault: &BootFault, problem: &Problem<'_>) -> Stakes {
 }
 
 /// Returns only the needs that fail, for a problem that leaves the other traffic on their ports alone.
-/// A guest that arrives does not share the trouble of a single card.
 fn stakes_of_users(problem: &Problem<'_>) -> Stakes {
     let needs = problem.lost_needs.iter().chain(&problem.impaired_needs);
     needs

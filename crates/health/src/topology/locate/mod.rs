@@ -1,7 +1,7 @@
 //! The one localiser: it finds where a fault is that shows only on paths.
 //!
 //! Every source of evidence about a path gives [`Probe`]s: echo tests, frame tests, corosync's pings,
-//! Ceph's heartbeats and ARP. [`locate`] finds the fewest ends that explain the failed ones, and
+//! Ceph's heartbeats, ARP, and the guests that other nodes hear. [`locate`] finds the fewest ends that explain the failed ones, and
 //! `world::place` says which port, switch or cable those ends have in common.
 //!
 //! A failed probe alone blames nobody. A party is blamed if its partners work with others, or if it

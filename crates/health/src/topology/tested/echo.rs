@@ -308,6 +308,13 @@ fn conclusive_delivery(
     name: &NodeName,
     echo: &Echo,
 ) -> Option<Delivery> {
+    // A node withholds its tests on a bridge where a guest forges neighbour discovery. Its answers
+    // can then be diverted too (trial `habit-tenant-forges-discovery`).
+    if let (Some(peer), Some(_)) = (&echo.peer, &echo.bridge) {
+        let mut theirs = testers.get(peer)?.tests.echoes.iter();
+        theirs.find(|theirs| theirs.bridge == echo.bridge)?;
+    }
+
     let (mut has_corosync, mut joins_nodes) = (false, false);
     for need in &graph.nodes.get(name)?.needs {
         if echo.peer.is_some() && need.address == Some(echo.source) {

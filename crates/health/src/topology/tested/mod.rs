@@ -42,6 +42,8 @@ pub enum Scope {
     Overlay,
     /// The node's own traffic on a [`Detour`]. The port itself can be fine.
     Own,
+    /// The traffic of guests. A switch can pass the node's own, and no other address.
+    Guests,
 }
 
 /// A route that leads past the interface that is in the destination's subnet.
@@ -149,7 +151,7 @@ impl End {
         Some(Self::new(node, port, stack.vlans.first().copied()))
     }
 
-    fn with_scope(&self, scope: Scope) -> Self {
+    pub(crate) fn with_scope(&self, scope: Scope) -> Self {
         Self {
             scope,
             ..self.clone()
@@ -162,6 +164,7 @@ impl End {
         let is_in_scope = match self.scope {
             Scope::All => true,
             Scope::Overlay => stack.tunnel.is_some(),
+            Scope::Guests => stack.tunnel.is_none() && need.purpose.is_guest_network(),
             Scope::Own => stack.tunnel.is_some() || !need.purpose.is_guest_network(),
         };
         has_port && is_in_scope && stack.vlans.first() == self.vlan.as_ref()
@@ -481,7 +484,7 @@ impl Tested {
 
         let size = match end.scope {
             Scope::Overlay => stack.mtu_bytes(),
-            Scope::All | Scope::Own => stack.wire_bytes(),
+            Scope::All | Scope::Own | Scope::Guests => stack.wire_bytes(),
         };
         let largest = self.figures_at(end).largest_bytes;
         let is_too_large =

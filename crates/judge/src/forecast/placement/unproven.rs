@@ -101,7 +101,8 @@ impl Placement<'_> {
             return None;
         }
 
-        let stack = need.stacks().find(|stack| stack.leaves_node())?;
+        let mut stacks = need.stacks();
+        let stack = stacks.find(|stack| stack.leaves_node() || proof == Proof::Routed)?;
         Some(Unproven {
             guest: guest.clone(),
             node: node.name().clone(),

@@ -9,10 +9,13 @@ use facts::proxmox::ceph::HealthStatus;
 use facts::report::{Facts as _, Family};
 use health::cluster::witness;
 use health::element::Element;
+use health::element::purpose::{self, Purpose};
+use health::state::State;
+use health::state::proof::Proof;
 use health::world::ceph::is_usual;
 use health::world::delay::Delay;
 
-use super::{CEPH_WARNING, NO_BACKUP_SEEN, UPDATE_FAILED};
+use super::{CEPH_WARNING, NETWORK_UNPROVEN, NO_BACKUP_SEEN, UPDATE_FAILED};
 use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::maintenance::Maintenances;
@@ -30,7 +33,55 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = failed_updates(scene);
     found.extend(ceph_warnings(scene));
     found.extend(missing_backups(scene));
+    found.extend(unproven_networks(scene));
     found
+}
+
+/// Returns one finding for all places to which HA can move a guest, and which are not known to work.
+fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
+    let (world, mut places) = (scene.world(), BTreeMap::new());
+    for node in &world.nodes {
+        let has_ha = node.ha().is_some_and(|ha| ha.has_services());
+        for need in world.graph.needs_of(node.name()) {
+            if (need.arriving_guest.is_some() || (has_ha && need.purpose == Purpose::Migration))
+                && let Some(proof) = scene.health().proof(node, need)
+                && !proof.is_proven()
+                && scene.health().traced_need_status(node.name(), need).state != State::Broken
+            {
+                places.insert((node.name(), &need.purpose), proof);
+            }
+        }
+    }
+
+    let (&(witness, _), first) = places.first_key_value()?;
+    let nodes = BTreeSet::from_iter(places.keys().map(|(node, _)| *node));
+    let networks = purpose::listed(BTreeSet::from_iter(places.keys().map(|(_, it)| *it)));
+    let text = Text::new(
+        format!(
+            "HA can move guests to unproven networks on {}",
+            listed(nodes.clone())
+        ),
+        networks,
+    );
+
+    // To accept what is unknown is not to accept what is then seen to fail.
+    let failing = places
+        .values()
+        .filter(|proof| **proof >= Proof::GuestsUnanswered);
+    let mut found = Finding::new(Severity::Info, Element::Cluster, text)
+        .identified_by(u32::try_from(failing.count()).ok())
+        .affects(nodes)
+        .delay(Delay::LASTING)
+        .remedy(
+            "Migrate a guest that you can do without to such a node, and let it ping its gateway.",
+        );
+    found.other_inputs.push((witness.clone(), first.family()));
+    for (node, purpose) in places.into_keys() {
+        found
+            .shows_at
+            .insert(Element::Need(node.clone(), purpose.clone()));
+    }
+    Some(with_rule_defaults(NETWORK_UNPROVEN, found))
 }
 
 /// Returns the latest failed update of each node, while some node can still get it.

@@ -138,7 +138,7 @@ fn finding(problem: Problem<'_>) -> Finding {
         // The words of the others say what the place carries.
         Kind::Path(path) => !matches!(
             path.trouble,
-            Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_)
+            Trouble::Lossy | Trouble::BlindBond | Trouble::Narrow(_) | Trouble::GuestsCutOff
         ),
         Kind::Card(_) => false,
         _ => fault.at.node().is_some(),

@@ -11,5 +11,6 @@ health::rules! {
     LATE_HISTORY: "late-history", NodeDown, AtOnce, NeverExpected, BINDING, "all late events have arrived";
     UPDATE_FAILED: "update-failed", Maintenance, WeakPoint, NeverExpected, ACCEPTABLE, "no other node is about to get that update";
     NO_BACKUP_SEEN: "no-backup-seen", Storage, WeakPoint, NeverExpected, ACCEPTABLE, "every guest has a recent backup";
+    NETWORK_UNPROVEN: "network-unproven", GuestNetwork, WeakPoint, NeverExpected, ACCEPTABLE, "every network that HA needs was seen working";
     CEPH_WARNING: "ceph-warning", Ceph, WeakPoint, NeverExpected, ACCEPTABLE, "Ceph no longer warns of it";
 }

@@ -3,13 +3,21 @@
 use expect_test::expect;
 use facts::network::active_tests::Delivery;
 use facts::network::bridge::Stations;
+use facts::network::filters::{BridgeFilter, FilterTool};
 use facts::network::guest_ports::Answers::{GivenUp, Idle, Missing, Occasional, Steady};
 use facts::network::guest_ports::{Answers, Attachment};
+use facts::network::guest_traffic::{CardTraffic, Counts, MAX_ROUNDS};
+use facts::proof::ProofMemory;
+use facts::report::NodeReport;
+use facts::report::reading::Reading;
 use health::cluster::tested_testing::{bad_end, set_echoes};
+use health::element::Element;
+use jiff::SignedDuration;
 
+use crate::check::Verdict;
 use crate::request::answer::Answer;
 use crate::request::{Action, Request};
-use crate::rule::faults::GUEST_UNANSWERED;
+use crate::rule::faults::{GUEST_UNANSWERED, NETWORK_UNPROVEN};
 use crate::testing::network::*;
 use crate::testing::*;
 
@@ -20,11 +28,32 @@ fn site() -> ClusterFixture {
     )
 }
 
+/// Gives the two guests of a node the counts that sum up to these answers.
 fn set(fixture: &mut ClusterFixture, node: &str, answers: [Answers; 2]) {
     fixture.edit(node, |report| {
         for (port, answers) in value(&mut report.guest_ports).ports.iter_mut().zip(answers) {
+            let rounds = (0..MAX_ROUNDS).map(|age| Counts {
+                questions: u32::from(answers != Idle && (answers != GivenUp || age > 10)),
+                answers: u32::from(answers == Steady || (answers == Occasional && age == 0)),
+                ..Counts::default()
+            });
+            let cards = &mut value(&mut report.guest_traffic).cards;
+            cards.get_mut(&port.name).unwrap().rounds = rounds.collect();
             port.answers = answers;
         }
+    });
+}
+
+fn add_filter(fixture: &mut ClusterFixture, bridge: &str, drops_all: bool, dropped: u64) {
+    fixture.edit("pve-02", |report| {
+        value(&mut report.filters).bridges = vec![BridgeFilter {
+            bridge: bridge.to_owned(),
+            tool: FilterTool::IptablesLegacy,
+            drops_all,
+            spares_tagged: true,
+            dropped,
+            fingerprint: 1,
+        }];
     });
 }
 
@@ -37,40 +66,104 @@ fn idle_site() -> ClusterFixture {
 }
 
 /// Asks about pve-01, whose HA guest moves to pve-02.
+fn verdict(fixture: &ClusterFixture) -> Verdict {
+    let request = Request::of_nodes([name("pve-01")], Action::Reboot);
+    crate::check::check(&fixture.scene(), &fixture.incidents(), &request)
+}
+
 fn answer(fixture: &ClusterFixture) -> Answer {
-    let (scene, request) = (
-        fixture.scene(),
-        Request::of_nodes([name("pve-01")], Action::Reboot),
-    );
-    let maintenances = Default::default();
-    let scene = scene.with_maintenances(Some(&maintenances));
-    crate::check::check(&scene, &crate::rule::findings(&scene), &request).answer
+    verdict(fixture).answer
 }
 
 #[test]
-fn one_guest_is_never_critical() {
-    for (answers, found, verdict) in [
-        ([Steady, Idle], "", Answer::Go),
-        ([Missing, Occasional], "warning guest 102", Answer::Go),
-        ([Missing, Idle], "warning pve-02/nic3", Answer::Warn),
-        ([Missing, Missing], "critical pve-02/nic3", Answer::NoGo),
+fn missing_answers_alone_are_no_alarm() {
+    for (answers, verdict) in [
+        ([Steady, Idle], Answer::Go),
+        ([Missing, Occasional], Answer::Go),
+        ([Missing, Idle], Answer::Warn),
+        ([Missing, Missing], Answer::Warn),
     ] {
         let mut fixture = site();
         set(&mut fixture, "pve-02", answers);
         assert_eq!(
-            (fixture.found(GUEST_UNANSWERED).join(""), answer(&fixture)),
-            (found.into(), verdict)
+            (alarms(&fixture), answer(&fixture)),
+            (String::new(), verdict)
         );
+
+        set(&mut fixture, "pve-03", answers);
+        assert_eq!(alarms(&fixture), "");
     }
 }
 
 #[test]
-fn blames_the_port_or_the_switch() {
+fn agent_without_counts_raises_no_alarm_either() {
     let mut fixture = site();
-    set(&mut fixture, "pve-02", [Missing, Idle]);
-    expect![[r#"warning pve-02/nic3: CT 102 "web-2" on pve-02 gets no answers in guest network vmbr1: the cause can be a filter on pve-02, sw-g port Ethernet2 (pve-02 nic3), or the network behind it"#]].assert_eq(&alarms(&fixture));
-    set(&mut fixture, "pve-03", [Missing, Idle]);
-    expect![[r#"critical switch sw-g: 4 guests have no network: guests on pve-02, pve-03 get no answers in guest network vmbr1: the fault is probably at switch sw-g or at the guests' router; affects CT 102 "web-2", CT 103 "web-3", CT 202 "test-2" and 1 more"#]].assert_eq(&alarms(&fixture));
+    fixture.edit("pve-02", |report| {
+        (report.guest_traffic, report.filters) = (Reading::NeverHeard, Reading::NeverHeard);
+    });
+    fixture.restart_collector();
+    assert_eq!(answer(&fixture), Answer::Go);
+
+    fixture.advance_s(60).edit("pve-02", |report| {
+        for port in &mut value(&mut report.guest_ports).ports {
+            port.answers = Missing;
+        }
+    });
+    assert_eq!(
+        (alarms(&fixture), answer(&fixture)),
+        (String::new(), Answer::Warn)
+    );
+}
+
+#[test]
+fn guests_that_fall_silent_together_prove_nothing() {
+    let mut fixture = site();
+    set(&mut fixture, "pve-02", [Idle, Idle]);
+    assert_eq!(
+        (alarms(&fixture), answer(&fixture)),
+        (String::new(), Answer::Warn)
+    );
+}
+
+#[test]
+fn filter_counts_on_its_own_bridge_and_alerts_only_with_victims() {
+    for (bridge, drops_all, expected) in [
+        ("vmbr0", true, Answer::Go),
+        ("vmbr1", false, Answer::Go),
+        ("vmbr1", true, Answer::Warn),
+    ] {
+        let mut fixture = idle_site();
+        add_filter(&mut fixture, bridge, drops_all, 0);
+        assert_eq!(
+            (alarms(&fixture), answer(&fixture)),
+            (String::new(), expected)
+        );
+    }
+
+    let mut fixture = site();
+    set(&mut fixture, "pve-02", [Idle, Idle]);
+    for dropped in [0, 20] {
+        add_filter(fixture.advance_s(30), "vmbr1", true, dropped);
+    }
+    expect![[r#"critical pve-02/vmbr1: 2 guests have no network: iptables on pve-02 drops the traffic of vmbr1: affects CT 102 "web-2" and CT 202 "test-2""#]].assert_eq(&alarms(&fixture));
+}
+
+#[test]
+fn all_that_is_unproven_is_one_warning_that_can_be_accepted() {
+    let mut fixture = ClusterFixture::of_site("extends = 'separate'\nguests.web.nodes = [1, 2]");
+    fixture.edit_all(|_, report| value(&mut report.agent).proofs.clear());
+
+    let verdict = verdict(&fixture);
+    let [warning] = Vec::from_iter(verdict.reasons_for(Answer::Warn))[..] else {
+        panic!("{}", verdict.sentence());
+    };
+    expect![[r#"
+        CT 101 "web-1" might lose its network if HA moves it to pve-03: pve-03, pve-04 might not carry guest network vmbr1 (no guest has got an answer through it as it is now)
+        Migrate a guest that you can do without to pve-03, and let it ping its gateway in guest network vmbr1.
+        Or accept #1: `quorate mute 1 --accept --for 30d`."#]].assert_eq(&format!("{}\n{}", warning.text, warning.remedy.join("\n")));
+
+    fixture.accepted.push((NETWORK_UNPROVEN, Element::Cluster));
+    assert_eq!(answer(&fixture), Answer::Go);
 }
 
 #[test]
@@ -79,7 +172,10 @@ fn only_an_answer_or_a_stop_ends_it() {
     set(&mut fixture, "pve-02", [Missing, Missing]);
     set(&mut fixture, "pve-02", [GivenUp, Idle]);
     fixture.reboot("pve-02").advance_s(3_600);
-    assert_eq!(fixture.found(GUEST_UNANSWERED), ["critical pve-02/nic3"]);
+    assert_eq!(
+        fixture.found(GUEST_UNANSWERED),
+        ["info guest network vmbr1 on pve-02"]
+    );
 
     set(&mut fixture, "pve-02", [Occasional, Idle]);
     fixture.edit("pve-02", |report| {
@@ -89,20 +185,11 @@ fn only_an_answer_or_a_stop_ends_it() {
 }
 
 #[test]
-fn guests_without_a_record_count_only_in_a_silent_network() {
+fn guests_that_never_had_answers_are_no_evidence() {
     let mut fixture = idle_site();
     set(&mut fixture, "pve-02", [Missing, Missing]);
-    assert_eq!(
-        (alarms(&fixture), answer(&fixture)),
-        (String::new(), Answer::Go)
-    );
-
-    fixture.edit("pve-02", |report| {
-        value(&mut report.bridges)[1].seen = Some(Vec::new())
-    });
-    assert_eq!(fixture.found(GUEST_UNANSWERED), ["warning pve-02/nic3"]);
-    set(&mut fixture, "pve-02", [Idle, Idle]);
-    assert_eq!(alarms(&fixture), "");
+    assert!(fixture.found(GUEST_UNANSWERED).is_empty());
+    assert_eq!(answer(&fixture), Answer::Go);
 }
 
 #[test]
@@ -116,11 +203,18 @@ fn record_follows_a_guest_that_moves() {
     });
     fixture.advance_s(60).edit("pve-02", |report| {
         let (guest, mut port) = moved.unwrap();
+        let card = CardTraffic {
+            rounds: vec![Counts::from(10_000); MAX_ROUNDS],
+            ..CardTraffic::default()
+        };
         port.answers = Missing;
+        value(&mut report.guest_traffic)
+            .cards
+            .insert(port.name.clone(), card);
         value(&mut report.guests).here.push(guest);
         value(&mut report.guest_ports).ports.push(port);
     });
-    assert_eq!(fixture.found(GUEST_UNANSWERED), ["warning pve-02/nic3"]);
+    assert_eq!(answer(&fixture), Answer::Warn);
 }
 
 #[test]
@@ -163,6 +257,42 @@ fn bridge_needs_a_guest_that_was_answered() {
     assert_eq!(answer(&uncounted), Answer::Go);
     set(&mut fixture, "pve-02", [Idle, Occasional]);
     assert_eq!(answer(&fixture), Answer::Go);
+}
+
+#[test]
+fn proof_outlasts_the_guests_and_the_agent_but_not_a_new_filter() {
+    let read = |fixture: &mut ClusterFixture| {
+        let mut copy = NodeReport::never_heard();
+        fixture.edit("pve-02", |report| copy = report.clone());
+        copy
+    };
+    let mut fixture = site();
+    let busy = read(&mut fixture);
+    set(&mut fixture, "pve-02", [Idle, Idle]);
+    let idle = read(&mut fixture);
+    add_filter(&mut fixture, "vmbr0", false, 0);
+    let filtered_elsewhere = read(&mut fixture);
+    add_filter(&mut fixture, "vmbr1", false, 0);
+    let filtered = read(&mut fixture);
+
+    let Reading::Known { at: now, .. } = busy.guest_traffic else {
+        panic!("the guests are not counted");
+    };
+    let mut memory = ProofMemory::default();
+    memory.update(&busy, now - SignedDuration::from_mins(1));
+    memory.update(&busy, now);
+
+    for (report, is_proven) in [
+        (&idle, true),
+        (&filtered_elsewhere, true),
+        (&filtered, false),
+        (&idle, true),
+    ] {
+        memory = ProofMemory::new(memory.ports().to_vec(), memory.served_with);
+        memory.update(report, now);
+        let mut ports = memory.ports().iter();
+        assert_eq!(ports.any(|port| port.has_served_guests), is_proven);
+    }
 }
 
 #[test]
