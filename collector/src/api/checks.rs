@@ -518,7 +518,7 @@ impl Checks for ChecksService {
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = self.listing_keeper(&cluster).await?;
         let message = self.with_maintenance_view(keeper, move |known| {
-            rollout::rollout_message(known, &answers)
+            rollout::rollout_message(known, &answers, &request)
         });
         message.await.map(Response::new)
     }

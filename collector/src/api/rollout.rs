@@ -116,6 +116,7 @@ pub(crate) async fn collect_plan_answers(
 pub(crate) fn rollout_message(
     known: &MaintenanceView<'_>,
     answers: &PlanAnswers,
+    request: &v1::GetRolloutRequest,
 ) -> Result<v1::Rollout, Status> {
     let (maintenances, scene) = (known.known_maintenances()?, known.scene());
     let progress = Progress::new(&scene, &known.view.found, maintenances);
@@ -159,6 +160,18 @@ pub(crate) fn rollout_message(
         commands,
         ..v1::Rollout::default()
     };
+
+    if !request.arrival_node.is_empty() {
+        let to = parse_node_name("arrival_node", request.arrival_node.clone())?;
+        let arrival = rollout::arrival(&scene, &progress, &to, &request.arriving_guests);
+        let doubt = arrival.doubt;
+        let obstacle =
+            doubt.map(|path| format!("{to} might not carry {} ({})", path.purpose, path.proof));
+        message.arrival = Some(v1::Arrival {
+            answered_guests: arrival.answered,
+            obstacle: obstacle.unwrap_or_default(),
+        });
+    }
 
     match maintenances.rollout() {
         Some(open) if open.is_open() => {
@@ -280,6 +293,8 @@ fn guest_message(guest: &PlannedGuest) -> v1::RolloutGuest {
         sentence: guest.sentence(),
         has_ha: guest.outcome.has_ha,
         can_move: guest.can_move(),
+        tries: guest.tries.iter().map(ToString::to_string).collect(),
+        returns_first: guest.returns_first,
         move_obstacle: guest
             .move_obstacle()
             .map(|obstacle| obstacle.to_string())

@@ -134,7 +134,11 @@ async fn render_json(
         }
         "rollout" => {
             let is_watch = true;
-            let request = v1::GetRolloutRequest { cluster, is_watch };
+            let request = v1::GetRolloutRequest {
+                cluster,
+                is_watch,
+                ..Default::default()
+            };
             json::to_line(checks.get_rollout(request).await?.get_ref())
         }
         "mutes" => {

@@ -445,7 +445,11 @@ impl PageMaker {
         let maintenances = self.services.checks().list_maintenances(request).await?;
 
         let (cluster, is_watch) = (self.cluster_id(), true);
-        let request = v1::GetRolloutRequest { cluster, is_watch };
+        let request = v1::GetRolloutRequest {
+            cluster,
+            is_watch,
+            ..Default::default()
+        };
         let rollout = self.services.checks().get_rollout(request).await.ok();
         Ok(to_rendered_page(&MaintenancePage {
             context: self.context(),

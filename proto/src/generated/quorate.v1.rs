@@ -225,6 +225,12 @@ pub enum Family {
     /// What failed when the node tried the steps of a boot, or of a guest's arrival.
     #[serde(rename = "rehearsal")]
     Rehearsal = 33,
+    /// The counts of the guests' frames, and the machines that the bridges hear.
+    #[serde(rename = "guest_traffic")]
+    GuestTraffic = 34,
+    /// What the packet filters do to bridged traffic.
+    #[serde(rename = "filters")]
+    Filters = 35,
 }
 impl Family {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -263,6 +269,8 @@ impl Family {
             Self::Logins => "FAMILY_LOGINS",
             Self::GuestPorts => "FAMILY_GUEST_PORTS",
             Self::Rehearsal => "FAMILY_REHEARSAL",
+            Self::GuestTraffic => "FAMILY_GUEST_TRAFFIC",
+            Self::Filters => "FAMILY_FILTERS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -298,6 +306,8 @@ impl Family {
             "FAMILY_LOGINS" => Some(Self::Logins),
             "FAMILY_GUEST_PORTS" => Some(Self::GuestPorts),
             "FAMILY_REHEARSAL" => Some(Self::Rehearsal),
+            "FAMILY_GUEST_TRAFFIC" => Some(Self::GuestTraffic),
+            "FAMILY_FILTERS" => Some(Self::Filters),
             _ => None,
         }
     }
@@ -1639,6 +1649,21 @@ pub struct GetRolloutRequest {
     /// Set by programs that poll. The verdicts use only the latest reports: neither the nodes nor Ceph are asked.
     #[prost(bool, tag = "2")]
     pub is_watch: bool,
+    /// Asks how these guests fare on this node, to which they move. See `Rollout.arrival`.
+    #[prost(string, tag = "3")]
+    pub arrival_node: ::prost::alloc::string::String,
+    #[prost(string, repeated, tag = "4")]
+    pub arriving_guests: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(serde::Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Arrival {
+    /// The guests that have arrived, and have been getting answers for half a minute.
+    #[prost(string, repeated, tag = "1")]
+    pub answered_guests: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// What is known against a network of those that have not arrived. It can be empty.
+    #[prost(string, tag = "2")]
+    pub obstacle: ::prost::alloc::string::String,
 }
 /// An update of a cluster, one node at a time. It reserves nothing: each node needs its own maintenance.
 #[derive(serde::Serialize)]
@@ -1679,6 +1704,9 @@ pub struct Rollout {
     /// How the previous rollout ended, in one sentence. Only set for a plan.
     #[prost(string, tag = "11")]
     pub previous: ::prost::alloc::string::String,
+    /// Set only if the request asks for it.
+    #[prost(message, optional, tag = "12")]
+    pub arrival: ::core::option::Option<Arrival>,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1746,6 +1774,12 @@ pub struct RolloutGuest {
     /// For people: `VM 100 "db"`.
     #[prost(string, tag = "8")]
     pub label: ::prost::alloc::string::String,
+    /// The nodes to which an evacuation moves it first, in this order, to see whether it gets answers there.
+    #[prost(string, repeated, tag = "9")]
+    pub tries: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Whether it tries its own node in that way after the reboot, before the other guests return.
+    #[prost(bool, tag = "10")]
+    pub returns_first: bool,
 }
 /// A command for a person to copy. Quorate never runs it.
 #[derive(serde::Serialize)]

@@ -92,7 +92,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 fn show_rollout(args: &Args) -> ExitCode {
     let request = v1::GetRolloutRequest {
         cluster: args.cluster.name.clone(),
-        is_watch: false,
+        ..Default::default()
     };
     let rollout = Client::new(&args.client_args).and_then(|client| client.get_rollout(&request));
 

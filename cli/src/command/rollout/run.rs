@@ -250,8 +250,11 @@ impl<'a> Runner<'a> {
 
     fn fetch_rollout(&self, is_watch: bool) -> Result<v1::Rollout, ClientError> {
         let cluster = self.args.cluster.name.clone();
-        self.client
-            .get_rollout(&v1::GetRolloutRequest { cluster, is_watch })
+        self.client.get_rollout(&v1::GetRolloutRequest {
+            cluster,
+            is_watch,
+            ..Default::default()
+        })
     }
 
     /// Shows the plan and asks the operator. Returns the pending nodes, with the manual ones last.
@@ -554,6 +557,7 @@ impl<'a> Runner<'a> {
             overrides: None,
             stop_on_warn: !options.allow_warn,
             is_rollout: true,
+            tries_networks: false,
             verify: verify.map(fill),
             cluster: self.args.cluster.clone(),
             client_args: self.args.client_args.clone(),

@@ -100,6 +100,9 @@ pub(crate) struct Args {
     /// Whether this is a step of `quorate rollout run`.
     #[arg(skip)]
     pub(crate) is_rollout: bool,
+    /// Whether a VM tries the unproven networks first, so that their warning stops nothing.
+    #[arg(skip)]
+    pub(crate) tries_networks: bool,
     /// A shell command that must succeed before the maintenance ends
     #[arg(long, value_name = "COMMAND")]
     pub(crate) verify: Option<String>,
@@ -115,6 +118,17 @@ pub(crate) struct Args {
 }
 
 impl Args {
+    fn stops_on_warning(&self, verdict: &v1::Verdict) -> bool {
+        let mut warnings = verdict
+            .reasons
+            .iter()
+            .filter(|it| it.answer() == v1::Answer::Warn);
+        self.stop_on_warn
+            && verdict.answer() == v1::Answer::Warn
+            && !(self.tries_networks
+                && warnings.all(|it| it.kind == ReasonKind::PathUnproven.name()))
+    }
+
     fn is_rollout_reboot(&self) -> bool {
         self.is_rollout && matches!(self.action, ActionArg::Reboot)
     }
@@ -295,9 +309,7 @@ impl Guard<'_> {
     /// Asks for a verdict. Returns the exit code and the sentence, unless it allows the command.
     fn objection(&self) -> Option<(u8, String)> {
         match self.client.check(&self.check_request()) {
-            Ok(verdict) if self.args.stop_on_warn && verdict.answer() == v1::Answer::Warn => {
-                Some((WARNED, verdict.sentence))
-            }
+            Ok(verdict) if self.args.stops_on_warning(&verdict) => Some((WARNED, verdict.sentence)),
             Ok(verdict) => Some((refusal_exit_code(&verdict)?, verdict.sentence)),
             Err(error) => Some((NOT_KNOWN, error_chain(&error))),
         }

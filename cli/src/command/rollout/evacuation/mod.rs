@@ -3,6 +3,7 @@
 //! Each step is recorded before it begins, can be repeated, and is judged by the state of the cluster
 //! and not by an exit code.
 
+mod first_move;
 mod ha_status;
 mod proxmox;
 mod record;
@@ -19,6 +20,7 @@ use facts::text::error_chain;
 
 use crate::command::maintenance::run::{Leftovers, POLL_INTERVAL, print_status};
 use crate::ssh::SshError;
+pub(super) use first_move::Observer;
 use ha_status::HaStatus;
 pub(super) use proxmox::GuestId;
 use proxmox::{GuestList, Proxmox, Ssh};
@@ -68,10 +70,19 @@ pub(crate) enum EvacuationError {
     HaFailed { id: String, node: NodeName },
     #[error("HA did not {goal}; see `ha-manager status`")]
     HaStalled { goal: String },
+    #[error(
+        "{guest} got no answers on {to}, so the other guests stay away; check the switch port and the packet filter of {to}"
+    )]
+    Unanswered { guest: GuestId, to: NodeName },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
+    /// Moves a VM from wherever it is, and back if it gets no answers there.
+    Try {
+        guest: GuestId,
+        to: NodeName,
+    },
     /// Does nothing in a cluster without HA guests.
     HaMaintenance,
     Migrate {
@@ -176,13 +187,37 @@ impl Evacuation {
         }
     }
 
-    /// Records that this process works on the node.
-    pub(crate) fn begin(&self, node: &NodeName, rollout: u64) -> Result<(), EvacuationError> {
-        self.update_record(node, |record| record.rollout = rollout)
+    /// Records that this process works on the node, and which VMs will return first.
+    pub(crate) fn begin(
+        &self,
+        node: &NodeName,
+        rollout: u64,
+        first_back: &[GuestId],
+    ) -> Result<(), EvacuationError> {
+        self.update_record(node, |record| {
+            record.rollout = rollout;
+            // Those of an interrupted run have left, so that a new plan has others or none.
+            if record.first_back.is_empty() {
+                record.first_back = first_back.to_vec();
+            }
+        })
     }
 
-    pub(crate) fn perform(&self, node: &NodeName, step: &Step) -> Result<(), EvacuationError> {
+    /// Returns the guests that have to return.
+    pub(crate) fn moved_guests(&self) -> Vec<GuestId> {
+        let record = self.record.borrow();
+        let moves = record.iter().flat_map(|record| &record.moves);
+        moves.map(|moved| moved.guest).collect()
+    }
+
+    pub(crate) fn perform(
+        &self,
+        node: &NodeName,
+        step: &Step,
+        observer: &dyn Observer,
+    ) -> Result<(), EvacuationError> {
         match step {
+            Step::Try { guest, to } => self.send_first(node, *guest, to, observer),
             Step::HaMaintenance => self.enter_ha_maintenance(node),
             Step::Migrate { guest, to } => self.evacuate_guest(node, *guest, to),
             Step::Noout => self.set_noout(node),
@@ -240,9 +275,20 @@ impl Evacuation {
         if !self.may_move(node, guest) {
             return Err(EvacuationError::UnconfirmedRestart { guest });
         }
+        self.record_move(node, guest, node, to)?;
+        self.move_guest(guest, node, to)
+    }
 
+    /// Records the move of one of `node`'s guests, if `to` has enough free memory.
+    fn record_move(
+        &self,
+        node: &NodeName,
+        guest: GuestId,
+        from: &NodeName,
+        to: &NodeName,
+    ) -> Result<(), EvacuationError> {
         // HA chooses its own destinations, so it can have used the memory that the plan counted on.
-        let status = self.proxmox.guest_status(node, guest)?;
+        let status = self.proxmox.guest_status(from, guest)?;
         let wanted_mib = status.memory_mib;
         let free_mib = self.proxmox.free_memory_mib(to)?;
         if free_mib < wanted_mib {
@@ -256,8 +302,7 @@ impl Evacuation {
 
         self.update_record(node, |record| {
             record.add_move(guest, Some(to), !status.is_stopped());
-        })?;
-        self.move_guest(guest, node, to)
+        })
     }
 
     /// Fails if a guest that ran before its recorded move is stopped now. It fails only once,
@@ -301,7 +346,7 @@ impl Evacuation {
     }
 
     /// Undoes everything in the record, and deletes it.
-    pub(crate) fn restore(&self) -> Result<(), EvacuationError> {
+    pub(crate) fn restore(&self, observer: &dyn Observer) -> Result<(), EvacuationError> {
         let Some(recorded) = self.record.borrow().clone() else {
             return Ok(());
         };
@@ -313,6 +358,7 @@ impl Evacuation {
             self.update_record(node, |record| record.has_set_noout = false)?;
         }
 
+        let with_ha = self.return_first(&recorded, observer)?;
         if recorded.has_set_maintenance {
             print_status(&format!("ending HA's maintenance mode of {node}"));
             let disable = record::disable_maintenance_command(node).to_string();
@@ -322,6 +368,7 @@ impl Evacuation {
             self.wait_for_ha(node, &goal, |status| status.is_online(node))?;
             self.update_record(node, |record| record.has_set_maintenance = false)?;
         }
+        self.watch_return(node, &with_ha, observer)?;
 
         for moved in &recorded.moves {
             self.move_guest_back(node, moved.guest)?;

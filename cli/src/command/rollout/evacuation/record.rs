@@ -23,6 +23,9 @@ pub(super) struct Record {
     pub(super) has_set_noout: bool,
     pub(super) has_set_maintenance: bool,
     pub(super) moves: Vec<Move>,
+    /// The VMs that try the node before the other guests return.
+    #[serde(default)]
+    pub(super) first_back: Vec<GuestId>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -70,6 +73,7 @@ impl Record {
             has_set_noout: false,
             has_set_maintenance: false,
             moves: Vec::new(),
+            first_back: Vec::new(),
         }
     }
 

@@ -165,24 +165,33 @@ impl Cluster {
     }
 }
 
+/// Guests get answers on every node but this one.
+struct DeadOn(&'static str);
+
+impl Observer for DeadOn {
+    fn is_answered(&self, _: GuestId, node: &NodeName) -> bool {
+        node.as_str() != self.0
+    }
+}
+
 fn evacuate(run: &Evacuation) -> Result<(), EvacuationError> {
     let node = name("a");
     run.load_record(&NODES.map(name))?;
     run.wait_for_earlier_moves(&node)?;
-    run.begin(&node, 1)?;
+    run.begin(&node, 1, &[])?;
     run.allow_restart(&node, GuestId::Container(202));
 
-    run.perform(&node, &Step::HaMaintenance)?;
+    run.perform(&node, &Step::HaMaintenance, &DeadOn(""))?;
     for guest in [GuestId::Vm(201), GuestId::Container(202)] {
         let to = name("b");
-        run.perform(&node, &Step::Migrate { guest, to })?;
+        run.perform(&node, &Step::Migrate { guest, to }, &DeadOn(""))?;
     }
-    run.perform(&node, &Step::Noout)
+    run.perform(&node, &Step::Noout, &DeadOn(""))
 }
 
 fn restore(run: &Evacuation) -> Result<(), EvacuationError> {
     run.load_record(&NODES.map(name))?;
-    run.restore()
+    run.restore(&DeadOn(""))
 }
 
 #[test]
@@ -216,7 +225,7 @@ fn unconfirmed_container_is_not_restarted() {
     cluster.write("at/902", "a");
 
     let (guest, to) = (GuestId::Container(902), name("b"));
-    let result = run.perform(&name("a"), &Step::Migrate { guest, to });
+    let result = run.perform(&name("a"), &Step::Migrate { guest, to }, &DeadOn(""));
     assert_eq!(cluster.log(), "");
     assert!(result.unwrap_err().to_string().contains("ct:902"));
 }
@@ -244,7 +253,7 @@ fn unconfirmed_host_gets_no_guest_and_no_login() {
     run.load_record(&NODES.map(name)).unwrap();
 
     let (guest, to) = (GuestId::Vm(201), name("outside"));
-    let result = run.perform(&name("a"), &Step::Migrate { guest, to });
+    let result = run.perform(&name("a"), &Step::Migrate { guest, to }, &DeadOn(""));
     assert_eq!(cluster.log(), "");
     assert!(result.is_err());
     assert!(run.guests(&name("outside")).is_err());
@@ -399,4 +408,73 @@ fn living_process_is_not_replaced() {
 
     process.id = u32::MAX;
     assert!(process.has_ended());
+}
+
+fn send_first(
+    cluster: &Cluster,
+    guest: GuestId,
+    dead: &'static str,
+) -> Result<(), EvacuationError> {
+    let run = cluster.run();
+    run.load_record(&NODES.map(name))?;
+    for to in ["b", "c"].map(name) {
+        run.perform(&name("a"), &Step::Try { guest, to }, &DeadOn(dead))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn one_vm_tries_each_place_and_returns_in_the_end() {
+    let cluster = Cluster::new();
+    send_first(&cluster, GuestId::Vm(201), "").unwrap();
+    evacuate(&cluster.run()).unwrap();
+    assert_eq!(cluster.state(), "c c b maintenance noout record");
+
+    restore(&cluster.run()).unwrap();
+    assert_eq!(cluster.state(), "a a a");
+}
+
+#[test]
+fn unanswered_vm_moves_back_once() {
+    let cluster = Cluster::new();
+    let error = send_first(&cluster, GuestId::Vm(201), "b").unwrap_err();
+    expect!["vm:201 got no answers on b, so the other guests stay away; check the switch port and the packet filter of b"]
+        .assert_eq(&error.to_string());
+    expect![[r#"
+        a: qm migrate 201 b --online --with-local-disks
+        b: qm migrate 201 a --online --with-local-disks
+    "#]]
+    .assert_eq(&cluster.log());
+}
+
+#[test]
+fn only_a_vm_of_the_node_goes_first() {
+    let cluster = Cluster::new();
+    cluster.write("at/902", "c");
+    assert!(send_first(&cluster, GuestId::Vm(902), "").is_err());
+    assert!(send_first(&cluster, GuestId::Container(202), "").is_err());
+    assert_eq!(cluster.log(), "");
+}
+
+#[test]
+fn guests_stay_away_from_a_node_that_came_back_without_a_network() {
+    for first in [201, 101] {
+        let cluster = Cluster::new();
+        let run = cluster.run();
+        run.load_record(&NODES.map(name)).unwrap();
+        run.begin(&name("a"), 1, &[GuestId::Vm(first)]).unwrap();
+        evacuate(&run).unwrap();
+
+        let error = run.restore(&DeadOn("a")).unwrap_err();
+        assert!(
+            matches!(error, EvacuationError::Unanswered { .. }),
+            "{error}"
+        );
+        assert_eq!(cluster.state(), "c b b maintenance record");
+        // Only a VM without HA can go ahead of the others.
+        assert_eq!(cluster.log().contains("disable"), first == 101);
+
+        restore(&cluster.run()).unwrap();
+        assert_eq!(cluster.state(), "a a a");
+    }
 }

@@ -12,9 +12,10 @@ use super::{
     DECLINED, Runner, Stop, evacuation_reason, is_pending, maintenance_reason, parse_node_name,
     pending_nodes, print_lines,
 };
+use crate::client::ClientError;
 use crate::command::action::ActionArg;
 use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, print_status};
-use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Step};
+use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Observer, Step};
 use crate::render::terminal;
 use crate::ssh;
 
@@ -26,7 +27,24 @@ impl From<EvacuationError> for Stop {
     }
 }
 
+impl Observer for Runner<'_> {
+    fn is_answered(&self, guest: GuestId, node: &NodeName) -> bool {
+        let arrival = self.fetch_arrival(node.as_str(), &[guest]);
+        arrival.is_ok_and(|arrival| !arrival.answered_guests.is_empty())
+    }
+}
+
 impl Runner<'_> {
+    fn fetch_arrival(&self, node: &str, guests: &[GuestId]) -> Result<v1::Arrival, ClientError> {
+        let rollout = self.client.get_rollout(&v1::GetRolloutRequest {
+            cluster: self.args.cluster.name.clone(),
+            is_watch: true,
+            arrival_node: node.to_owned(),
+            arriving_guests: guests.iter().map(ToString::to_string).collect(),
+        })?;
+        Ok(rollout.arrival.unwrap_or_default())
+    }
+
     /// Loads the evacuation that an earlier run has left, and offers to undo it unless its rollout
     /// goes on. Returns the closing sentence if no work remains.
     pub(super) fn recover_earlier_evacuation(
@@ -117,6 +135,8 @@ impl Runner<'_> {
         };
         let mut maintenance = self.guard_args(number, node, action);
         maintenance.reason = evacuation_reason(&maintenance_reason(number));
+        let guests = self.fetch_rollout_node(node)?.guests;
+        maintenance.tries_networks = guests.iter().any(|guest| !guest.tries.is_empty());
         self.once_allowed(number, node, &maintenance, || {
             match self.session.reserve(&maintenance)? {
                 Some(refusal) => Err(Stop(Box::new(refusal))),
@@ -152,12 +172,14 @@ impl Runner<'_> {
             confirm_restart(evacuation, node, guest)?;
         }
 
-        evacuation.begin(node, number)?;
+        let first_back = planned.guests.iter().filter(|guest| guest.returns_first);
+        let first_back = Vec::from_iter(first_back.filter_map(|guest| GuestId::parse(&guest.id)));
+        evacuation.begin(node, number, &first_back)?;
         for step in &steps {
             loop {
                 self.ensure_pending(number, node)?;
                 self.ensure_reserved(number, node)?;
-                match evacuation.perform(node, step) {
+                match evacuation.perform(node, step, self) {
                     // HA can have a container that the collector did not list.
                     Err(EvacuationError::UnconfirmedRestart { guest }) => {
                         confirm_restart(evacuation, node, guest)?;
@@ -286,8 +308,17 @@ impl Runner<'_> {
             return Err(Stop::new(NOT_BACK, why));
         }
 
+        let obstacle = self
+            .fetch_arrival(name, &evacuation.moved_guests())?
+            .obstacle;
+        if !obstacle.is_empty() && !self.options.allow_warn {
+            let why =
+                format!("no guest returns, because {obstacle}; repair that, or pass --allow-warn");
+            return Err(Stop::new(EVACUATION_FAILED, why));
+        }
+
         self.session.set_activity("it moved the guests back");
-        evacuation.restore()?;
+        evacuation.restore(self)?;
         self.session.set_activity("");
         print_status(&format!("{name} is restored"));
         Ok(())
@@ -336,7 +367,19 @@ fn node_has_state(rollout: &v1::Rollout, name: &str, state: State) -> bool {
 /// Returns the steps that empty a node. Only validated guest ids and the `confirmed` nodes go into
 /// them.
 fn evacuation_steps(node: &v1::RolloutNode, confirmed: &[NodeName]) -> Result<Vec<Step>, Stop> {
-    let mut steps = vec![Step::HaMaintenance];
+    let mut steps = Vec::new();
+    for guest in &node.guests {
+        for to in &guest.tries {
+            let to = confirmed.iter().find(|name| name.as_str() == to).cloned();
+            let Some((id, to)) = GuestId::parse(&guest.id).zip(to) else {
+                let why = format!("the plan for {} has changed; run this again", guest.label);
+                return Err(Stop::new(DECLINED, why));
+            };
+            steps.push(Step::Try { guest: id, to });
+        }
+    }
+
+    steps.push(Step::HaMaintenance);
     for guest in &node.guests {
         // HA's maintenance mode would move it anyway, or try forever.
         if guest.has_ha && !guest.can_move {
@@ -381,6 +424,12 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
     ];
     for node in nodes {
         let name = &node.name;
+        for guest in node.guests.iter().filter(|guest| !guest.tries.is_empty()) {
+            let (label, nodes) = (&guest.label, guest.tries.join(", then "));
+            lines.push(format!(
+                "  {name}: {label} goes first, to try the network of {nodes}"
+            ));
+        }
         for guest in &node.guests {
             lines.push(format!("  {name}: {}", describe_guest_move(guest)));
         }
@@ -393,12 +442,16 @@ pub(super) fn describe(nodes: &[&v1::RolloutNode]) -> Vec<String> {
 
 fn describe_guest_move(guest: &v1::RolloutGuest) -> String {
     let name = &guest.label;
-    let to = match (guest.has_ha, guest.fits_on.first()) {
-        (false, Some(node)) => node.as_str(),
+    let to = match (guest.tries.last(), guest.fits_on.first()) {
+        (Some(node), _) => node.as_str(),
+        (None, Some(node)) if !guest.has_ha => node.as_str(),
         _ => "a node that HA chooses",
     };
 
     match (guest.can_move, GuestId::parse(&guest.id)) {
+        (true, Some(GuestId::Vm(_))) if guest.returns_first => {
+            format!("{name} migrates to {to}, and tests the network on its return")
+        }
         (true, Some(GuestId::Vm(_))) => format!("{name} migrates to {to}, and back"),
         (true, _) => format!("{name} RESTARTS on {to}, and again on its return"),
         (false, _) if guest.has_ha => {

@@ -157,7 +157,7 @@ fn impact_of(obstacle: Option<&Obstacle>) -> Option<Impact> {
     Some(obstacle?.impact)
 }
 
-fn memory_mib(guest: &Guest) -> u64 {
+pub(super) fn memory_mib(guest: &Guest) -> u64 {
     let configured = guest.config.as_ref().and_then(|config| config.memory_mib);
     configured.unwrap_or(DEFAULT_MEMORY_MIB)
 }

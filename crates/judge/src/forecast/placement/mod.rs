@@ -6,6 +6,7 @@
 
 mod destinations;
 mod evacuation;
+mod first_move;
 mod fit;
 mod obstacle;
 mod remedy;
@@ -33,6 +34,7 @@ use health::topology::{Graph, Need, PathState};
 pub use destinations::Destinations;
 pub(crate) use evacuation::migrates_first;
 pub use evacuation::{Fate, GuestOutcome};
+pub use first_move::is_answered_steadily;
 pub use obstacle::{Cause, Impact, Obstacle};
 pub use settings::{UnknownSetting, unknown_settings};
 pub use unproven::Unproven;

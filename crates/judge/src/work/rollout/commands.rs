@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use super::first_moves;
 use super::progress::{NodeProgress, Progress, Status};
 use crate::advice::COLLECTOR_INSIDE;
 use crate::check::recovery::is_member;
 use crate::finding::Finding;
 use crate::forecast::placement::{
-    Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer,
+    Cause, Destinations, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer, Unproven,
 };
 use crate::maintenance::canary::kernels;
 use crate::request::{Action, Request};
@@ -28,6 +29,12 @@ pub struct PlannedGuest {
     pub destinations: Destinations,
     /// What HA's node maintenance does to it. `None` without HA.
     pub drained: Option<GuestOutcome>,
+    /// The nodes that it tries, in this order, before the other guests move.
+    pub tries: Vec<NodeName>,
+    /// Whether it tries its own node after the reboot, before the other guests return.
+    pub returns_first: bool,
+    /// The unproven paths of its move that no guest tries.
+    pub(super) unproven: Vec<Unproven>,
     move_obstacle: Option<Obstacle>,
 }
 
@@ -47,23 +54,29 @@ impl PlannedGuest {
         self.move_obstacle.as_ref()
     }
 
+    /// Returns the nodes at which an evacuation can leave it.
+    pub(super) fn possible_nodes(&self) -> &[NodeName] {
+        match &self.drained {
+            Some(drained) => &drained.candidates,
+            None => self.destinations.nodes.get(..1).unwrap_or_default(),
+        }
+    }
+
     /// Finds what speaks against moving the guest unattended. An earlier failed migration does not
     /// count.
     fn find_move_obstacle(&self) -> Option<Obstacle> {
-        let Some(drained) = &self.drained else {
-            let obstacle = self.destinations.obstacle.clone();
-            return obstacle.filter(|obstacle| !obstacle.is_earlier_failure());
+        let obstacle = match &self.drained {
+            Some(drained) => &drained.obstacle,
+            None => &self.destinations.obstacle,
         };
-        if let Some(obstacle) = &drained.obstacle
+        if let Some(obstacle) = obstacle
             && !obstacle.is_earlier_failure()
+            && !matches!(obstacle.cause, Cause::Unproven(_))
         {
             return Some(obstacle.clone());
         }
 
-        let path = drained
-            .unproven
-            .iter()
-            .find(|path| !path.proof.is_proven() && path.stack.card().is_some())?;
+        let path = self.unproven.first()?;
         Some(Obstacle {
             node: path.node.clone(),
             cause: Cause::Unproven(path.purpose.clone()),
@@ -119,10 +132,24 @@ pub fn guests(scene: &Scene<'_>, progress: &Progress<'_>, name: &NodeName) -> Ve
             drained: drained.iter().find(|other| other.id == outcome.id).cloned(),
             destinations: destinations.remove(&outcome.id).unwrap_or_default(),
             outcome,
+            tries: Vec::new(),
+            returns_first: false,
+            unproven: Vec::new(),
             move_obstacle: None,
         };
-        guest.move_obstacle = guest.find_move_obstacle();
+        let nodes = guest.possible_nodes().iter();
+        let paths = nodes.flat_map(|to| placement.unproven_on(&guest.outcome.id, to));
+        guest.unproven = paths.filter(|path| path.stack.card().is_some()).collect();
         planned.push(guest);
+    }
+
+    let booted = first_moves::newly_booted(&nodes, progress);
+    first_moves::plan(&placement, node, &booted, &mut planned);
+    for guest in &mut planned {
+        if progress.accepts_unproven {
+            guest.unproven.clear();
+        }
+        guest.move_obstacle = guest.find_move_obstacle();
     }
     planned
 }

@@ -4,6 +4,7 @@
 //! maintenance, and its progress follows from its facts. [`crate::maintenance::rollout`] has the stored part.
 
 mod commands;
+mod first_moves;
 mod progress;
 mod request;
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod watch;
 mod work;
 
 pub use commands::{Command, PlannedGuest, commands, guests, has_osds};
+pub use first_moves::{Arrival, arrival};
 pub use progress::{NodeProgress, Progress, Status, ending};
 pub use request::{RolloutChange, RolloutRequest, decide};
 pub(crate) use watch::RolloutWatch;

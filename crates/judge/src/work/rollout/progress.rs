@@ -8,6 +8,7 @@ use crate::check::{Answer, ReasonKind, Verdict};
 use crate::finding::{Finding, Severity};
 use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::maintenance::{MaintenanceState, Maintenances};
+use crate::rule::faults::NETWORK_UNPROVEN;
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
 use facts::name::identity::short_name;
@@ -48,6 +49,8 @@ pub struct Progress<'a> {
     /// `None` if this is the plan for a new rollout.
     pub rollout: Option<&'a Rollout>,
     pub nodes: Vec<NodeProgress>,
+    /// Whether an operator has accepted the networks that are not known to work.
+    pub accepts_unproven: bool,
 }
 
 impl<'a> Progress<'a> {
@@ -89,7 +92,14 @@ impl<'a> Progress<'a> {
         }
 
         nodes.sort_by_key(|node| node.status == Status::UpToDate);
-        Self { rollout, nodes }
+        let accepts_unproven = found.iter().any(|found| {
+            found.rule == NETWORK_UNPROVEN && found.accepted_at(scene.now.unix_ms).is_some()
+        });
+        Self {
+            rollout,
+            nodes,
+            accepts_unproven,
+        }
     }
 
     /// The node to look at now. One that was begun comes before those that wait.

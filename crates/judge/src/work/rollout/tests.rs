@@ -838,3 +838,48 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
     expect!["quorate mute 4 --accept --for 1d --reason updates"]
         .assert_eq(&all[0].command.to_string());
 }
+
+/// Describes the first moves for pve-01. Only it and pve-02 have guests, so the others are unproven.
+fn first_moves(guests: &str) -> String {
+    let mut fixture = ClusterFixture::of_site(&format!("extends = 'separate'\n{guests}"));
+    fixture.edit_all(|_, report| value(&mut report.agent).proofs.clear());
+    let (scene, maintenances) = (fixture.scene(), Maintenances::default());
+    let progress = Progress::new(&scene, &fixture.incidents(), &maintenances);
+
+    let mut lines = Vec::new();
+    for guest in super::guests(&scene, &progress, &name("pve-01")) {
+        let tries = Vec::from_iter(guest.tries.iter().map(ToString::to_string));
+        lines.push(format!(
+            "{}: moves {}, tries {tries:?}, returns first {}",
+            guest.outcome.id,
+            guest.can_move(),
+            guest.returns_first
+        ));
+    }
+    lines.join("\n")
+}
+
+#[test]
+fn one_talking_vm_tries_the_unproven_nodes() {
+    let guests = "guests.web.nodes = [1, 2]\n\
+                  guests.test = { nodes = [1], stopped = false, storage = 'nas', vm = true, busy = true }";
+    expect![[r#"
+        ct:101: moves true, tries [], returns first false
+        vm:201: moves true, tries ["pve-03", "pve-04"], returns first true"#]]
+    .assert_eq(&first_moves(guests));
+}
+
+#[test]
+fn without_such_a_vm_an_unproven_node_is_an_obstacle() {
+    for other in ["vm = true", "busy = true"] {
+        let guests = format!(
+            "guests.web.nodes = [1, 2]\n\
+             guests.test = {{ nodes = [1], stopped = false, storage = 'nas', {other} }}"
+        );
+        let plan = first_moves(&guests);
+        assert!(
+            plan.contains("ct:101: moves false") && !plan.contains("pve-0"),
+            "{plan}"
+        );
+    }
+}
