@@ -18,11 +18,14 @@ poll() {
     }' "$peer" "${1:--1}"
 }
 
+serve() {
+  # shellcheck disable=SC2016 # These are Perl's variables.
+  perl -MIO::Socket::IP -e '$server = IO::Socket::IP->new(LocalHost => "::", LocalPort => 80,
+    V6Only => 0, Listen => 64) or die $@; $server->accept while 1'
+}
+
 case $habit in
-  serves)
-    exec perl -MIO::Socket::IP -e '$server = IO::Socket::IP->new(LocalHost => "::", LocalPort => 80,
-      V6Only => 0, Listen => 64) or die $@; $server->accept while 1'
-    ;;
+  serves) serve ;;
   polls) poll ;;
   sleeps) while poll 20; do sleep 240; done ;;
   internet)
@@ -41,13 +44,23 @@ case $habit in
   routes)
     sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.all.send_redirects=0 net.ipv4.conf.eth0.send_redirects=0
     ip route add default via "$gateway"
-    exec sleep infinity
+    serve
     ;;
   vrrp)
     # The peer is the shared address. The guest with the highest own address holds it.
-    dir=$(mktemp -d)
-    printf 'vrrp_instance gateway {\n interface eth0\n virtual_router_id 1\n use_vmac\n virtual_ipaddress {\n  %s\n }\n}\n' \
-      "$peer/24" >"$dir/keepalived.conf"
+    dir=$(mktemp -d) own=${INNER_ADDRESS%/*}
+    cat >"$dir/keepalived.conf" <<END
+vrrp_instance gateway {
+  interface eth0
+  virtual_router_id 1
+  priority ${own##*.}
+  use_vmac
+  virtual_ipaddress {
+    $peer/24
+  }
+}
+END
+    serve &
     exec keepalived --dont-fork --vrrp --log-console -f "$dir/keepalived.conf" -p "$dir/pid" -r "$dir/vrrp.pid"
     ;;
   *)
