@@ -280,7 +280,7 @@ mod tests {
             facts::report::read_error::ReadErrorKind::Timeout
         );
         expect!["it did not answer within 0.02 s; still waiting"].assert_eq(&error.detail);
-        assert!(ASKED.load(Ordering::SeqCst) <= 1);
+        assert_eq!(ASKED.load(Ordering::SeqCst), 1);
         drop(release);
         // The late answer is discarded, and the source is read again. On a busy machine, that can
         // time out too.
