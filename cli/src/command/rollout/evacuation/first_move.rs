@@ -65,11 +65,13 @@ impl Evacuation {
         let (node, mut with_ha) = (&record.node, Vec::new());
         for moved in &record.moves {
             let guest = moved.guest;
+            if !record.first_back.contains(&guest) {
+                continue;
+            }
+
             // A VM that has stopped, or talks no more, could only fail the test.
             let host = self.proxmox.guests(node)?.node_of(guest).cloned();
-            if !record.first_back.contains(&guest)
-                || !host.is_some_and(|host| host == *node || observer.is_answered(guest, &host))
-            {
+            if !host.is_some_and(|host| host == *node || observer.is_answered(guest, &host)) {
                 continue;
             }
 
