@@ -1,11 +1,11 @@
 //! The process that has the kernel count the frames of guests. It alone needs raw sockets, and it
 //! tells the agent nothing but numbers.
 //!
-//! Each number is the statistics of a packet socket that has a filter, and that is never read. Such a
-//! socket cannot drop or change traffic. The process ends with its connection to the agent, and the
-//! sockets with it.
+//! Each number is the statistics of a packet socket that has a filter. Only the headers of ARP replies are
+//! read, for the guest's own address. Such a socket cannot drop or change traffic. The process ends
+//! with its connection to the agent, and the sockets with it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead as _, BufReader};
 use std::os::fd::{AsRawFd as _, OwnedFd};
 use std::os::unix::net::UnixStream;
@@ -33,6 +33,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Each card takes five sockets.
 const MAX_CARDS: usize = 1_000;
+/// The number of IPv4 addresses that are remembered for one card.
+const MAX_ADMITTED: usize = 8;
 /// The time in each round for opening sockets. Each waits some milliseconds for the kernel.
 const SETUP_TIME: Duration = Duration::from_secs(2);
 /// A card with more frames in a round is busy. It is only sampled, so that it is not slowed.
@@ -123,6 +125,8 @@ pub(super) struct Counter {
     totals: BTreeMap<String, u64>,
     /// The guests' interfaces by their index. No other one is ever watched.
     addresses: BTreeMap<usize, LinkAddr>,
+    /// The addresses at which each card has lately got ARP replies, the newest first.
+    admitted: BTreeMap<Mac, Vec<u32>>,
     samples_taken: usize,
 }
 
@@ -133,8 +137,10 @@ impl Counter {
         let mut unused = std::mem::take(&mut self.watched);
         if request.addresses != self.known {
             self.known = request.addresses;
-            unused.retain(|card, sockets| sockets.attach(programs(*card, &self.known)).is_ok());
+            unused.retain(|card, sockets| sockets.attach(self.programs(*card)).is_ok());
         }
+        let cards = BTreeSet::from_iter(request.cards.values().map(|card| card.mac));
+        self.admitted.retain(|card, _| cards.contains(card));
 
         let (mut round, mut busy) = (Round::new(), Vec::new());
         for (name, card) in request.cards.into_iter().take(MAX_CARDS) {
@@ -148,6 +154,7 @@ impl Counter {
                 busy.push((name, card));
             } else if let Some(sockets) = unused.remove(&card) {
                 round.insert(name, sockets.take_counts());
+                self.learn_admitted(card, &sockets);
                 self.watched.insert(card, sockets);
             } else if Instant::now() < until
                 && let Ok(sockets) = self.open(card)
@@ -189,25 +196,43 @@ impl Counter {
 
         let address = self.addresses.get(&index).ok_or(io::ErrorKind::NotFound)?;
         let mut sockets = Vec::new();
-        for program in programs(card, &self.known) {
+        for program in self.programs(card) {
             sockets.push(open_socket(address, &program)?);
         }
         Ok(Sockets(sockets))
     }
-}
 
-/// Returns the filters of a card. Answers come first and are read last, so that none is missed whose
-/// question is counted.
-fn programs(card: Card, Addresses { locals, inner }: &Addresses) -> [Vec<Op>; 5] {
-    let mut own = vec![card.mac];
-    own.extend(inner.get(&card.index).into_iter().flatten());
-    [
-        filter::answers(&own, locals),
-        filter::replies(&own, locals),
-        filter::questions(&own, locals),
-        filter::calls(card.mac),
-        filter::broadcasts(locals),
-    ]
+    fn learn_admitted(&mut self, card: Card, sockets: &Sockets) {
+        // The bound keeps a flood of replies from holding up the round.
+        for address in (0..MAX_ADMITTED).map_while(|_| sockets.next_replied_address()) {
+            let admitted = self.admitted.entry(card.mac).or_default();
+            if !admitted.contains(&address) {
+                admitted.insert(0, address);
+                admitted.truncate(MAX_ADMITTED);
+                // If this fails, the old filters stay, and count no more than before.
+                let _ = sockets.attach(self.programs(card));
+                return;
+            }
+        }
+    }
+
+    /// Returns the filters of a card. Answers come first and are read last, so that none is missed whose
+    /// question is counted.
+    fn programs(&self, card: Card) -> [Vec<Op>; 5] {
+        let Addresses { locals, inner } = &self.known;
+        let mut own = vec![card.mac];
+        own.extend(inner.get(&card.index).into_iter().flatten());
+        [
+            filter::answers(&own, locals),
+            filter::replies(&own, locals),
+            filter::questions(&own, locals),
+            filter::calls(
+                card.mac,
+                self.admitted.get(&card.mac).map_or(&[], Vec::as_slice),
+            ),
+            filter::broadcasts(locals),
+        ]
+    }
 }
 
 /// Returns the number of frames that each interface has received and sent.
@@ -226,13 +251,21 @@ fn total_frames() -> io::Result<BTreeMap<String, u64>> {
     Ok(totals)
 }
 
-/// One socket for each of a card's [`programs`].
+/// One socket for each of a card's [`Counter::programs`].
 struct Sockets(Vec<Socket>);
 
 impl Sockets {
     fn attach(&self, programs: [Vec<Op>; 5]) -> io::Result<()> {
         let mut pairs = self.0.iter().zip(programs);
         pairs.try_for_each(|(socket, program)| filter::attach(socket, &program))
+    }
+
+    /// Takes the next reply off its socket. `None` if there is none, or if it is not one to ARP.
+    fn next_replied_address(&self) -> Option<u32> {
+        let mut header = [0; filter::ARP_BYTES as usize];
+        let replies = self.0.get(1)?.as_raw_fd();
+        let length = recv(replies, &mut header, MsgFlags::MSG_DONTWAIT).ok()?;
+        (length == header.len()).then_some(u32::from_be_bytes(*header.last_chunk()?))
     }
 
     fn take_counts(&self) -> Counts {

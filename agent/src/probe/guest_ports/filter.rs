@@ -44,6 +44,7 @@ const PAYLOAD: u32 = 14;
 
 const ETHER_TYPE: Op = op(LOAD_HALF, 12);
 const ARP: u32 = 0x0806;
+pub(super) const ARP_BYTES: u32 = PAYLOAD + 28;
 const ARP_OPERATION: Op = op(LOAD_HALF, PAYLOAD + 6);
 const ICMP_TYPE: Op = op(LOAD_BYTE_AFTER_IP, PAYLOAD);
 const TCP_FLAGS: Op = op(LOAD_BYTE_AFTER_IP, PAYLOAD + 13);
@@ -126,7 +127,12 @@ pub(super) fn answers(own: &[Mac], locals: &[Mac]) -> Program {
 /// If they do not, the network gets the blame. So this leaves out all that a tenant could send to
 /// feign that: frames with a tag or another source, and those that are too large to pass. It also
 /// leaves out neighbour discovery, which switches need not flood.
-pub(super) fn calls(card: Mac) -> Program {
+///
+/// A switch that inspects ARP drops the requests of a guest that takes another address (trial
+/// `habit-tenant-takes-forbidden-address`). So the sender must be one of the `admitted`, if any is known.
+pub(super) fn calls(card: Mac, admitted: &[u32]) -> Program {
+    const ETHERNET_AND_IPV4: u32 = 0x0001_0800;
+    const LENGTHS_AND_REQUEST: u32 = 0x0604_0001;
     const MAX_BYTES: u32 = 128;
     let [first, second, ..] = card;
     let (sender, target) = (op(LOAD_WORD, PAYLOAD + 14), op(LOAD_WORD, PAYLOAD + 24));
@@ -137,17 +143,30 @@ pub(super) fn calls(card: Mac) -> Program {
         require(u16::from_be_bytes([first, second]).into()),
         vec![op(LOAD_LENGTH, 0), Op(IF_ABOVE, 0, 1, MAX_BYTES), IGNORE],
         broadcast_arp(),
-        // Nobody answers a card that tests or announces its own address.
+        vec![op(LOAD_WORD, PAYLOAD)],
+        require(ETHERNET_AND_IPV4),
+        vec![op(LOAD_WORD, PAYLOAD + 4)],
+        require(LENGTHS_AND_REQUEST),
+        vec![op(LOAD_HALF, PAYLOAD + 8)],
+        require(u16::from_be_bytes([first, second]).into()),
+        require_address(PAYLOAD + 8, &[card]),
         vec![sender],
+        if admitted.is_empty() {
+            Vec::new()
+        } else {
+            require_one_of(admitted)
+        },
+        // Nobody answers a card that tests or announces its own address.
         when(0, &[IGNORE]),
         vec![op(COPY_TO_X, 0), target, op(SUBTRACT_X, 0)],
         when(0, &[IGNORE]),
-        count_only(ARP_OPERATION, &[1]),
+        vec![COUNT],
     ]
     .concat()
 }
 
-/// Picks the replies to ARP and neighbour discovery that come from beyond the node.
+/// Picks the replies to ARP and neighbour discovery that come from beyond the node. The socket gets
+/// the header of an ARP reply, which ends with the address that asked.
 pub(super) fn replies(own: &[Mac], locals: &[Mac]) -> Program {
     let discovery = [
         require(ICMP6),
@@ -158,7 +177,9 @@ pub(super) fn replies(own: &[Mac], locals: &[Mac]) -> Program {
         ignore_addresses(SOURCE, locals),
         by_ip_protocol(&discovery.concat()),
         require(ARP),
-        count_only(ARP_OPERATION, &[2]),
+        vec![ARP_OPERATION],
+        require(2),
+        vec![op(RETURN, ARP_BYTES)],
     ]
     .concat()
 }
@@ -209,9 +230,14 @@ fn to_card(own: &[Mac]) -> Program {
 }
 
 fn require_address(offset: u32, addresses: &[Mac]) -> Program {
-    let mut program = vec![load_address(offset)];
-    for (address, to_end) in addresses.iter().zip(1..=u8::MAX).rev() {
-        program.push(Op(IF_EQUAL, to_end, 0, tail(*address)));
+    let tails = Vec::from_iter(addresses.iter().copied().map(tail));
+    [vec![load_address(offset)], require_one_of(&tails)].concat()
+}
+
+fn require_one_of(values: &[u32]) -> Program {
+    let mut program = Vec::new();
+    for (value, to_end) in values.iter().zip(1..=u8::MAX).rev() {
+        program.push(Op(IF_EQUAL, to_end, 0, *value));
     }
     program.push(IGNORE);
     program

@@ -108,8 +108,8 @@ fn ipv6(source: u8, protocol: u8, rest: &[u8]) -> Vec<u8> {
 fn arp(operation: u8, sender: u8, target: u8) -> Vec<u8> {
     [
         &[8, 6, 0, 1, 8, 0, 6, 4, 0, operation][..],
-        &[0; 9],
-        &[sender],
+        &GUEST,
+        &[0, 0, 0, sender],
         &[0; 9],
         &[target],
     ]
@@ -218,6 +218,8 @@ fn kernel_counts_arp_and_neighbour_discovery() {
         ),
         ("IPv6 probe", GUEST, EVERYBODY, ipv6(0, 58, &[135]), ""),
         ("ARP reply", ROUTER, GUEST, arp(2, 1, 5), "reply"),
+        ("admitted address", GUEST, EVERYBODY, arp(1, 5, 1), "call"),
+        ("other address", GUEST, EVERYBODY, arp(1, 6, 1), ""),
         (
             "advertisement",
             ROUTER,
