@@ -90,6 +90,12 @@ pub struct Heard {
     pub earlier: BTreeSet<u32>,
 }
 
+impl Heard {
+    pub fn contains(&self, station: u32) -> bool {
+        self.recent.contains(&station) || self.earlier.contains(&station)
+    }
+}
+
 impl From<Counts> for u32 {
     fn from(counts: Counts) -> Self {
         let mut digits = 0;

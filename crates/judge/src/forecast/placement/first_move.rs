@@ -1,9 +1,12 @@
 //! Chooses the VM that tries a place before the other guests follow, and tells how it fares.
 
+use std::collections::BTreeSet;
+
 use facts::name::NodeName;
+use facts::network::bridge::fnv1a;
 use facts::network::guest_ports::Answers;
 use facts::network::guest_traffic::QUIET_ROUNDS;
-use facts::proxmox::guests::Guest;
+use facts::proxmox::guests::{Guest, GuestNet};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
@@ -24,6 +27,7 @@ impl<'a> Placement<'a> {
             if Transfer::of(guest) == Transfer::Live
                 && let [card] = Vec::from_iter(guest.plugged_cards())[..]
                 && card.trunks.is_empty()
+                && !self.is_heard_in_several_vlans(card)
                 && is_answered_steadily(node, guest.id)
                 && !self.serves_a_node(guest)
                 && !self.is_bound_by_ha(guest)
@@ -34,6 +38,22 @@ impl<'a> Placement<'a> {
 
         scouts.sort_by_key(|(guest, _)| (self.ha_id(guest).is_some(), memory_mib(guest)));
         scouts
+    }
+
+    /// A card without a tag carries all VLANs of its bridge. A firewall is often attached like that.
+    fn is_heard_in_several_vlans(&self, card: &GuestNet) -> bool {
+        let Some(address) = &card.hardware_address else {
+            return false;
+        };
+
+        let (station, mut vlans) = (fnv1a(address.as_bytes()), BTreeSet::new());
+        for traffic in self.nodes.iter().filter_map(|node| node.guest_traffic()) {
+            for (bridge, rows) in &traffic.heard {
+                let rows = rows.iter().filter(|heard| heard.contains(station));
+                vlans.extend(rows.map(|heard| (bridge, heard.vlan)));
+            }
+        }
+        vlans.len() > 1
     }
 
     fn ha_id(&self, guest: &Guest) -> Option<&'a str> {

@@ -15,6 +15,8 @@ use crate::testing::boot::{healthy_kernels, install, kernels, next};
 use crate::testing::{ClusterFixture, iface, known, name, value};
 use crate::work::watch::MaintenanceWatch;
 use facts::network::bond::MiiStatus;
+use facts::network::bridge::fnv1a;
+use facts::network::guest_traffic::Heard;
 use facts::network::interfaces::Interface;
 use facts::network::link::{Link, Statistics};
 use facts::proxmox::guests::Passthrough;
@@ -839,10 +841,15 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
         .assert_eq(&all[0].command.to_string());
 }
 
-/// Describes the first moves for pve-01. Only it and pve-02 have guests, so the others are unproven.
-fn first_moves(guests: &str) -> String {
+/// Only the nodes that have these guests are proven.
+fn unproven_site(guests: &str) -> ClusterFixture {
     let mut fixture = ClusterFixture::of_site(&format!("extends = 'separate'\n{guests}"));
     fixture.edit_all(|_, report| value(&mut report.agent).proofs.clear());
+    fixture
+}
+
+/// Describes the first moves for pve-01.
+fn first_moves(fixture: &ClusterFixture) -> String {
     let (scene, maintenances) = (fixture.scene(), Maintenances::default());
     let progress = Progress::new(&scene, &fixture.incidents(), &maintenances);
 
@@ -866,7 +873,25 @@ fn one_talking_vm_tries_the_unproven_nodes() {
     expect![[r#"
         ct:101: moves true, tries [], returns first false
         vm:201: moves true, tries ["pve-03", "pve-04"], returns first true"#]]
-    .assert_eq(&first_moves(guests));
+    .assert_eq(&first_moves(&unproven_site(guests)));
+
+    // A VM that other nodes hear in two VLANs routes between them.
+    let (mut fixture, mut station) = (unproven_site(guests), 0);
+    fixture.edit("pve-01", |report| {
+        let config = value(&mut report.guests).here[1].config.as_mut().unwrap();
+        let address = "bc:24:11:00:02:01".parse().unwrap();
+        station = fnv1a(config.nets[0].hardware_address.insert(address).as_bytes());
+    });
+    fixture.edit("pve-02", |report| {
+        let rows = [10, 20].map(|vlan| Heard {
+            vlan: Some(vlan),
+            recent: [station].into(),
+            ..Heard::default()
+        });
+        let heard = &mut value(&mut report.guest_traffic).heard;
+        heard.insert(facts::name::IfaceName::new("vmbr1").unwrap(), rows.to_vec());
+    });
+    assert!(!first_moves(&fixture).contains("pve-0"));
 }
 
 #[test]
@@ -876,7 +901,7 @@ fn without_such_a_vm_an_unproven_node_is_an_obstacle() {
             "guests.web.nodes = [1, 2]\n\
              guests.test = {{ nodes = [1], stopped = false, storage = 'nas', {other} }}"
         );
-        let plan = first_moves(&guests);
+        let plan = first_moves(&unproven_site(&guests));
         assert!(
             plan.contains("ct:101: moves false") && !plan.contains("pve-0"),
             "{plan}"
