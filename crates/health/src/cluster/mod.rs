@@ -156,6 +156,7 @@ impl Cluster {
         }
         kept.apply(seen, now);
         self.cache.update(kept, now);
+        self.learn_failed_moves(node, now.mono_ms);
     }
 
     /// Restores historical values, such as a port's best speed, from open incidents after a

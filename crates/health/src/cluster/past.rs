@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::awaited::AwaitedGuests;
 use super::settings::{self, SettingChange};
-use super::talk::{HeardStations, Talks};
+use super::talk::{BridgeVlan, HeardStations, Talks};
 use super::{NodeFacts, Now, PortOutage, Surplus};
 use crate::cluster::ConnectionState;
 use facts::corosync::cmap::Cmap;
@@ -396,6 +396,8 @@ pub enum RememberedValue {
     CutOff {
         card: IfaceName,
     },
+    /// A guest lost its answers when it moved into this network.
+    FailedMove(BridgeVlan),
     /// A guest has not come back from the node's boot.
     Awaited {
         guest: u32,
@@ -493,6 +495,9 @@ pub struct NodePast {
     pub talks: Talks,
     #[serde(default, skip_serializing_if = "HeardStations::is_empty")]
     pub heard: HeardStations,
+    /// The networks in which the last guest that came lost its answers.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub failed_moves: BTreeSet<BridgeVlan>,
     /// When a filter that drops all traffic of a bridge was last seen to have dropped more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter_dropped_ms: Option<u64>,
@@ -588,6 +593,7 @@ impl NodePast {
             }
             RememberedValue::Answered { gateway } => drop(self.answering.insert(*gateway)),
             RememberedValue::CutOff { card } => self.talks.recall_cut_off(card),
+            RememberedValue::FailedMove(network) => drop(self.failed_moves.insert(network.clone())),
             RememberedValue::Awaited { guest } => self.awaited.recall(*guest),
             RememberedValue::GoingDown(going) => {
                 self.going_down.get_or_insert_with(|| going.clone());

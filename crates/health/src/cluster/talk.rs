@@ -4,14 +4,22 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use facts::name::{IfaceName, guest_of_interface};
+use facts::name::{IfaceName, NodeName, VlanId, guest_of_interface};
 use facts::network::guest_ports::Answers;
-use facts::network::guest_traffic::{MAX_ROUNDS, ROUND_MS};
+use facts::network::guest_traffic::{MAX_ROUNDS, QUIET_ROUNDS, ROUND_MS};
 use facts::report::Facts;
 use serde::{Deserialize, Serialize};
 
+use super::Cluster;
+
 const MAX_CARDS: usize = 4_096;
+/// A tenant can make up new addresses for ever (trial `habit-tenant-floods-addresses`).
 const MAX_STATIONS: usize = 16_384;
+/// A card that was steady this long before it appeared on another node has moved while it talked.
+const MOVE_MS: u64 = 60_000;
+
+/// A guest network, by its bridge and its VLAN.
+pub(super) type BridgeVlan = (IfaceName, Option<VlanId>);
 
 /// By the name of the card's interface, which is the same on every node.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -103,6 +111,47 @@ impl Talk {
             self.unanswered_since_ms.get_or_insert(now_ms);
         } else if answered_ms.is_some() {
             self.unanswered_since_ms = None;
+        }
+    }
+}
+
+impl Cluster {
+    /// Remembers the networks of a node in which a steady talker has lost its answers by moving there.
+    /// That outlasts the guest, because an evacuation takes it back at once. Any answer there ends it.
+    pub(super) fn learn_failed_moves(&mut self, name: &NodeName, now_ms: u64) {
+        let Some(node) = self.nodes.get(name) else {
+            return;
+        };
+        let Some(traffic) = node.seen.guest_traffic() else {
+            return;
+        };
+
+        let (mut failed, mut answered) = (node.past.failed_moves.clone(), BTreeSet::new());
+        for port in node.seen.known_guest_ports() {
+            let Some(card) = traffic.cards.get(&port.name) else {
+                continue;
+            };
+            let network = (port.bridge.clone(), port.vlan);
+            if card.latest().any(|round| round.answers > 0) {
+                answered.insert(network);
+                continue;
+            }
+
+            // The number of rounds shows the time since it came, until the agent drops the oldest.
+            let is_new = (2 * QUIET_ROUNDS..MAX_ROUNDS).contains(&card.rounds.len());
+            let left_ms = now_ms.saturating_sub(card.rounds.len() as u64 * ROUND_MS + MOVE_MS);
+            let mut others = self.nodes.values().filter(|other| other.name != *name);
+            if is_new && others.any(|it| it.past.talks.of(&port.name).steady_ms >= Some(left_ms)) {
+                failed.insert(network);
+            }
+        }
+
+        failed.retain(|network| !answered.contains(network));
+        if failed != node.past.failed_moves
+            && failed.len() <= MAX_CARDS
+            && let Some(node) = self.nodes.get_mut(name)
+        {
+            Arc::make_mut(&mut Arc::make_mut(node).past).failed_moves = failed;
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use facts::name::list;
-use facts::name::{IfaceName, LinkNumber};
+use facts::name::{IfaceName, LinkNumber, VlanId};
 
 /// The purpose of a need. Messages list purposes in this order.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -33,6 +33,13 @@ pub enum Purpose {
 }
 
 impl Purpose {
+    pub fn guests(bridge: &IfaceName, vlan: Option<VlanId>) -> Self {
+        Self::Guests {
+            bridge: bridge.clone(),
+            vlan: vlan.map(VlanId::get),
+        }
+    }
+
     /// Whether guests reach their disks over it.
     pub fn is_storage(&self) -> bool {
         matches!(self, Self::Storage(_) | Self::CephPublic)

@@ -47,6 +47,8 @@ pub enum Proof {
     /// There was traffic earlier, but now only other nodes have it.
     FellSilent,
     GuestsFellSilent,
+    /// The last guest that came lost its answers, and has left again or asks no more.
+    FailedMove,
     Unanswered,
     /// Only a test shows that a switch passes jumbo frames, and none gets an answer.
     SizeUntested(u32),
@@ -62,9 +64,9 @@ impl Proof {
         self <= Self::Routed
     }
 
-    /// Whether nothing is known against a guest network, so that moving one guest there would settle it.
+    /// Whether no guest is seen to suffer in a network now, so that moving one there would settle it.
     pub fn can_be_tried(self) -> bool {
-        (Self::NeverSeen..=Self::GuestsFellSilent).contains(&self)
+        (Self::NeverSeen..=Self::FailedMove).contains(&self)
     }
 
     /// Whether it would show a new fault on a switch, so that a frame test adds nothing.
@@ -80,9 +82,10 @@ impl Proof {
             | Self::NeverSeen
             | Self::Strangers
             | Self::FellSilent => Family::Bridges,
-            Self::NoGuestAnswered | Self::GuestsFellSilent | Self::GuestsUnanswered => {
-                Family::GuestPorts
-            }
+            Self::NoGuestAnswered
+            | Self::GuestsFellSilent
+            | Self::FailedMove
+            | Self::GuestsUnanswered => Family::GuestPorts,
             Self::Routed | Self::Filtered => Family::Filters,
             Self::Answer => Family::Routes,
             Self::Test | Self::Unanswered | Self::SizeUntested(_) => Family::Tests,
@@ -110,6 +113,7 @@ impl fmt::Display for Proof {
             Self::Remembered => f.write_str("traffic has arrived before"),
             Self::Routed => f.write_str("the node routes it, which is not checked"),
             Self::GuestsFellSilent => f.write_str("its guests have all fallen silent"),
+            Self::FailedMove => f.write_str("the last guest that moved there got no answers"),
             Self::GuestsUnanswered => f.write_str("its guests get no answers"),
             Self::Filtered => f.write_str("a packet filter on the node drops bridged traffic"),
             Self::NeverSeen => f.write_str("no traffic was ever seen"),
@@ -186,6 +190,11 @@ impl Health<'_> {
             (Sign::FellSilent, _) => return Proof::GuestsFellSilent,
             (Sign::Unanswered | Sign::CutOff, _) => return Proof::GuestsUnanswered,
             (Sign::None, _) => {}
+        }
+
+        let mut failed = node.node.past.failed_moves.iter();
+        if failed.any(|(bridge, vlan)| need.purpose == Purpose::guests(bridge, *vlan)) {
+            return Proof::FailedMove;
         }
 
         // A tunnel has tests of its own, and under EVPN the node itself answers its guests.

@@ -28,10 +28,7 @@ pub(crate) fn carried_at(
 
 /// Returns the network that a guest's card is configured for.
 pub(crate) fn network_of_port(port: &GuestPort) -> Purpose {
-    Purpose::Guests {
-        bridge: port.bridge.clone(),
-        vlan: port.vlan.map(VlanId::get),
-    }
+    Purpose::guests(&port.bridge, port.vlan)
 }
 
 /// Whether the port has been able to learn MAC addresses for this long. Only then does a lack of

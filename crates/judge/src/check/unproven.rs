@@ -16,7 +16,6 @@ use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::element::purpose::{self, Purpose};
-use health::state::Guest;
 use health::state::proof::Proof;
 use health::topology::Stack;
 use health::words::filter_step;
@@ -42,54 +41,39 @@ pub(super) fn unproven_path_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) 
     for (proof, paths) in untested {
         reasons.push(untested_networks_note(proof, &paths));
     }
-    reasons.extend(uncounted_note(case));
-    reasons.extend(unclear_filter_note(case));
-    reasons
-}
 
-/// Names the destinations with a packet filter that is unread, or might drop some of a guest's traffic.
-fn unclear_filter_note(case: &Case<'_>) -> Option<Reason> {
     let world = &case.health.world;
-    let mut nodes = Vec::from_iter(&world.nodes);
-    nodes.retain(|node| {
-        let needs = world.graph.needs_of(node.name()).iter();
-        let mut networks = needs.filter(|need| need.purpose.is_guest_network());
-        case.guests_moving_to(node.name()).next().is_some()
-            && networks.any(|need| {
-                let filtering = world.filtering(node, &need.purpose);
-                matches!(filtering, Filtering::Unread | Filtering::Unclear)
-            })
-    });
-    if nodes.is_empty() {
-        return None;
+    let (mut uncounted, mut filtered) = (Vec::new(), Vec::new());
+    for node in &world.nodes {
+        if case.guests_moving_to(node.name()).next().is_none() {
+            continue;
+        }
+        if node.guest_ports().is_none_or(|all| !all.is_counted) {
+            uncounted.push(node.name());
+        }
+        if world.graph.needs_of(node.name()).iter().any(|need| {
+            let filtering = world.filtering(node, &need.purpose);
+            need.purpose.is_guest_network()
+                && matches!(filtering, Filtering::Unread | Filtering::Unclear)
+        }) {
+            filtered.push(node.name());
+        }
     }
 
-    let nodes = listed(nodes.into_iter().map(FreshNode::name));
-    let detail = format!("what the packet filter on {nodes} does to guests");
-    let text = Text::new("not checked", detail);
-    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
-}
-
-/// Names the destinations that do not count the frames of their guests.
-fn uncounted_note(case: &Case<'_>) -> Option<Reason> {
-    let mut nodes = Vec::from_iter(&case.health.world.nodes);
-    nodes.retain(|node| {
-        node.guest_ports().is_none_or(|all| !all.is_counted)
-            && case.guests_moving_to(node.name()).next().is_some()
-    });
-    if nodes.is_empty() {
-        return None;
+    if !uncounted.is_empty() {
+        let note = not_checked(format!(
+            "whether guests get answers on {}",
+            listed(uncounted)
+        ));
+        reasons.push(note.remedy("That takes a running agent with `guests.count_frames`."));
     }
-
-    let nodes = listed(nodes.into_iter().map(FreshNode::name));
-    let text = Text::new(
-        "not checked",
-        format!("whether guests get answers on {nodes}"),
-    );
-    Some(
-        Reason::note(ReasonKind::NotChecked, Element::Cluster, text)
-            .remedy("That takes a running agent with `guests.count_frames`."),
-    )
+    if !filtered.is_empty() {
+        let nodes = listed(filtered);
+        reasons.push(not_checked(format!(
+            "what the packet filter on {nodes} does to guests"
+        )));
+    }
+    reasons
 }
 
 /// Names the networks that have worked, but would not show every fault on a switch.
@@ -97,20 +81,17 @@ fn untested_networks_note(proof: Proof, paths: &[&Unproven]) -> Reason {
     let nodes = listed(BTreeSet::from_iter(paths.iter().map(|path| &path.node)));
     let networks = purpose::listed(BTreeSet::from_iter(paths.iter().map(|path| &path.purpose)));
 
-    let detail = match proof {
-        Proof::Routed => {
-            let text = Text::new(
-                "not checked",
-                format!("the routing of {networks} on {nodes}"),
-            );
-            return Reason::note(ReasonKind::NotChecked, Element::Cluster, text);
-        }
+    let what = match proof {
+        Proof::Routed => return not_checked(format!("the routing of {networks} on {nodes}")),
         Proof::Unmeasured => format!("packet loss in {networks} on {nodes}"),
         _ => format!("switch changes since {networks} last had traffic on {nodes}"),
     };
-    let text = Text::new("not checked", detail);
+    not_checked(what).remedy("With frame tests enabled, `quorate network test` tests this.")
+}
+
+fn not_checked(what: String) -> Reason {
+    let text = Text::new("not checked", what);
     Reason::note(ReasonKind::NotChecked, Element::Cluster, text)
-        .remedy("With frame tests enabled, `quorate network test` tests this.")
 }
 
 /// Builds the warning. Its headline, subject and first step are about the path with the worst evidence.
@@ -142,7 +123,9 @@ fn unproven_warning(case: &Case<'_>, paths: &[&Unproven]) -> Option<Reason> {
         for (name, purposes) in by_node {
             let networks = purpose::listed(purposes);
             let words = format!("{networks}: {proof}");
-            evidence.extend(case.evidence(case.node(name)?, proof.family(), words));
+            if let Some(node) = case.node(name) {
+                evidence.extend(case.evidence(node, proof.family(), words));
+            }
             by_networks.entry(networks).or_default().push(name);
         }
         for (networks, nodes) in by_networks {
@@ -150,32 +133,22 @@ fn unproven_warning(case: &Case<'_>, paths: &[&Unproven]) -> Option<Reason> {
             text = text.and(&format!("{nodes} might not carry {networks} ({proof})"));
         }
 
-        let first = paths
-            .iter()
-            .min_by_key(|path| (&path.node, &path.purpose))?;
-        let step = step_to_test_path(case, case.node(&first.node)?, first);
-        if !steps.contains(&step) {
-            steps.push(step);
-        }
+        let first = paths.iter().min_by_key(|path| (&path.node, &path.purpose));
+        let step =
+            first.and_then(|path| Some(step_to_test_path(case, case.node(&path.node)?, path)));
+        steps.extend(step.filter(|step| !steps.contains(step)));
     }
 
     let mut others = BTreeSet::from_iter(paths.iter().map(|path| &path.guest));
     others.remove(guest);
-    let text = text.and(&other_guests_clause(others));
+    if !others.is_empty() {
+        text = text.and(&format!("likewise {}", first_few(others, MAX_NAMED)));
+    }
 
     let subject = Element::Iface(name.clone(), worst.stack.card()?.clone());
     let reason = Reason::warning(ReasonKind::PathUnproven, subject, text);
     let reason = reason.seen(evidence).remedy_in_steps(steps);
     Some(case.unless_accepted(reason, case.finding(NETWORK_UNPROVEN, &Element::Cluster)))
-}
-
-/// Names further affected guests as `likewise A, B and 3 more`. Empty if there are none.
-fn other_guests_clause(guests: BTreeSet<&Guest>) -> String {
-    if guests.is_empty() {
-        return String::new();
-    }
-
-    format!("likewise {}", first_few(guests, MAX_NAMED))
 }
 
 /// Returns the step after which the path is either proven or known to be broken.
@@ -187,6 +160,12 @@ fn step_to_test_path(case: &Case<'_>, node: &FreshNode<'_>, path: &Unproven) -> 
     if path.proof == Proof::GuestsUnanswered {
         return format!(
             "On {name}, let a guest of {} ping its gateway.",
+            path.purpose
+        );
+    }
+    if path.proof == Proof::FailedMove {
+        return format!(
+            "Look at the switch port and the packet filter of {name}. Then try {} there with one guest.",
             path.purpose
         );
     }

@@ -19,7 +19,7 @@ fn is_cut(fault: &CardFault, card: &GuestCard) -> bool {
         CardTrouble::Detached => card.port.attachment.is_cut(),
         CardTrouble::Filtered(_) => true,
         CardTrouble::NotForwarded { is_certain } => is_certain,
-        // A switch that inspects ARP lets a tenant feign this for its own guest.
+        // A tenant can provoke a switch to shut out its own guest, which must wake nobody.
         CardTrouble::Unheard => false,
         CardTrouble::Unanswered { .. } | CardTrouble::PeerMissing { .. } => false,
     }

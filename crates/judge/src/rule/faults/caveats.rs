@@ -7,7 +7,7 @@ use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::proxmox::ceph::HealthStatus;
 use facts::report::{Facts as _, Family};
-use health::cluster::witness;
+use health::cluster::{RememberedValue, witness};
 use health::element::Element;
 use health::element::purpose::{self, Purpose};
 use health::state::State;
@@ -67,7 +67,7 @@ fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
     // To accept what is unknown is not to accept what is then seen to fail.
     let failing = places
         .values()
-        .filter(|proof| **proof >= Proof::GuestsUnanswered);
+        .filter(|proof| **proof >= Proof::GuestsUnanswered || **proof == Proof::FailedMove);
     let mut found = Finding::new(Severity::Info, Element::Cluster, text)
         .identified_by(u32::try_from(failing.count()).ok())
         .affects(nodes)
@@ -80,6 +80,14 @@ fn unproven_networks(scene: &Scene<'_>) -> Option<Finding> {
         found
             .shows_at
             .insert(Element::Need(node.clone(), purpose.clone()));
+    }
+
+    // Only the collector knows of a failed move, and must not forget it when it restarts.
+    for node in &world.nodes {
+        for network in node.node.past.failed_moves.iter().cloned() {
+            let value = RememberedValue::FailedMove(network);
+            found.recalls.insert((node.name().clone(), value));
+        }
     }
     Some(with_rule_defaults(NETWORK_UNPROVEN, found))
 }

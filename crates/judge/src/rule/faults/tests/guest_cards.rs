@@ -218,6 +218,42 @@ fn record_follows_a_guest_that_moves() {
 }
 
 #[test]
+fn failed_move_ends_the_proof_until_a_guest_is_answered() {
+    let (mut fixture, mut arrival) = (idle_site(), None);
+    fixture.edit("pve-01", |report| {
+        arrival = value(&mut report.guest_ports).ports.last().cloned();
+    });
+    let arrival = arrival.unwrap();
+    let mut stay = |rounds: usize| {
+        fixture.edit("pve-02", |report| {
+            let card = CardTraffic {
+                rounds: vec![Counts::default(); rounds],
+                ..CardTraffic::default()
+            };
+            let cards = &mut value(&mut report.guest_traffic).cards;
+            cards.insert(arrival.name.clone(), card);
+            value(&mut report.guest_ports).ports.push(arrival.clone());
+        });
+        fixture.edit("pve-02", |report| {
+            drop(value(&mut report.guest_ports).ports.pop())
+        });
+        answer(&fixture)
+    };
+    assert_eq!(stay(3), Answer::Go);
+    assert_eq!(stay(15), Answer::Warn);
+    assert_eq!(alarms(&fixture), "");
+
+    let recalls = Vec::from_iter(fixture.incidents().into_iter().flat_map(|it| it.recalls));
+    fixture.restart_collector();
+    fixture.cluster.recall(&recalls);
+    assert_eq!(answer(&fixture), Answer::Warn);
+
+    set(&mut fixture, "pve-02", [Idle, Occasional]);
+    set(&mut fixture, "pve-02", [Idle, Idle]);
+    assert_eq!(answer(&fixture), Answer::Go);
+}
+
+#[test]
 fn echoes_between_bridges_are_critical_only_with_a_guest() {
     let mut fixture = super::echoes::with_tests_on("vmbr1", site(), |_, _| false);
     set_echoes(&mut fixture, "fe80", bad_end(2, Delivery::Lost));
