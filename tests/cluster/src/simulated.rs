@@ -66,7 +66,7 @@ impl SimulatedCluster {
 
     /// Like `start`, with 30 days of incidents, maintenance, changes and measurements.
     pub fn start_with_past() -> Result<Self> {
-        let cluster = Self::launch(SiteSize::DEMO, |dir| {
+        let cluster = Self::launch(SiteSize::DEMO, None, |dir| {
             crate::past::write(dir, SiteSize::DEMO.nodes)
         })?;
         cluster.wait_for_exit_code(&["check", "pve-03"], |code| code == GO)?;
@@ -75,11 +75,21 @@ impl SimulatedCluster {
 
     /// Starts a healthy cluster of any size, and waits until all agents are connected.
     pub fn start_with(size: SiteSize) -> Result<Self> {
-        Self::launch(size, |_| Ok(()))
+        Self::launch(size, None, |_| Ok(()))
+    }
+
+    /// Starts a site that is described as those in `tests/sites` are.
+    pub fn start_site(description: &str) -> Result<Self> {
+        let size = SiteSize::of_nodes(site::Site::parse(description)?.nodes);
+        Self::launch(size, Some(description), |_| Ok(()))
     }
 
     /// Calls `prepare` with the collector's state directory, and then starts the programs.
-    fn launch(size: SiteSize, prepare: fn(&Path) -> Result<()>) -> Result<Self> {
+    fn launch(
+        size: SiteSize,
+        description: Option<&str>,
+        prepare: fn(&Path) -> Result<()>,
+    ) -> Result<Self> {
         let dir = tempfile::tempdir().context("cannot make a directory for the collector")?;
         let (enrolment, page_port) = (format!("127.0.0.1:{}", free_port()?), free_port()?);
         configure(dir.path(), &enrolment, page_port)?;
@@ -100,6 +110,7 @@ impl SimulatedCluster {
             .args(["--site", "--agents", &count, "--enrolment", &enrolment])
             .args(["--token", token.context("there is no token")?])
             .args(["--guests", &size.min_guests.to_string()])
+            .args(description.iter().flat_map(|text| ["--description", text]))
             .stdin(Stdio::piped())
             .stdout(Stdio::null());
         let cluster = Self {

@@ -82,6 +82,9 @@ pub struct Options {
     /// Simulates the demo's site. Each line of standard input is an event, such as `switch sw-b loses power`
     #[arg(long, conflicts_with = "lifelike")]
     site: bool,
+    /// Simulates this site instead of the demo's
+    #[arg(long, value_name = "TOML", requires = "site")]
+    description: Option<String>,
     /// Adds guests to the demo's site until it has this many
     #[arg(long, default_value_t = 0)]
     guests: usize,
@@ -151,9 +154,10 @@ async fn live(options: &Options) -> Result<()> {
     let tally = Arc::new(Tally::new(options.agents, options.print_acks));
     let enrolled = enrol::all(options, names, &tally).await?;
     let reports = reports(options)?;
-    let demo = options
-        .site
-        .then(|| DemoSite::new(options.agents, options.guests));
+    let demo = options.site.then(|| match &options.description {
+        Some(text) => DemoSite::new(::site::Site::parse(text)?),
+        None => DemoSite::new(demo_site(options.agents, options.guests)?),
+    });
     let demo = demo.transpose()?.inspect(DemoSite::play_input);
     tally.begin();
     let mut agents = JoinSet::new();

@@ -114,8 +114,8 @@ pub(super) struct DemoSite {
 }
 
 impl DemoSite {
-    pub(super) fn new(nodes: usize, min_guests: usize) -> Result<Self> {
-        let mut simulator = simulate(demo_site(nodes, min_guests)?, DEMO_NAME)?;
+    pub(super) fn new(site: Site) -> Result<Self> {
+        let mut simulator = simulate(site, DEMO_NAME)?;
         simulator.skip_delays();
         simulator.play("upgrade of all is offered")?;
         Ok(Self {

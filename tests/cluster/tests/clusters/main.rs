@@ -27,6 +27,7 @@ mod counterparts;
 mod demo;
 mod doctor;
 mod documented;
+mod evacuation;
 mod events;
 mod faults;
 mod first_screen;

@@ -79,6 +79,11 @@ impl Simulator {
             ] => {
                 self.set_paths(from, to, link.parse()?, state == "cut")?;
             }
+            ["guest", id, "moves", "to", node] => {
+                let mut guest = self.ha.remove(id.parse()?).context("no such guest")?;
+                guest.node = *self.parse_nodes(node)?.first().context("no such node")?;
+                self.ha.add(guest);
+            }
             ["membership", "hangs"] => self.set_stalled(true)?,
             ["membership", "completes"] => self.set_stalled(false)?,
             ["qdevice", "goes", "away"] => self.set_server(self.site.qnetd.clone(), false)?,
