@@ -73,9 +73,9 @@ impl Query for Collector {
     ) -> Result<Response<v1::FindThingsResponse>, Status> {
         let mut found = v1::FindThingsResponse::default();
         for name in request.into_inner().names {
-            let (kind, id, incidents) = match name.as_str() {
-                "#7" => (v1::ThingKind::Incident, "7", vec![7]),
-                "6" => (v1::ThingKind::Incident, "6", vec![6]),
+            let (kind, id, problems) = match name.as_str() {
+                "#7" => (v1::ThingKind::Problem, "7", vec![7]),
+                "6" => (v1::ThingKind::Problem, "6", vec![6]),
                 "pve-01" => (v1::ThingKind::Node, "pve-01", vec![7]),
                 "pve-02" => (v1::ThingKind::Node, "pve-02", vec![]),
                 "link0" => (v1::ThingKind::Link, "0", vec![]),
@@ -87,7 +87,7 @@ impl Query for Collector {
                 kind: kind.into(),
                 id: id.to_owned(),
                 label: name,
-                incidents,
+                problems,
                 ..v1::Thing::default()
             });
         }
@@ -271,8 +271,8 @@ fn status() -> v1::GetStatusResponse {
             name: "pve".to_owned(),
             is_authority: true,
             nodes: vec![node],
-            incidents: vec![incident(7, v1::Severity::Critical)],
-            unsaved_incident_updates: 0,
+            problems: vec![problem(7, v1::Severity::Critical)],
+            unsaved_problem_updates: 0,
             ledger_error: None,
             receivers: Vec::new(),
             undelivered_alerts: None,
@@ -305,7 +305,7 @@ fn status() -> v1::GetStatusResponse {
         }],
         store: None,
         address: None,
-        collector_incidents: Vec::new(),
+        collector_problems: Vec::new(),
         newest_backup_unix_s: None,
     }
 }
@@ -326,35 +326,35 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
     ];
     cluster.undelivered_alerts = Some(2);
 
-    status.collector_incidents = vec![v1::Incident {
+    status.collector_problems = vec![v1::Problem {
         rule: "collector-receiver".to_owned(),
         severity: v1::Severity::Warning.into(),
         headline: "alerts do not reach receiver ops-slack".to_owned(),
         details: vec!["answered 403".to_owned()],
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }];
     status
 }
 
-fn incident(number: u64, severity: v1::Severity) -> v1::Incident {
-    v1::Incident {
+fn problem(number: u64, severity: v1::Severity) -> v1::Problem {
+    v1::Problem {
         number,
         rule: "bond-degraded".to_owned(),
         severity: severity.into(),
         headline: format!("what is wrong in {number}"),
         findings: vec![
-            v1::IncidentFinding::default(),
-            v1::IncidentFinding {
+            v1::ProblemFinding::default(),
+            v1::ProblemFinding {
                 severity: v1::Severity::Warning.into(),
                 headline: "what follows from it".to_owned(),
-                ..v1::IncidentFinding::default()
+                ..v1::ProblemFinding::default()
             },
         ],
         former_numbers: vec![6],
         remedy: vec!["Look at the cable.".to_owned()],
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
@@ -532,7 +532,7 @@ fn json_uses_null_for_unknown_values() {
             ]}],
         })
     );
-    let numbers: Vec<&Value> = cluster["incidents"]
+    let numbers: Vec<&Value> = cluster["problems"]
         .as_array()
         .unwrap()
         .iter()
@@ -664,7 +664,7 @@ fn check_answer(words: &[&str], expected: &Expect) {
 }
 
 #[test]
-fn incidents_command_lists_root_causes_and_counts_their_effects() {
+fn problems_command_lists_root_causes_and_counts_their_effects() {
     check_answer(
         &["why", "--problems"],
         &expect![[r#"
@@ -679,7 +679,7 @@ fn incidents_command_lists_root_causes_and_counts_their_effects() {
 }
 
 #[test]
-fn incident_is_looked_up_by_number() {
+fn problem_is_looked_up_by_number() {
     let dir = tempfile::tempdir().unwrap();
     let ca = ca();
     let address = serve(&ca).to_string();
@@ -702,9 +702,9 @@ fn incident_is_looked_up_by_number() {
     "#]]
     .assert_eq(&shown);
     let answer: Value = serde_json::from_slice(&asked(&["6", "--json"]).stdout).unwrap();
-    let incident = &answer["clusters"][0]["incidents"][0];
-    assert_eq!(incident["number"], 7, "#6 has become part of it");
-    assert_eq!(incident["findings"].as_array().unwrap().len(), 2);
+    let problem = &answer["clusters"][0]["problems"][0];
+    assert_eq!(problem["number"], 7, "#6 has become part of it");
+    assert_eq!(problem["findings"].as_array().unwrap().len(), 2);
     check_no_answer(&asked(&["9"]), &["cannot find 9"]);
 
     assert!(text(&asked(&["pve-01"]).stdout).ends_with(&shown));

@@ -51,9 +51,9 @@ async fn released_database_is_complete() {
 
     let ledger = SqlLedger::open(&path).unwrap();
     let kept = ledger.snapshot(&cluster).await.unwrap().kept;
-    assert_eq!(kept.incidents.open().count(), 4);
-    assert_eq!(kept.incidents.closed().count(), 53);
-    for fault in kept.incidents.faults() {
+    assert_eq!(kept.problems.open().count(), 4);
+    assert_eq!(kept.problems.closed().count(), 53);
+    for fault in kept.problems.records() {
         assert_ne!(fault.rule, RuleId::UNKNOWN, "{fault:?}");
     }
 

@@ -242,7 +242,7 @@ async fn viewer_sees_what_an_agent_reports() {
     let request = asked_by(
         VIEWER,
         v1::GetStatusRequest {
-            with_closed_incidents: false,
+            with_closed_problems: false,
             with_overview: false,
             cluster: "pve".to_owned(),
         },
@@ -301,7 +301,7 @@ async fn an_agent_does_not_rename_its_cluster() {
     let mut query = QueryClient::new(channel);
     let mut ask = async |cluster: &str| {
         let request = v1::GetStatusRequest {
-            with_closed_incidents: false,
+            with_closed_problems: false,
             with_overview: false,
             cluster: cluster.to_owned(),
         };
@@ -312,8 +312,8 @@ async fn an_agent_does_not_rename_its_cluster() {
     let is_reported = async {
         loop {
             let status = ask("pve").await.unwrap().into_inner();
-            let mut incidents = status.clusters[0].incidents.iter();
-            if incidents.any(|open| {
+            let mut problems = status.clusters[0].problems.iter();
+            if problems.any(|open| {
                 open.rule == "agent-problem" && open.details.concat().contains("\"lab\"")
             }) {
                 return;
@@ -402,7 +402,7 @@ async fn node_certificate_allows_queries_only_as_root_and_for_own_cluster() {
     let channel = serve().await;
     let mut query = QueryClient::new(channel);
     let request = || v1::GetStatusRequest {
-        with_closed_incidents: false,
+        with_closed_problems: false,
         with_overview: false,
         cluster: String::new(),
     };

@@ -1,4 +1,4 @@
-//! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one incident
+//! `cargo xtask demo`: runs a local cluster with agents and a collector, and shows one problem
 //! from start to end. All started processes end with this program.
 #![allow(
     clippy::print_stdout,

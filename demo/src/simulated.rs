@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use quorate_tests::{Fault, Look, SimulatedCluster};
+use quorate_tests::{DemoFault, Look, SimulatedCluster};
 use serde_json::Value;
 use xtask::shell;
 
@@ -40,7 +40,7 @@ impl Breakable for Simulation {
     }
 
     fn toggle(&mut self, key: &str) -> Result<()> {
-        let mut choices = self.toggles.iter_mut().zip(Fault::ALL);
+        let mut choices = self.toggles.iter_mut().zip(DemoFault::ALL);
         let choice = choices.find(|(toggle, _)| toggle.key == key);
         let (toggle, fault) = choice.with_context(|| format!("there is no {key}"))?;
         toggle.is_away = !toggle.is_away;
@@ -65,7 +65,7 @@ impl Simulation {
 
 pub(crate) fn play(screen: &Screen) -> Result<()> {
     screen.narrate("The collector, the commands and the web page are real. The nodes and their past 30 days are simulated; `cargo xtask demo --real` runs real corosyncs instead, without bonds and guests.");
-    let toggles = (1..).zip(Fault::ALL).map(|(number, fault)| Toggle {
+    let toggles = (1..).zip(DemoFault::ALL).map(|(number, fault)| Toggle {
         key: format!("{number}"),
         name: fault.subject,
         words: fault.verbs,
@@ -97,21 +97,21 @@ fn tour(screen: &Screen, mut scene: Simulation) -> Result<()> {
     screen.narrate(
         "Switch sw-b loses its power. Sixteen ports go down, and the chat gets one message:",
     );
-    scene.cluster.set(Fault::SWITCH_OFF, true)?;
+    scene.cluster.set(DemoFault::SWITCH_OFF, true)?;
     screen.chat(&scene.cluster.wait_for_alert(|_| true)?);
     screen.narrate("Everything depends on sw-a now:");
     scene.show_no_go(screen, &["check", "sw-a"])?;
     screen.narrate("sw-b has power again. The problem ends when it has worked for half a minute:");
-    scene.cluster.set(Fault::SWITCH_OFF, false)?;
+    scene.cluster.set(DemoFault::SWITCH_OFF, false)?;
     let is_end = |alert: &Value| alert.get("kind").and_then(Value::as_str) == Some("over");
     screen.chat(&scene.cluster.wait_for_alert(is_end)?);
 
     screen.narrate(
         "An upgrade on pve-07 was interrupted. The node runs, but it would not come back:",
     );
-    scene.cluster.set(Fault::BOOT_BROKEN, true)?;
+    scene.cluster.set(DemoFault::BOOT_BROKEN, true)?;
     scene.show_no_go(screen, &["check", "pve-07"])?;
-    scene.cluster.set(Fault::BOOT_BROKEN, false)
+    scene.cluster.set(DemoFault::BOOT_BROKEN, false)
 }
 
 /// Takes the pictures for the docs: a simulated failure, two mistakes on the first screen, and the history.
@@ -134,8 +134,8 @@ pub(crate) fn take_pictures(out: &Path) -> Result<()> {
     browser.wait_for_text("live", "live")?;
     fs::write(out.join("history.png"), browser.picture()?)?;
 
-    cluster.set(Fault::MTU_WRONG, true)?;
-    cluster.set(Fault::VLAN_MISSING, true)?;
+    cluster.set(DemoFault::MTU_WRONG, true)?;
+    cluster.set(DemoFault::VLAN_MISSING, true)?;
     browser.go_to(&cluster.url("/"))?;
     browser.wait_for_text("news", "2 problems")?;
     browser.wait_for_text("news", "chat ok")?;

@@ -185,7 +185,7 @@ mod tests {
         let facts = vec![v1::Fact::default(); 200_000];
         let report = v1::Report { facts };
         check(Said::Report(report), false);
-        let problems = vec![v1::Problem::default(); 200_000];
+        let problems = vec![v1::ReadProblem::default(); 200_000];
         let known = v1::Known {
             problems,
             ..v1::Known::default()

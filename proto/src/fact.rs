@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use facts::report::format::BadValue;
 use facts::report::read_error::{ReadError, ReadErrorKind};
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::report::{Fact, Family};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -48,7 +48,7 @@ impl TryFrom<v1::Fact> for ReadFact {
                 let mut problems =
                     Vec::from_iter(known.problems.into_iter().map(problem_from_wire));
                 if known.format != family.format() {
-                    problems.push(Problem::other_format(known.format, family.format()));
+                    problems.push(ReadProblem::other_format(known.format, family.format()));
                 }
                 family
                     .known(&known.json, at, problems)
@@ -130,8 +130,8 @@ pub fn time(family: Family, at_unix_ms: i64) -> Result<Timestamp, BadFact> {
     Timestamp::from_millisecond(at_unix_ms).map_err(|_| BadFact::Time { family, at_unix_ms })
 }
 
-fn problem_from_wire(wire: v1::Problem) -> Problem {
-    Problem {
+fn problem_from_wire(wire: v1::ReadProblem) -> ReadProblem {
+    ReadProblem {
         source: wire.source,
         line_number: usize::try_from(wire.line_number)
             .ok()
@@ -142,8 +142,8 @@ fn problem_from_wire(wire: v1::Problem) -> Problem {
     }
 }
 
-fn problem_to_wire(problem: Problem) -> v1::Problem {
-    v1::Problem {
+fn problem_to_wire(problem: ReadProblem) -> v1::ReadProblem {
+    v1::ReadProblem {
         source: problem.source,
         line_number: problem.line_number.unwrap_or_default() as u64,
         line: problem.line,
@@ -192,7 +192,7 @@ mod tests {
             state: Some(v1::fact::State::Known(v1::Known {
                 json: json.to_owned(),
                 at_unix_ms: 1_700_000_000_123,
-                problems: vec![v1::Problem {
+                problems: vec![v1::ReadProblem {
                     source: "proc/net/bonding/bond0".to_owned(),
                     line_number: 3,
                     line: Some("MII Status: ".to_owned()),

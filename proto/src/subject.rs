@@ -1,10 +1,10 @@
-//! Accessors for `Subject`, the node, switch or other component that an incident or
+//! Accessors for `Subject`, the node, switch or other component that a problem or
 //! a reason is about.
 
 use crate::v1::subject::Kind;
-use crate::v1::{self, Incident, InterfaceVlan, NodeInterface, Subject};
+use crate::v1::{self, InterfaceVlan, NodeInterface, Problem, Subject};
 
-impl Incident {
+impl Problem {
     /// Returns the display name of the subject, or an empty string if there is none.
     pub fn subject_label(&self) -> &str {
         self.subject.as_ref().map_or("", |subject| &subject.label)
@@ -16,7 +16,7 @@ impl Incident {
         self.subject.iter().chain(effects)
     }
 
-    /// Whether the incident affects this node or its guests. An incident about one node does not
+    /// Whether the problem affects this node or its guests. A problem about one node does not
     /// concern its peers, although they lose their links to it.
     pub fn concerns_node(&self, name: &str) -> bool {
         let is_shared = self.subject.as_ref().and_then(Subject::node).is_none();

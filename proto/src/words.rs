@@ -6,8 +6,8 @@ use facts::name::list::listed;
 use facts::proxmox::guests::GuestKind;
 
 use crate::v1::{
-    Answer, ClusterStatus, Harm, HurtGuest, Incident, IncidentFinding, Maintenance,
-    MaintenanceResponse, MaintenanceState, Outcome, OutcomeStatus, RolloutNodeState,
+    Answer, ClusterStatus, Harm, HurtGuest, Maintenance, MaintenanceResponse, MaintenanceState,
+    Outcome, OutcomeStatus, Problem, ProblemFinding, RolloutNodeState,
 };
 
 impl Answer {
@@ -116,8 +116,8 @@ impl Harm {
     }
 }
 
-impl Incident {
-    /// Returns when the incident opened or last reopened.
+impl Problem {
+    /// Returns when the problem opened or last reopened.
     pub fn since_unix_ms(&self) -> i64 {
         let last = self.periods.last();
         last.map_or(self.opened_unix_ms, |period| period.opened_unix_ms)
@@ -137,7 +137,7 @@ impl Incident {
         }
     }
 
-    /// Explains why the incident is still open although its fault is not detected now. `None` if it
+    /// Explains why the problem is still open although its fault is not detected now. `None` if it
     /// is closed or the fault is detected.
     pub fn why_not_found(&self) -> Option<String> {
         if self.closed_unix_ms.is_some() || self.is_found {
@@ -147,19 +147,19 @@ impl Incident {
         Some(match &self.unconfirmed {
             Some(why) => format!("Not found now, but not resolved: {why}."),
             None if self.is_recovering() => {
-                "The fault is no longer seen. Wait: the incident closes once that is stable, usually after 30 s.".to_owned()
+                "The fault is no longer seen. Wait: the problem closes once that is stable, usually after 30 s.".to_owned()
             }
             None => "Not confirmed now: the fault is changing. Look again in a minute.".to_owned(),
         })
     }
 
-    /// Whether the incident has this number, or has taken over the one that had it.
+    /// Whether the problem has this number, or has taken over the one that had it.
     pub fn has_number(&self, number: u64) -> bool {
         self.number == number || self.former_numbers.contains(&number)
     }
 
     /// The findings besides the cause.
-    pub fn effects(&self) -> &[IncidentFinding] {
+    pub fn effects(&self) -> &[ProblemFinding] {
         self.findings.get(1..).unwrap_or_default()
     }
 
@@ -181,15 +181,11 @@ impl Incident {
 }
 
 impl ClusterStatus {
-    /// Returns the incident with this number, or else the one that it has become part of.
-    pub fn incident(&self, number: u64) -> Option<&Incident> {
-        let incidents = &self.incidents;
-        let own = incidents.iter().find(|incident| incident.number == number);
-        own.or_else(|| {
-            incidents
-                .iter()
-                .find(|incident| incident.has_number(number))
-        })
+    /// Returns the problem with this number, or else the one that it has become part of.
+    pub fn problem(&self, number: u64) -> Option<&Problem> {
+        let problems = &self.problems;
+        let own = problems.iter().find(|problem| problem.number == number);
+        own.or_else(|| problems.iter().find(|problem| problem.has_number(number)))
     }
 }
 

@@ -124,7 +124,7 @@ read_filters() {
     exec qw(pgrep --euid daemon --full ^quorate-counter)'
 }
 
-has_incident() { on collector quorate status --json | grep -q "\"$1\""; }
+has_problem() { on collector quorate status --json | grep -q "\"$1\""; }
 
 reboot_quietly() {
   local alerts=$work/collector/root/var/lib/quorate/collector/alerts
@@ -137,7 +137,7 @@ TOML
   check "the collector gets a receiver" on collector systemctl reload quorate-collector
 
   check "pve-03 shuts down" power_off pve-03
-  check "the collector knows why" retry has_incident node-shutting-down
+  check "the collector knows why" retry has_problem node-shutting-down
   sleep 30
   check "pve-03 boots" boot pve-03 10.20.0.13
   on pve-03 systemctl start corosync

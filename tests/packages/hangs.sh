@@ -60,7 +60,7 @@ hang() { # MOUNT killable|unkillable
 }
 
 has_logged() { node journalctl --boot --unit=quorate-agent | grep "$1"; }
-has_incident() { node quorate status --json | grep "\"$1\""; }
+has_problem() { node quorate status --json | grep "\"$1\""; }
 has_stored_shutdown() { grep -arq 'the node is shutting down' "$root/var/lib/quorate/agent/spool"; }
 is_in_state() { [ "$(node systemctl show -P ActiveState "$1")" = "$2" ]; }
 
@@ -85,7 +85,7 @@ survive_hang() { # MOUNT RULE
   done
   check "it can be upgraded" node dpkg -i /next/agent.deb
   check "the collector restarts" node timeout "$limit_s" systemctl restart quorate-collector
-  check "and reports $2" retry has_incident "$2"
+  check "and reports $2" retry has_problem "$2"
   check "one process is stuck, and one more for the network tests" retry has_stuck 2
 
   node umount --lazy --no-canonicalize "$1"
@@ -124,7 +124,7 @@ watch_shutdown() {
   node systemctl reboot
   check "the agent stores the shutdown" retry has_stored_shutdown
   check "and knows its kind" retry reports reboot.target
-  check "the collector on this node learns of it" retry has_incident node-shutting-down
+  check "the collector on this node learns of it" retry has_problem node-shutting-down
   check "the agent runs for as long as the guests stop" is_in_state quorate-agent active
 }
 

@@ -17,9 +17,9 @@ const VERSION: &str = concat!("\nversion = \"", env!("CARGO_PKG_VERSION"), "\"")
 const EDITS: &[(&str, &str, &str)] = &[
     ("Cargo.toml", VERSION, "\nversion = \"99.0.0\""),
     (
-        "crates/alerts/src/incident/mod.rs",
-        "pub said: IncidentDetails,",
-        r#"#[serde(rename = "details")] pub said: IncidentDetails,"#,
+        "crates/alerts/src/problem/mod.rs",
+        "pub said: ProblemDetails,",
+        r#"#[serde(rename = "details")] pub said: ProblemDetails,"#,
     ),
     (
         "crates/judge/src/maintenance/mod.rs",

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use facts::report::read_error::{ReadError, ReadErrorKind};
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::text::{BadLine, Parsed, Unreadable, error_chain};
 use jiff::Timestamp;
 
@@ -21,13 +21,13 @@ pub(crate) struct NotRead;
 pub(crate) struct ReadingBuilder {
     /// When the oldest input was read. This becomes the timestamp of the result.
     at: Option<Timestamp>,
-    problems: Vec<Problem>,
+    problems: Vec<ReadProblem>,
     /// The highest-ranking error kind so far, reported if the whole reading fails.
     error_kind: Option<ReadErrorKind>,
 }
 
 impl ReadingBuilder {
-    pub(crate) fn into_problems(self) -> Vec<Problem> {
+    pub(crate) fn into_problems(self) -> Vec<ReadProblem> {
         self.problems
     }
 
@@ -50,8 +50,11 @@ impl ReadingBuilder {
         match parsed {
             Ok(Parsed { value, bad_lines }) => {
                 self.at = Some(self.at.map_or(at, |oldest| oldest.min(at)));
-                self.problems
-                    .extend(bad_lines.into_iter().map(|bad| Problem::line(source, bad)));
+                self.problems.extend(
+                    bad_lines
+                        .into_iter()
+                        .map(|bad| ReadProblem::line(source, bad)),
+                );
                 Some(value)
             }
             Err(Unreadable::BadLine(bad_line)) => {
@@ -162,7 +165,7 @@ impl ReadingBuilder {
     /// Records a line that was read but cannot be used.
     pub(crate) fn record_bad_line(&mut self, source: &str, bad_line: BadLine) {
         self.error_kind = self.error_kind.max(Some(ReadErrorKind::Malformed));
-        self.problems.push(Problem::line(source, bad_line));
+        self.problems.push(ReadProblem::line(source, bad_line));
     }
 
     /// Records that a source could not be read.
@@ -174,7 +177,7 @@ impl ReadingBuilder {
 
     /// Records a problem with a whole text, or with several texts together.
     pub(crate) fn record_problem(&mut self, source: &str, why: impl Into<String>) {
-        self.problems.push(Problem::whole(source, why));
+        self.problems.push(ReadProblem::whole(source, why));
     }
 
     /// Builds the reading: known if anything was read, failed if there were only problems, else
@@ -199,7 +202,7 @@ impl ReadingBuilder {
     }
 }
 
-fn describe_problem(problem: &Problem) -> String {
+fn describe_problem(problem: &ReadProblem) -> String {
     match (&problem.line_number, &problem.line) {
         (Some(number), Some(line)) => {
             format!(

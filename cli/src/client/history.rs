@@ -1,4 +1,4 @@
-//! Streams a cluster's history of events and incident updates. In follow mode, the client
+//! Streams a cluster's history of events and problem updates. In follow mode, the client
 //! reconnects after a lost connection and resumes after the last entry read, so nothing is repeated
 //! or skipped.
 

@@ -91,10 +91,10 @@ impl Client {
                 continue;
             };
 
-            for incident in more.collector_incidents {
-                let mut known = all.collector_incidents.iter();
-                if !known.any(|known| known.subject == incident.subject) {
-                    all.collector_incidents.push(incident);
+            for problem in more.collector_problems {
+                let mut known = all.collector_problems.iter();
+                if !known.any(|known| known.subject == problem.subject) {
+                    all.collector_problems.push(problem);
                 }
             }
 

@@ -301,11 +301,11 @@ impl Client {
     pub(crate) fn status(
         &self,
         cluster: Option<&str>,
-        with_closed_incidents: bool,
+        with_closed_problems: bool,
     ) -> Result<v1::GetStatusResponse, ClientError> {
         self.get_status(&v1::GetStatusRequest {
             cluster: cluster.unwrap_or_default().to_owned(),
-            with_closed_incidents,
+            with_closed_problems,
             with_overview: false,
         })
     }

@@ -1,4 +1,4 @@
-//! `quorate export`: saves the collector's recording of an incident or a verdict.
+//! `quorate export`: saves the collector's recording of a problem or a verdict.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -31,7 +31,7 @@ Exit codes:
   64  wrong usage")]
 pub(crate) struct Args {
     /// The number of a problem, or the id of a verdict
-    #[arg(value_name = "INCIDENT|VERDICT", value_parser = parse_target)]
+    #[arg(value_name = "PROBLEM|VERDICT", value_parser = parse_target)]
     target: Option<Around>,
     /// Save what is recorded of this much time instead
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration_s, conflicts_with = "target")]
@@ -68,7 +68,7 @@ fn parse_target(text: &str) -> Result<Around, &'static str> {
     let number = text.trim_start_matches("problem:").trim_start_matches('#');
     number
         .parse()
-        .map(Around::Incident)
+        .map(Around::Problem)
         .map_err(|_| "name a problem, such as 12, or a verdict, such as v1a2c5e40f3a")
 }
 

@@ -34,9 +34,9 @@ Exit codes:
 pub(crate) struct Args {
     /// The problem's number
     #[arg(value_name = "NUMBER", requires = "what")]
-    incident: Option<String>,
+    problem: Option<String>,
     /// How long: 90m, 2h, 30d, 2w; at most 366d
-    #[arg(long = "for", value_name = "TIME", group = "what", requires = "incident", value_parser = parse_expiry)]
+    #[arg(long = "for", value_name = "TIME", group = "what", requires = "problem", value_parser = parse_expiry)]
     until: Option<Timestamp>,
     /// Also make it a mere note in verdicts, so that `check` can say GO
     #[arg(long, requires = "until", conflicts_with = "end")]
@@ -45,7 +45,7 @@ pub(crate) struct Args {
     #[arg(long, value_name = "TEXT", requires = "until", conflicts_with = "end")]
     reason: Option<String>,
     /// Unmute now, and revoke what was accepted with it
-    #[arg(long, group = "what", requires = "incident")]
+    #[arg(long, group = "what", requires = "problem")]
     end: bool,
     #[command(flatten)]
     cluster: ClusterArg,
@@ -70,11 +70,11 @@ fn parse_expiry(text: &str) -> Result<Timestamp, &'static str> {
 }
 
 pub(crate) fn run(args: &Args) -> ExitCode {
-    let Some(name) = &args.incident else {
+    let Some(name) = &args.problem else {
         return answer::print(list_mutes(args), args.output.json);
     };
 
-    let Ok(number) = Kind::Incident.strip(name).trim_start_matches('#').parse() else {
+    let Ok(number) = Kind::Problem.strip(name).trim_start_matches('#').parse() else {
         let command = facts::shell!("quorate status {}", terminal::escape(name));
         terminal::print_error(&format!(
             "a problem has a number, as in 12: `{command}` shows them"
@@ -84,15 +84,15 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     outcome::print(mute_or_unmute(args, number), args.output.json)
 }
 
-fn mute_or_unmute(args: &Args, incident: u64) -> Result<v1::MuteResponse, ClientError> {
+fn mute_or_unmute(args: &Args, problem: u64) -> Result<v1::MuteResponse, ClientError> {
     let (client, cluster) = (Client::new(&args.client_args)?, args.cluster.name.clone());
     let Some(until) = args.until else {
-        return client.unmute(&v1::UnmuteRequest { cluster, incident });
+        return client.unmute(&v1::UnmuteRequest { cluster, problem });
     };
 
     client.mute(&v1::MuteRequest {
         cluster,
-        incident,
+        problem,
         until_unix_ms: until.as_millisecond(),
         reason: args.reason.clone().unwrap_or_default(),
         accept: args.accept,
@@ -107,7 +107,7 @@ fn list_mutes(args: &Args) -> Result<String, ClientError> {
 
     let mut lines = Vec::new();
     for mute in &list.mutes {
-        lines.push(format!("#{} {}", mute.incident, mute.headline));
+        lines.push(format!("#{} {}", mute.problem, mute.headline));
         lines.push(format!("  {}", describe(mute)));
     }
     if lines.is_empty() {

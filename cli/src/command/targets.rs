@@ -46,7 +46,7 @@ pub(super) fn check_request(
     Ok(request)
 }
 
-/// Converts a resolved name to a part that can fail. Returns `None` for a guest or an incident.
+/// Converts a resolved name to a part that can fail. Returns `None` for a guest or a problem.
 fn to_part(target: &v1::Thing, typed: &str) -> Option<Part> {
     let id = target.id.clone();
     Some(match target.kind() {
@@ -62,7 +62,7 @@ fn to_part(target: &v1::Thing, typed: &str) -> Option<Part> {
         ThingKind::Qdevice => Part::Qdevice(v1::Absent {}),
         ThingKind::Port => Part::Interface(v1::NodeInterface::parse(&id)?),
         ThingKind::SwitchLink => Part::SwitchLink(v1::SwitchLink::parse(&id)?),
-        ThingKind::Guest | ThingKind::Incident | ThingKind::Unspecified => return None,
+        ThingKind::Guest | ThingKind::Problem | ThingKind::Unspecified => return None,
     })
 }
 

@@ -108,7 +108,7 @@ pub(crate) fn render_details_heading(details: &Details<'_>, width: usize) -> Str
     let mut text = terminal::wrap(&title, INDENT, Some(width));
 
     let facts = Vec::from_iter(details.facts.iter().map(|fact| fact.text.as_str()));
-    for line in [&facts.join(", ")].into_iter().chain(details.problems) {
+    for line in [&facts.join(", ")].into_iter().chain(details.remarks) {
         text += &terminal::styled(PLAIN, &format!("  {line}"), INDENT, Some(width));
     }
     text

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use anstyle::Style;
 pub(crate) use proto::json::word;
-use proto::v1::{Incident, Severity};
+use proto::v1::{Problem, Severity};
 use views::layout::causes;
 
 use crate::render::terminal::{BAD, DOUBTFUL, PLAIN};
@@ -17,22 +17,22 @@ pub(crate) fn style(severity: Severity) -> Style {
     }
 }
 
-/// Returns the word before an incident's headline.
-pub(crate) fn of(incident: &Incident) -> String {
-    if causes::is_weak_point(incident) {
+/// Returns the word before a problem's headline.
+pub(crate) fn of(problem: &Problem) -> String {
+    if causes::is_weak_point(problem) {
         return "advice".to_owned();
     }
-    word(incident.severity())
+    word(problem.severity())
 }
 
-/// Returns an incident's sort key: currently detected incidents first, then unconfirmed, then
+/// Returns a problem's sort key: currently detected problems first, then unconfirmed, then
 /// closed ones. Each group is sorted by severity, worst first, and then by number.
-pub(crate) fn incident_sort_key(incident: &Incident) -> (bool, bool, Reverse<u8>, u64) {
-    let weight = Reverse(causes::severity_rank(incident.severity()));
+pub(crate) fn problem_sort_key(problem: &Problem) -> (bool, bool, Reverse<u8>, u64) {
+    let weight = Reverse(causes::severity_rank(problem.severity()));
     (
-        incident.closed_unix_ms.is_some(),
-        !incident.is_found,
+        problem.closed_unix_ms.is_some(),
+        !problem.is_found,
         weight,
-        incident.number,
+        problem.number,
     )
 }

@@ -8,7 +8,7 @@ use super::*;
 
 const HOUR_MS: i64 = 3_600_000;
 
-/// A stub alerts service. Refuses requests for incident 404, fails to store those for incident 503,
+/// A stub alerts service. Refuses requests for problem 404, fails to store those for problem 503,
 /// and accepts the rest.
 struct Words;
 
@@ -23,16 +23,16 @@ impl Alerts for Words {
             (asked.until_unix_ms - jiff::Timestamp::now().as_millisecond() + HOUR_MS / 2) / HOUR_MS;
         let printed = format!(
             "#{} {hours} h {} {}",
-            asked.incident, asked.accept, asked.reason
+            asked.problem, asked.accept, asked.reason
         );
-        answer(asked.incident, &printed)
+        answer(asked.problem, &printed)
     }
 
     async fn unmute(
         &self,
         request: Request<v1::UnmuteRequest>,
     ) -> Result<Response<v1::MuteResponse>, Status> {
-        let id = request.into_inner().incident;
+        let id = request.into_inner().problem;
         answer(id, &format!("mute {id} is over"))
     }
 
@@ -45,7 +45,7 @@ impl Alerts for Words {
         }
         Ok(Response::new(v1::ListMutesResponse {
             mutes: vec![v1::Mute {
-                incident: 7,
+                problem: 7,
                 headline: "cable\u{1b}".to_owned(),
                 by: "anna".to_owned(),
                 ..v1::Mute::default()

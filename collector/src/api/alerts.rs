@@ -55,9 +55,9 @@ impl AlertsService {
                 if !new.reason.is_empty() {
                     state = format!("{state} ({})", new.reason);
                 }
-                ("mute", new.incident, state)
+                ("mute", new.problem, state)
             }
-            MuteRequest::End { incident } => ("unmute", *incident, "not muted any more".to_owned()),
+            MuteRequest::End { problem } => ("unmute", *problem, "not muted any more".to_owned()),
         };
 
         let answer = match self.checks.serving_keeper(cluster).await {
@@ -88,7 +88,7 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::MuteResponse>, Status> {
         let (caller, request) = (authorized_caller(&request)?, request.into_inner());
         let begin = MuteRequest::Begin(NewMute {
-            incident: request.incident,
+            problem: request.problem,
             until_unix_ms: request.until_unix_ms,
             by: caller.name(),
             reason: parse_single_line("reason", &request.reason)?,
@@ -104,7 +104,7 @@ impl Alerts for AlertsService {
     ) -> Result<Response<v1::MuteResponse>, Status> {
         let (caller, request) = (authorized_caller(&request)?, request.into_inner());
         let end = MuteRequest::End {
-            incident: request.incident,
+            problem: request.problem,
         };
         self.apply_mute_request(&caller, &request.cluster, end)
             .await
@@ -139,7 +139,7 @@ impl Alerts for AlertsService {
 
 pub(super) fn mute_message(mute: &Mute) -> v1::Mute {
     v1::Mute {
-        incident: mute.incident,
+        problem: mute.problem,
         headline: mute.headline.clone(),
         until_unix_ms: mute.until_unix_ms,
         by: mute.by.clone(),

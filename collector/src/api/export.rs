@@ -1,4 +1,4 @@
-//! Finds the recording of an incident or a verdict.
+//! Finds the recording of a problem or a verdict.
 
 use std::ops::RangeInclusive;
 
@@ -13,8 +13,8 @@ use crate::store::recording::{AFTERMATH_MS, ExportError, Names, Occasion};
 
 /// How long a request can wait for a busy keeper before it is recorded.
 const REQUEST_DELAY_MS: i64 = 10_000;
-/// How much of a long incident is exported.
-const MAX_INCIDENT_MS: i64 = 3_600_000;
+/// How much of a long problem is exported.
+const MAX_PROBLEM_MS: i64 = 3_600_000;
 
 /// Returns the id of a verdict, which is the time at which to look for it in the recordings.
 /// `None` if it will not be saved.
@@ -49,19 +49,19 @@ pub(super) async fn export(
 
 fn times_around(keeper: &Keeper, around: Option<Around>) -> Result<RangeInclusive<i64>, Status> {
     match around {
-        Some(Around::Incident(number)) => {
+        Some(Around::Problem(number)) => {
             let view = keeper.view();
-            let Some(incident) = view.incidents.incident(number) else {
+            let Some(problem) = view.problems.problem(number) else {
                 return Err(Status::not_found(format!(
                     "there is no recent problem #{number}; `quorate why --problems` lists them"
                 )));
             };
 
-            let opened = incident.opened_unix_ms();
-            let closed = incident.closed_unix_ms().unwrap_or(i64::MAX);
+            let opened = problem.opened_unix_ms();
+            let closed = problem.closed_unix_ms().unwrap_or(i64::MAX);
             Ok(opened
                 ..=closed
-                    .min(opened + MAX_INCIDENT_MS)
+                    .min(opened + MAX_PROBLEM_MS)
                     .saturating_add_unsigned(AFTERMATH_MS))
         }
         Some(Around::Verdict(id)) => {

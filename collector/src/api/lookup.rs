@@ -1,6 +1,6 @@
 //! Finds things by name, and refuses requests that name a part which the cluster does not have.
 
-use alerts::incident::Incident;
+use alerts::problem::Problem;
 use health::element::Element;
 use judge::scene::lookup;
 use judge::scene::thing::{Kind, NameIndex, NamedItem};
@@ -64,7 +64,7 @@ pub(crate) async fn check_maintenance_request(
     check_elements_exist(keeper, declared, parts).await
 }
 
-/// Resolves names to nodes, switches, guests, incidents and so on, or searches for a partial name.
+/// Resolves names to nodes, switches, guests, problems and so on, or searches for a partial name.
 pub(crate) fn find_things(
     view: &ClusterView,
     declared: &Declarations,
@@ -82,13 +82,13 @@ pub(crate) fn find_things(
         .scene(&view.seen, now)
         .with_maintenances(view.maintenances.as_deref());
     let mut index = NameIndex::of(&scene);
-    let incidents = view.incidents.all();
-    for incident in &incidents {
-        let mut former = incident.former_numbers();
-        former.retain(|number| incidents.iter().all(|other| other.number != *number));
-        let state = if incident.is_open() { "" } else { "over: " };
-        let headline = &incident.lead.text(&view.found).headline;
-        index.add_incident(incident.number, &former, &format!("{state}{headline}"));
+    let problems = view.problems.all();
+    for problem in &problems {
+        let mut former = problem.former_numbers();
+        former.retain(|number| problems.iter().all(|other| other.number != *number));
+        let state = if problem.is_open() { "" } else { "over: " };
+        let headline = &problem.lead.text(&view.found).headline;
+        index.add_problem(problem.number, &former, &format!("{state}{headline}"));
     }
 
     let is_wanted =
@@ -107,22 +107,22 @@ pub(crate) fn find_things(
         let item = index
             .find(name, &is_wanted)
             .map_err(|error| Status::not_found(error.to_string()))?;
-        let own = incidents
+        let own = problems
             .iter()
-            .filter(|incident| is_incident_about(incident, &item));
+            .filter(|problem| is_problem_about(problem, &item));
         response.things.push(v1::Thing {
-            incidents: own.map(|incident| incident.number).collect(),
+            problems: own.map(|problem| problem.number).collect(),
             ..thing_message(&item)
         });
     }
     Ok(response)
 }
 
-fn is_incident_about(incident: &Incident<'_>, item: &NamedItem) -> bool {
-    if item.kind == Kind::Incident {
-        return item.id == incident.number.to_string();
+fn is_problem_about(problem: &Problem<'_>, item: &NamedItem) -> bool {
+    if item.kind == Kind::Problem {
+        return item.id == problem.number.to_string();
     }
-    incident
+    problem
         .touched()
         .iter()
         .any(|element| item.includes(element))
@@ -136,7 +136,7 @@ fn thing_message(item: &NamedItem) -> v1::Thing {
         label: item.label.clone(),
         spelling: item.spelling(),
         subject: item.elements.first().map(v1::Subject::from_model),
-        incidents: Vec::new(),
+        problems: Vec::new(),
     }
 }
 
@@ -149,7 +149,7 @@ fn wire_kind(kind: Kind) -> v1::ThingKind {
         Kind::Vlan => v1::ThingKind::Vlan,
         Kind::Link => v1::ThingKind::Link,
         Kind::Qdevice => v1::ThingKind::Qdevice,
-        Kind::Incident => v1::ThingKind::Incident,
+        Kind::Problem => v1::ThingKind::Problem,
         Kind::Port => v1::ThingKind::Port,
         Kind::SwitchLink => v1::ThingKind::SwitchLink,
     }

@@ -169,12 +169,8 @@ impl MaintenanceView<'_> {
             .current()
             .into_iter()
             .chain(maintenances.over().rev());
-        let unplanned = UnplannedShutdown::all(
-            &self.view.incidents,
-            maintenances,
-            &self.view.seen,
-            self.now,
-        );
+        let unplanned =
+            UnplannedShutdown::all(&self.view.problems, maintenances, &self.view.seen, self.now);
         Ok(v1::ListMaintenancesResponse {
             maintenances: all.map(|maintenance| self.message(maintenance)).collect(),
             unplanned_shutdowns: unplanned.into_iter().map(unplanned_shutdown).collect(),

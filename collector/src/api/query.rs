@@ -25,9 +25,9 @@ use crate::access::permission::quota::permit_of;
 use crate::access::permission::role::authorized_caller;
 use crate::api::export::export;
 use crate::api::history;
-use crate::api::incidents::{incidents, pending_reset};
 use crate::api::lookup::find_things;
 use crate::api::network::{network, trace_path};
+use crate::api::problems::{pending_reset, problems};
 use crate::api::receivers::{self, ReceiverHealth, Receivers};
 use crate::api::trends::trends_response;
 use crate::api::what_if::{parse_failures, risks, what_if};
@@ -102,7 +102,7 @@ impl Query for QueryService {
             }),
             address: None,
             clusters: run_blocking(describe).await?,
-            collector_incidents: self.keepers.collector_incidents(),
+            collector_problems: self.keepers.collector_problems(),
             store,
             newest_backup_unix_s: self.keepers.newest_backup().map(Timestamp::as_second),
         }))
@@ -425,13 +425,13 @@ pub(crate) fn cluster_status(
             .iter()
             .map(|(name, node)| node_status(health, name, node, now))
             .collect(),
-        incidents: incidents(view, request.with_closed_incidents, now),
+        problems: problems(view, request.with_closed_problems, now),
         overview: request.with_overview.then(|| overview(&scene)),
 
         newer_version: judge::check::version::NewerVersion::find(&scene)
             .map(|newer| newer.notice()),
         pending_reset: pending_reset(view),
-        unsaved_incident_updates: match ledger_error {
+        unsaved_problem_updates: match ledger_error {
             Some(_) => 0,
             None => view.steps_waiting as u64,
         },

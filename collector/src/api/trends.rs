@@ -1,8 +1,8 @@
-//! Builds the answer about a cluster's trends, and marks incidents, maintenance and backups in it.
+//! Builds the answer about a cluster's trends, and marks problems, maintenance and backups in it.
 
 use std::time::Duration;
 
-use alerts::incident::{Incidents, MAX_CLOSED};
+use alerts::problem::{MAX_CLOSED, Problems};
 use facts::name::NodeName;
 use facts::name::identity::short_name;
 use health::trend::{Metric, Origin, Series, SettingChange, Trends, Window, minutes, unix_ms};
@@ -34,8 +34,8 @@ pub(super) async fn trends_response(
         trends.nodes.retain(|name, _| name == node);
     }
 
-    let marks = incident_and_maintenance_marks(&view, node, now_ms);
-    let cut = incidents_kept_since_ms(&view.incidents).max(
+    let marks = problem_and_maintenance_marks(&view, node, now_ms);
+    let cut = problems_kept_since_ms(&view.problems).max(
         view.maintenances
             .as_deref()
             .and_then(maintenances_kept_since_ms),
@@ -156,30 +156,28 @@ fn is_same_change(listed: &v1::SettingChange, change: &SettingChange) -> bool {
 }
 
 /// Marks the faults that concern the node, and all maintenance, which affects every node.
-fn incident_and_maintenance_marks(
+fn problem_and_maintenance_marks(
     view: &ClusterView,
     node: Option<&NodeName>,
     now_ms: i64,
 ) -> Vec<v1::TrendMark> {
     let mut marks = Vec::new();
-    for incident in view.incidents.all() {
-        let is_concerned = incident.faults.iter().any(|fault| {
+    for problem in view.problems.all() {
+        let is_concerned = problem.records.iter().any(|fault| {
             let nodes = &fault.said.nodes;
             node.is_none_or(|node| nodes.is_empty() || nodes.contains(node))
         });
-        if !is_concerned
-            || incident.is_weak_point()
-            || incident.lead.said.severity == Severity::Info
+        if !is_concerned || problem.is_weak_point() || problem.lead.said.severity == Severity::Info
         {
             continue;
         }
 
-        let headline = incident.line_of(incident.cause).text(&[]).title();
-        for (from_ms, to_ms) in incident.periods() {
+        let headline = problem.line_of(problem.cause).text(&[]).title();
+        for (from_ms, to_ms) in problem.periods() {
             let to_ms = to_ms.unwrap_or(now_ms);
             marks.push(v1::TrendMark {
-                incident: Some(incident.number),
-                ..trend_mark(TrendMarkKind::Incident, from_ms, to_ms, headline.clone())
+                problem: Some(problem.number),
+                ..trend_mark(TrendMarkKind::Problem, from_ms, to_ms, headline.clone())
             });
         }
     }
@@ -213,11 +211,11 @@ fn maintenance_mark(maintenance: &Maintenance, now_ms: i64) -> v1::TrendMark {
 }
 
 /// Returns the time before which closed faults may have been dropped from memory.
-fn incidents_kept_since_ms(incidents: &Incidents) -> Option<i64> {
-    if incidents.closed().count() < MAX_CLOSED {
+fn problems_kept_since_ms(problems: &Problems) -> Option<i64> {
+    if problems.closed().count() < MAX_CLOSED {
         return None;
     }
-    incidents.closed().next()?.closed_unix_ms
+    problems.closed().next()?.closed_unix_ms
 }
 
 /// Returns the time before which finished maintenances were dropped from memory.
@@ -237,14 +235,14 @@ fn trend_mark(
         from_unix_ms,
         to_unix_ms,
         label,
-        incident: None,
+        problem: None,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use alerts::incident::{
-        CloseReason, Impact, IncidentDetails, IncidentStep, IncidentTransition, Place,
+    use alerts::problem::{
+        CloseReason, Impact, Place, ProblemDetails, ProblemStep, ProblemTransition,
     };
     use health::element::Element;
     use health::trend::{DAY, FINE_STEP, Setting};
@@ -254,35 +252,35 @@ mod tests {
     const NOW: u32 = 30_000_000;
 
     #[test]
-    fn dropped_incidents_are_reported() {
-        let mut incidents = Incidents::default();
+    fn dropped_problems_are_reported() {
+        let mut problems = Problems::default();
         for day in 1..=u32::try_from(MAX_CLOSED).unwrap() + 2 {
-            let opened = IncidentStep::Opened {
+            let opened = ProblemStep::Opened {
                 rule: judge::rule::faults::PORT_DOWN,
                 subject: Element::Guest(day),
-                said: IncidentDetails::new(
+                said: ProblemDetails::new(
                     Severity::Warning,
                     judge::finding::text::Text::new("down", ""),
                 ),
             };
-            let closed = IncidentStep::Closed {
+            let closed = ProblemStep::Closed {
                 why: CloseReason::NotFoundAnyMore,
                 impact: Impact::default(),
             };
             for step in [opened, closed] {
-                incidents.apply(&IncidentTransition {
-                    fault: day.into(),
+                problems.apply(&ProblemTransition {
+                    record: day.into(),
                     place: Place::first(day.into()),
                     at_unix_ms: unix_ms(day * DAY),
                     step,
                 });
             }
             assert_eq!(
-                incidents_kept_since_ms(&incidents).is_none(),
+                problems_kept_since_ms(&problems).is_none(),
                 (day as usize) < MAX_CLOSED
             );
         }
-        assert_eq!(incidents_kept_since_ms(&incidents), Some(unix_ms(3 * DAY)));
+        assert_eq!(problems_kept_since_ms(&problems), Some(unix_ms(3 * DAY)));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub struct Declarations {
     pub site: Arc<Site>,
     pub thresholds: Arc<Thresholds>,
-    /// How long a detected problem must last before it opens an incident.
+    /// How long a detected problem must last before it opens a problem.
     pub window_ms: u64,
 }
 

@@ -15,7 +15,7 @@ use super::OutputArg;
 use crate::command::exit::print;
 use crate::replay::{Outcome, replay};
 
-/// Judges a file of `quorate export` again, and prints its messages, verdicts and incidents
+/// Judges a file of `quorate export` again, and prints its messages, verdicts and problems
 ///
 /// It needs no configuration, and sends nothing.
 #[derive(Debug, clap::Args)]
@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let path = args.file.display();
     let file = File::open(&args.file).with_context(|| format!("cannot open {path}"))?;
 
-    let mut incidents = Vec::new();
+    let mut problems = Vec::new();
     let mut printed = Ok(());
     let replayed = replay(&mut BufReader::new(file), &mut |now, outcome| {
         if printed.is_err() {
@@ -50,7 +50,7 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
             };
             print(proto::json::to_line(&line).trim_end())
         } else {
-            print_outcome(now.unix_ms, outcome, &mut incidents)
+            print_outcome(now.unix_ms, outcome, &mut problems)
         };
     });
 
@@ -64,16 +64,16 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     printed
 }
 
-/// Prints an outcome. The `incidents` are only listed at the end.
+/// Prints an outcome. The `problems` are only listed at the end.
 fn print_outcome(
     unix_ms: i64,
     outcome: Outcome,
-    incidents: &mut Vec<v1::Incident>,
+    problems: &mut Vec<v1::Problem>,
 ) -> anyhow::Result<()> {
     let mut details = Vec::new();
     let headline = match outcome {
-        Outcome::Incidents(all) => {
-            *incidents = all;
+        Outcome::Problems(all) => {
+            *problems = all;
             return Ok(());
         }
         Outcome::Start { version } => format!("recorded from here, by version {version}"),
@@ -86,7 +86,7 @@ fn print_outcome(
                 let text = format!("{}: {}", line.label, line.words);
                 details.extend(text.lines().map(str::to_owned));
             }
-            format!("#{} {}: {summary}", message.incident, message.kind.name())
+            format!("#{} {}: {summary}", message.problem, message.kind.name())
         }
         Outcome::Verdict(verdict) => {
             // A reason that is about several nodes is there once for each.
@@ -102,16 +102,16 @@ fn print_outcome(
         Outcome::Forecast(Some(forecast)) => format!("what-if: {}", forecast.sentence),
         Outcome::Forecast(None) => "what-if: declined".to_owned(),
         Outcome::End { unanswered, .. } => {
-            for incident in &*incidents {
-                let state = incident.closed_unix_ms.map_or("open", |_| "closed");
+            for problem in &*problems {
+                let state = problem.closed_unix_ms.map_or("open", |_| "closed");
                 details.push(format!(
                     "#{} {state}, {}: {}",
-                    incident.number, incident.rule, incident.headline
+                    problem.number, problem.rule, problem.headline
                 ));
             }
             format!(
                 "end: {}; {} without a recorded answer",
-                counted(incidents.len(), "problem"),
+                counted(problems.len(), "problem"),
                 counted(unanswered, "question")
             )
         }

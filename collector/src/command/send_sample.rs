@@ -19,7 +19,7 @@ use crate::notify::receivers::OpenReceiver;
 use crate::notify::sample::{KINDS, SAMPLES};
 use crate::notify::{DeliveryOutcome, OutgoingMessage, SecretMask, Transport, test_message};
 
-/// How long the sample incident has lasted. An "opened" message uses zero instead.
+/// How long the sample problem has lasted. An "opened" message uses zero instead.
 const LASTED: Duration = Duration::from_secs(425);
 
 #[derive(Debug, Parser)]
@@ -28,9 +28,9 @@ struct Args {
     config: PathBuf,
     /// The receiver's name in the configuration
     receiver: String,
-    /// The sample incident to send
+    /// The sample problem to send
     #[arg(long, value_name = "SAMPLE", default_value = "switch-down")]
-    incident: String,
+    problem: String,
     /// The kind of message
     #[arg(long, value_name = "KIND", default_value = "opened")]
     kind: String,
@@ -56,9 +56,7 @@ fn run(args: &Args) -> anyhow::Result<()> {
 }
 
 fn sample_message(args: &Args, now: Timestamp) -> Option<Message> {
-    let (_, make) = SAMPLES
-        .iter()
-        .find(|(rule, _)| rule.name == args.incident)?;
+    let (_, make) = SAMPLES.iter().find(|(rule, _)| rule.name == args.problem)?;
     let kind = KINDS.into_iter().find(|kind| kind.name() == args.kind)?;
 
     let at_unix_ms = now.as_millisecond();

@@ -34,7 +34,7 @@ const WHOLE_DAY: &str = "00:00-24:00";
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub(super) struct AlertsTable {
-    /// How long a finding must last before it opens an incident and causes an alert.
+    /// How long a finding must last before it opens a problem and causes an alert.
     pub(super) settle_ms: u32,
     weekly: bool,
     /// The URL of the web UI. If empty, messages link to the collector's own address.
@@ -104,7 +104,7 @@ impl Default for RouteRow {
             days: Vec::new(),
             hours: Hours::default(),
             zone: TimeZone::UTC,
-            group: Grouping::Incident,
+            group: Grouping::Problem,
             repeat_h: 24,
             resolved: true,
         }

@@ -47,7 +47,7 @@ pub(crate) struct DeliveryService {
     pub(crate) has_reload_failed: watch::Receiver<bool>,
     /// From the start. A reload does not clear it, because it applies only some of the settings.
     pub(crate) has_ignored_settings: bool,
-    /// The directory in which the collector's own incidents are saved, if any.
+    /// The directory in which the collector's own problems are saved, if any.
     pub(crate) state_dir: Option<PathBuf>,
     pub(crate) collector_id: String,
     /// The name of this member. Empty for a single collector.

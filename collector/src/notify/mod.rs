@@ -99,9 +99,9 @@ pub(crate) struct OutgoingMessage<'a> {
     pub(crate) message: &'a Message,
     /// The unique key of this message. It is the same for every attempt, even after a restart.
     pub(crate) key: &'a str,
-    /// The key that all messages of one incident share.
+    /// The key that all messages of one problem share.
     pub(crate) thread: &'a str,
-    /// The service's id for the first message about this incident, as returned by [`Chat::read`],
+    /// The service's id for the first message about this problem, as returned by [`Chat::read`],
     /// if any.
     pub(crate) first: Option<&'a str>,
     /// Whether the message is recorded in the ledger. If not, a restart loses the record of it.
@@ -226,14 +226,14 @@ pub(crate) trait Chat: Send + Sync + std::fmt::Debug {
         Duration::from_millis(100)
     }
 
-    /// Whether the service lists open incidents. If so, it gets a closing message for every
-    /// incident, even when other services get none.
-    fn lists_open_incidents(&self) -> bool {
+    /// Whether the service lists open problems. If so, it gets a closing message for every
+    /// problem, even when other services get none.
+    fn lists_open_problems(&self) -> bool {
         false
     }
 
     /// Whether the service notifies only once per thread. Each worsening then starts another
-    /// thread there, and the end of the incident ends all of them.
+    /// thread there, and the end of the problem ends all of them.
     fn notifies_once_per_thread(&self) -> bool {
         false
     }

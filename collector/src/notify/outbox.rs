@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert::{Alerts, Message, MessageId, MessageKind, PendingMessage};
-use alerts::incident::Number;
+use alerts::problem::Number;
 use facts::name::identity::ClusterId;
 use judge::finding::Severity;
 
@@ -34,7 +34,7 @@ pub(crate) struct NextMessage {
     pub(super) replaced: Vec<Arc<PendingMessage>>,
     /// The newest content that was decided for the thread.
     pub(super) message: Message,
-    /// Whether the end of the incident is pending too.
+    /// Whether the end of the problem is pending too.
     pub(super) is_over: bool,
     /// How often the thread has become worse.
     pub(super) worsenings: u32,
@@ -73,9 +73,9 @@ struct Demotion {
 /// The priority of a thread, highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Priority {
-    /// A pending message announces a critical incident that is still open.
+    /// A pending message announces a critical problem that is still open.
     Critical,
-    /// Any other message about a critical incident, such as its end.
+    /// Any other message about a critical problem, such as its end.
     CriticalUpdate,
     Normal,
 }

@@ -18,7 +18,7 @@ pub(super) enum Tone {
     Critical,
     Warning,
     Info,
-    /// The incident has ended and needs no action.
+    /// The problem has ended and needs no action.
     Over,
 }
 

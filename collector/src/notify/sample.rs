@@ -5,17 +5,17 @@ use judge::finding::Severity;
 use judge::finding::text::Text;
 use judge::rule::{self, RuleId};
 
-/// The start time of every sample incident: 2026-11-22 14:03:22 UTC.
+/// The start time of every sample problem: 2026-11-22 14:03:22 UTC.
 #[cfg(test)]
 pub(super) const BEGAN_UNIX_MS: i64 = 1_795_356_202_000;
 
-/// The cluster of every sample incident. It does not exist.
+/// The cluster of every sample problem. It does not exist.
 pub(super) const CLUSTER_ID: &str = "00000000-0000-4000-8000-000000000000";
 
 pub(crate) type Sample = (RuleId, fn() -> Message);
 
 /// The message kinds that a sample can have. Omits `Weekly` and `Progress`, which are not about one
-/// incident, and `Closed`, which is only for services that list open incidents.
+/// problem, and `Closed`, which is only for services that list open problems.
 pub(crate) const KINDS: [MessageKind; 8] = [
     MessageKind::Opened,
     MessageKind::Changed,
@@ -27,7 +27,7 @@ pub(crate) const KINDS: [MessageKind; 8] = [
     MessageKind::Joined,
 ];
 
-/// The sample incidents, each named after the rule that would report it.
+/// The sample problems, each named after the rule that would report it.
 pub(crate) const SAMPLES: &[Sample] = &[
     (judge::rule::faults::SWITCH_DOWN, switch_down),
     (judge::rule::faults::NODE_LEFT, node_down),
@@ -110,7 +110,7 @@ pub(super) fn test() -> Message {
     let text = Text::new("alerts from Quorate arrive here", "nothing is wrong");
     let message = sample_message(RuleId::UNKNOWN, "the collector", Severity::Info, text, "");
     Message {
-        incident: 0,
+        problem: 0,
         rule: "test".to_owned(),
         remedy: Vec::new(),
         link: String::new(),
@@ -129,7 +129,7 @@ fn sample_message(
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),
         cluster_id: CLUSTER_ID.to_owned(),
-        incident: 7,
+        problem: 7,
         severity,
         rule: rule.to_string(),
         subject: subject.to_owned(),
@@ -143,7 +143,7 @@ fn sample_message(
         evidence: Vec::new(),
         changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
-        fault: 0,
+        record: 0,
         cause: None,
         others: Vec::new(),
         remedy: vec![remedy.to_owned()],

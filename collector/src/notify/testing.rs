@@ -82,7 +82,7 @@ pub(super) fn policy(receivers: &[&str]) -> Policy {
         nodes: Vec::new(),
         clusters: Vec::new(),
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -191,7 +191,7 @@ fn monster(kind: MessageKind) -> Message {
         kind,
         cluster: long(50),
         cluster_id: long(50),
-        incident: u64::MAX,
+        problem: u64::MAX,
         severity: Severity::Critical,
         rule: long(50),
         subject: long(50),
@@ -206,7 +206,7 @@ fn monster(kind: MessageKind) -> Message {
         evidence: vec![long(300); 40],
         changes: vec![long(300); 3],
         alarms: std::collections::BTreeSet::new(),
-        fault: 0,
+        record: 0,
         cause: None,
         others: vec![long(300); 40],
         remedy: vec![long(500); 3],
@@ -220,7 +220,7 @@ fn bare(kind: MessageKind) -> Message {
         kind,
         cluster: String::new(),
         cluster_id: "c".to_owned(),
-        incident: 0,
+        problem: 0,
         severity: Severity::Info,
         rule: "r".to_owned(),
         subject: String::new(),
@@ -231,7 +231,7 @@ fn bare(kind: MessageKind) -> Message {
         evidence: Vec::new(),
         changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
-        fault: 0,
+        record: 0,
         cause: None,
         others: Vec::new(),
         remedy: Vec::new(),
@@ -282,7 +282,7 @@ fn judged(name: &str, request: &ChatRequest) {
         }
         ChatRequest::Command(command) => {
             let fields: Json = serde_json::from_str(&command.input).unwrap();
-            assert_eq!(fields["version"], 1);
+            assert_eq!(fields["version"], 2);
             for (name, value) in &command.environment {
                 assert!(
                     value.len() <= 4_000 && !value.contains(['\n', '\0']),
@@ -404,7 +404,7 @@ fn minor_updates_edit_the_first_message_or_are_skipped() {
         for kind in [MessageKind::Changed, MessageKind::Joined] {
             let message = message(kind);
             let blind = chat.request(&sending(&message, None));
-            // These services group an incident's messages by a key that we send, so they need no
+            // These services group a problem's messages by a key that we send, so they need no
             // stored message id.
             let by_key = ["alertmanager", "pagerduty", "webhook", "command"].contains(name);
             assert_eq!(

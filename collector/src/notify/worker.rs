@@ -1,8 +1,8 @@
 //! Delivers the messages of one receiver, one at a time and the critical ones first, and retries each until it arrives.
 //!
 //! A failure does not show whether the receiver is down or only this one message is undeliverable
-//! ("poisoned"). So the worker never stops trying, and when the failure persists, the incidents
-//! take turns ([`Outbox::demote`]). The messages about one incident always stay in order.
+//! ("poisoned"). So the worker never stops trying, and when the failure persists, the problems
+//! take turns ([`Outbox::demote`]). The messages about one problem always stay in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -37,7 +37,7 @@ const PARALLEL_AFTER: Duration = Duration::from_secs(10);
 /// The time that a request in flight gets once the worker is stopped. On a reload, all receivers
 /// wait for it.
 const STOP_GRACE: Duration = Duration::from_millis(2_500);
-/// The number of threads that one incident uses on a service that notifies once per thread.
+/// The number of threads that one problem uses on a service that notifies once per thread.
 const MAX_THREADS: u32 = 8;
 /// The number of attempts for a refused message. The refusal may have come from a proxy.
 const MAX_REFUSALS: u32 = 3;
@@ -189,7 +189,7 @@ impl<S: RequestSender> Worker<S> {
 
         let (view, now) = (keeper.view(), keeper.now());
         next.message.refresh(&AlertInput {
-            incidents: &view.incidents,
+            problems: &view.problems,
             findings: &view.found,
             cluster_name: &view.name,
             cluster_id: cluster.as_str(),
@@ -300,8 +300,8 @@ impl<S: RequestSender> Worker<S> {
     async fn attempt_delivery(&self, sending: &OutgoingMessage<'_>) -> Option<DeliveryOutcome> {
         let chat = &self.receiver.chat;
         let is_wanted = match sending.message.kind {
-            MessageKind::Closed => chat.lists_open_incidents(),
-            MessageKind::Weekly | MessageKind::Progress => !chat.lists_open_incidents(),
+            MessageKind::Closed => chat.lists_open_problems(),
+            MessageKind::Weekly | MessageKind::Progress => !chat.lists_open_problems(),
             _ => true,
         };
         if !is_wanted {
@@ -418,7 +418,7 @@ impl<S: RequestSender> Worker<S> {
     async fn give_up(&self, state: &mut WorkerState, next: &NextMessage, why: String) {
         tracing::error!(
             receiver = self.receiver.name,
-            incident = next.alert.message.incident,
+            problem = next.alert.message.problem,
             "giving up on an alert: {}",
             self.mask_secrets(&why)
         );
@@ -559,7 +559,7 @@ impl<S: RequestSender> Worker<S> {
     }
 }
 
-/// Returns the key of an incident's first thread, or of a later one that a worsening has started.
+/// Returns the key of a problem's first thread, or of a later one that a worsening has started.
 fn thread_key(alert: &PendingMessage, number: u32) -> String {
     match number {
         0 => alert.thread(),

@@ -16,8 +16,8 @@ use serde::Serialize;
 use serde_json::Value;
 use views::convert::IntoMessage as _;
 
-use crate::api::incidents::incidents;
 use crate::api::judged_verdict::basis;
+use crate::api::problems::problems;
 use crate::api::what_if::what_if;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::Now;
@@ -64,8 +64,8 @@ pub(crate) enum Outcome {
     Start {
         version: String,
     },
-    /// All open and closed incidents, whenever they change.
-    Incidents(Vec<v1::Incident>),
+    /// All open and closed problems, whenever they change.
+    Problems(Vec<v1::Problem>),
     Message {
         summary: String,
         #[serde(flatten)]
@@ -327,10 +327,10 @@ impl<'a> Replay<'a> {
                 return;
             };
             let before = std::mem::replace(&mut self.view, view);
-            if before.incidents != self.view.incidents
+            if before.problems != self.view.problems
                 || !Arc::ptr_eq(&before.found, &self.view.found)
             {
-                self.tell(Outcome::Incidents(incidents(&self.view, true, self.now)));
+                self.tell(Outcome::Problems(problems(&self.view, true, self.now)));
             }
 
             let next = self.view.alerts.pending_for(RECEIVER).next().cloned();

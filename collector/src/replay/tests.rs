@@ -124,7 +124,7 @@ fn read_entries(path: &Path) -> Vec<Value> {
     entries.map(Result::unwrap).collect()
 }
 
-/// Returns the alarms, verdicts and incidents of a replay, without any names.
+/// Returns the alarms, verdicts and problems of a replay, without any names.
 fn conclusions(entries: &[Value]) -> Result<BTreeSet<String>, ReplayError> {
     let text = Vec::from_iter(entries.iter().map(Value::to_string)).join("\n");
     let mut lines = BTreeSet::new();
@@ -141,7 +141,7 @@ fn conclusions(entries: &[Value]) -> Result<BTreeSet<String>, ReplayError> {
                 lines.insert(format!("{:?} for {}", reason.answer(), reason.kind));
             }
         }
-        Outcome::Incidents(all) => {
+        Outcome::Problems(all) => {
             for found in all {
                 let guests = Vec::from_iter(found.guests.iter().map(|guest| guest.id));
                 lines.insert(format!("{:?} {} {guests:?}", found.severity(), found.rule));

@@ -6,7 +6,7 @@
 //!
 //! - [`stories`] play scripted faults, and compare all that Quorate says with a transcript;
 //! - [`alerts`] checks that an alert arrives while store, clock, receiver and agents fail;
-//! - [`events`] checks that no event, incident or maintenance is lost while programs and connections fail.
+//! - [`events`] checks that no event, problem or maintenance is lost while programs and connections fail.
 
 mod agent;
 mod alerts;

@@ -92,10 +92,10 @@ async fn render_json(
     let (checks, alerts) = (&mut maker.services.checks(), &mut maker.services.alerts());
     Ok(match name {
         "glance" => json::to_line(&glance_summary(&maker.status().await?)),
-        "status" | "incidents" => {
+        "status" | "problems" => {
             let request = v1::GetStatusRequest {
                 cluster,
-                with_closed_incidents: name == "incidents",
+                with_closed_problems: name == "problems",
                 with_overview: name == "status",
             };
             let status = maker.services.query().get_status(request).await?;
@@ -152,11 +152,11 @@ async fn render_json(
     })
 }
 
-/// Reduces a cluster's status to the ten flat fields of the `glance` endpoint. Muted incidents do
+/// Reduces a cluster's status to the ten flat fields of the `glance` endpoint. Muted problems do
 /// not count.
 fn glance_summary(status: &v1::ClusterStatus) -> v1::Glance {
-    let mut open = Vec::from_iter(&status.incidents);
-    open.retain(|incident| incident.closed_unix_ms.is_none() && incident.mute.is_none());
+    let mut open = Vec::from_iter(&status.problems);
+    open.retain(|problem| problem.closed_unix_ms.is_none() && problem.mute.is_none());
     let severities = [
         v1::Severity::Critical,
         v1::Severity::Unspecified,
@@ -165,7 +165,7 @@ fn glance_summary(status: &v1::ClusterStatus) -> v1::Glance {
     ];
     let worst = severities
         .into_iter()
-        .find(|severity| open.iter().any(|incident| incident.severity() == *severity));
+        .find(|severity| open.iter().any(|problem| problem.severity() == *severity));
 
     let votes = status.votes.first();
     let connected = status
@@ -182,7 +182,7 @@ fn glance_summary(status: &v1::ClusterStatus) -> v1::Glance {
         spare_votes: votes.and_then(|votes| votes.spare_votes),
         nodes: count(status.nodes.len()),
         nodes_connected: count(connected.count()),
-        incidents: count(open.len()),
+        problems: count(open.len()),
         worst: worst.map(i32::from),
         sentence: match votes {
             Some(votes) => votes.sentence.clone(),
@@ -204,15 +204,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn glance_leaves_out_muted_incidents() {
-        let muted = v1::Incident {
+    fn glance_leaves_out_muted_problems() {
+        let muted = v1::Problem {
             mute: Some(v1::Mute::default()),
-            ..v1::Incident::default()
+            ..v1::Problem::default()
         };
         let glance = glance_summary(&v1::ClusterStatus {
-            incidents: vec![muted],
+            problems: vec![muted],
             ..v1::ClusterStatus::default()
         });
-        assert_eq!((glance.incidents, glance.worst), (0, None));
+        assert_eq!((glance.problems, glance.worst), (0, None));
     }
 }

@@ -81,7 +81,7 @@ pub(super) fn find_cluster(clusters: &[Cluster], wanted: &str) -> Result<Option<
 }
 
 /// Redirects to the first cluster if there are several and the URL names none. Only the start page
-/// redirects: a node name or incident number can mean something else in another cluster.
+/// redirects: a node name or problem number can mean something else in another cluster.
 pub(super) fn redirect_to_first_cluster(page: &RenderedPage, target: &Target) -> Option<Redirect> {
     if target.place != PagePlace::Cluster || page.cluster.is_some() || !target.cluster.is_empty() {
         return None;

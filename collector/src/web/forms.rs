@@ -117,11 +117,11 @@ impl<'a> Submission<'a> {
         self.server.page_response(&page, &self.visitor, "")
     }
 
-    /// Redirects to the incident on success, or shows the error.
+    /// Redirects to the problem on success, or shows the error.
     fn mute_response(&self, number: u64, answer: Result<v1::MuteResponse, Status>) -> Response {
         match answer.map(|answer| answer.outcome.unwrap_or_default()) {
             Ok(outcome) if outcome.is_done() => {
-                Redirect::to(&self.maker.links.incident(number)).into_response()
+                Redirect::to(&self.maker.links.problem(number)).into_response()
             }
             Ok(outcome) => self.refusal_response(&Status::failed_precondition(outcome.to_string())),
             Err(status) => self.refusal_response(&status),
@@ -201,7 +201,7 @@ pub(super) async fn end_maintenance(
 pub(super) async fn unmute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
-    Path(incident): Path<u64>,
+    Path(problem): Path<u64>,
     Query(query): Query<ClusterQuery>,
     Form(form): Form<OperatorForm>,
 ) -> Response {
@@ -212,16 +212,16 @@ pub(super) async fn unmute(
 
     let request = v1::UnmuteRequest {
         cluster: submission.maker.cluster_id(),
-        incident,
+        problem,
     };
     let answer = submission.maker.services.alerts().unmute(request).await;
-    submission.mute_response(incident, answer.map(tonic::Response::into_inner))
+    submission.mute_response(problem, answer.map(tonic::Response::into_inner))
 }
 
 pub(super) async fn mute(
     State(server): State<Arc<WebServer>>,
     visitor: Visitor,
-    Path(incident): Path<u64>,
+    Path(problem): Path<u64>,
     Query(query): Query<ClusterQuery>,
     Form(form): Form<OperatorForm>,
 ) -> Response {
@@ -234,7 +234,7 @@ pub(super) async fn mute(
     let until = Timestamp::now().saturating_add(SignedDuration::from_hours(hours.into()));
     let request = v1::MuteRequest {
         cluster: submission.maker.cluster_id(),
-        incident,
+        problem,
         until_unix_ms: until.map_or(0, Timestamp::as_millisecond),
         reason: submission.form.reason.clone(),
         accept: !matches!(
@@ -243,5 +243,5 @@ pub(super) async fn mute(
         ),
     };
     let answer = submission.maker.services.alerts().mute(request).await;
-    submission.mute_response(incident, answer.map(tonic::Response::into_inner))
+    submission.mute_response(problem, answer.map(tonic::Response::into_inner))
 }

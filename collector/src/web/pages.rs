@@ -16,10 +16,10 @@ use views::layout::take_down::{TakeDown, TakeDownAnswer, TakeDownTarget};
 use views::page::cluster::{ClusterPage, Mode};
 use views::page::explain::RulesPage;
 use views::page::history::HistoryPage;
-use views::page::incident::IncidentPage;
 use views::page::maintenance::{BeginForm, MaintenancePage};
 use views::page::network::NetworkPage;
 use views::page::notice::ErrorPage;
+use views::page::problem::ProblemPage;
 use views::page::thing::ElementPage;
 
 use super::live::RenderedPage;
@@ -28,14 +28,14 @@ use super::outlook::VerdictOutlook;
 
 use super::target::{PagePlace, Target};
 use super::trends::TrendsCache;
-use crate::api::incidents::pending_reset;
+use crate::api::problems::pending_reset;
 
 /// How long an open page caches the result of a full maintenance check, which queries Ceph.
 const FULL_CHECK_LIFETIME: Duration = Duration::from_secs(25);
 /// The number of history entries on a node's page.
 const HISTORY_LINES: u32 = 60;
-/// How long before an incident opened its displayed history starts, to include possible causes.
-const BEFORE_INCIDENT_MS: i64 = 30_000;
+/// How long before a problem opened its displayed history starts, to include possible causes.
+const BEFORE_PROBLEM_MS: i64 = 30_000;
 /// The most history entries on one page.
 const MAX_ENTRIES: usize = 1_000;
 
@@ -182,7 +182,7 @@ impl PageMaker {
                 trends: &cache.trends.answer,
                 range: *range,
             })),
-            PagePlace::Incident(number) => self.incident_page(*number, cache).await,
+            PagePlace::Problem(number) => self.problem_page(*number, cache).await,
             PagePlace::Maintenance(target) => {
                 let wanted = BeginForm {
                     target: target.clone(),
@@ -219,7 +219,7 @@ impl PageMaker {
     async fn fetch_status(&self, with_overview: bool) -> Result<v1::GetStatusResponse, Status> {
         let request = v1::GetStatusRequest {
             cluster: self.cluster_id(),
-            with_closed_incidents: true,
+            with_closed_problems: true,
             with_overview,
         };
         let response = self.services.query().get_status(request).await?;
@@ -244,7 +244,7 @@ impl PageMaker {
         Ok(to_rendered_page(&ClusterPage {
             context: self.context(),
             status: &status,
-            collector_incidents: &response.collector_incidents,
+            collector_problems: &response.collector_problems,
             take_downs: &take_downs,
             risks: self.risks().ok(),
             maintenances: &maintenances,
@@ -412,21 +412,21 @@ impl PageMaker {
         Ok(verdict)
     }
 
-    async fn incident_page(&self, number: u64, cache: &PageCache) -> Result<RenderedPage, Status> {
+    async fn problem_page(&self, number: u64, cache: &PageCache) -> Result<RenderedPage, Status> {
         let status = self.status().await?;
-        let incident = status.incident(number).ok_or_else(|| {
+        let problem = status.problem(number).ok_or_else(|| {
             Status::not_found(format!(
                 "problem {number} does not exist, or is no longer kept"
             ))
         })?;
         let history = self.fetch_history(v1::ListHistoryRequest {
-            since_unix_ms: Some(incident.opened_unix_ms - BEFORE_INCIDENT_MS),
+            since_unix_ms: Some(problem.opened_unix_ms - BEFORE_PROBLEM_MS),
             ..v1::ListHistoryRequest::default()
         });
-        Ok(to_rendered_page(&IncidentPage {
+        Ok(to_rendered_page(&ProblemPage {
             context: self.context(),
             status: &status,
-            incident,
+            problem,
             history: &history.await?,
             changes: &cache.trends.answer.changes,
         }))

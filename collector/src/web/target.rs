@@ -25,7 +25,7 @@ pub(super) enum PagePlace {
     Guest(u32),
     Switch(String),
     History(TrendRange),
-    Incident(u64),
+    Problem(u64),
     /// The maintenance page, optionally with the node or switch to prefill its form with.
     Maintenance(Option<FormTarget>),
     Rules,
@@ -57,7 +57,7 @@ impl Target {
             ["node", name] => PagePlace::Node((*name).to_owned()),
             ["switch", id] => PagePlace::Switch((*id).to_owned()),
             ["history"] => PagePlace::History(TrendRange::from_word(&value("range"))),
-            ["problems", number] => PagePlace::Incident(number.parse().ok()?),
+            ["problems", number] => PagePlace::Problem(number.parse().ok()?),
             ["maintenance"] => {
                 PagePlace::Maintenance(query_values(query, "target").pop().map(FormTarget::from))
             }
@@ -105,7 +105,7 @@ mod tests {
                 word("switch:sw a&b")
             ]))
         );
-        assert_eq!(place("/problems/12", ""), Some(PagePlace::Incident(12)));
+        assert_eq!(place("/problems/12", ""), Some(PagePlace::Problem(12)));
         for nothing in ["", "/problems/x", "/node", "/node/a/b", "/network/", "/%ff"] {
             assert_eq!(place(nothing, ""), None, "{nothing}");
         }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use proto::v1;
 use tonic::Status;
 use views::Region;
-use views::page::trends::{TrendRange, narrow_to_incident};
+use views::page::trends::{TrendRange, narrow_to_problem};
 
 use super::live::RenderedPage;
 use super::maker::PageMaker;
@@ -15,8 +15,8 @@ use super::target::{PagePlace, Target};
 use crate::api::query::run_blocking;
 use crate::store::trends::SAMPLE_EVERY;
 
-/// How much is shown before and after an incident, at least.
-const AROUND_INCIDENT_MS: i64 = 3_600_000;
+/// How much is shown before and after a problem, at least.
+const AROUND_PROBLEM_MS: i64 = 3_600_000;
 /// The regions that come after the section: long lists of events.
 const LATER_REGIONS: [&str; 2] = ["history", "lines"];
 
@@ -61,7 +61,7 @@ impl PageMaker {
                 self.recent_trends(name, range).await,
                 Some(self.links.node(name)),
             ),
-            PagePlace::Incident(number) => (self.incident_trends(*number).await, None),
+            PagePlace::Problem(number) => (self.problem_trends(*number).await, None),
             _ => return,
         };
         cache.read = Some(Instant::now());
@@ -102,17 +102,17 @@ impl PageMaker {
         Ok(response.into_inner())
     }
 
-    /// Returns the trends that concern an incident, for the time around it.
-    async fn incident_trends(&self, number: u64) -> Result<v1::GetTrendsResponse, Status> {
+    /// Returns the trends that concern a problem, for the time around it.
+    async fn problem_trends(&self, number: u64) -> Result<v1::GetTrendsResponse, Status> {
         let status = self.status().await?;
-        let incident = status.incident(number);
-        let incident = incident.ok_or_else(|| Status::not_found("the problem is gone"))?;
+        let problem = status.problem(number);
+        let problem = problem.ok_or_else(|| Status::not_found("the problem is gone"))?;
 
-        let from_ms = incident.opened_unix_ms;
-        let to_ms = incident
+        let from_ms = problem.opened_unix_ms;
+        let to_ms = problem
             .closed_unix_ms
             .unwrap_or(Timestamp::now().as_millisecond());
-        let margin_ms = ((to_ms - from_ms) / 4).max(AROUND_INCIDENT_MS);
+        let margin_ms = ((to_ms - from_ms) / 4).max(AROUND_PROBLEM_MS);
         let request = v1::GetTrendsRequest {
             cluster: self.cluster_id(),
             node: String::new(),
@@ -132,7 +132,7 @@ impl PageMaker {
         let site = self.declared.site.clone();
         let topology =
             run_blocking(move || Ok(Topology::from_cluster(&view.seen, now, &site))).await?;
-        narrow_to_incident(&mut trends, incident, &topology);
+        narrow_to_problem(&mut trends, problem, &topology);
         Ok(trends)
     }
 }

@@ -27,18 +27,18 @@ fn now() -> i64 {
     Timestamp::now().as_millisecond()
 }
 
-pub(crate) fn mute(incident: u64) -> v1::MuteRequest {
+pub(crate) fn mute(problem: u64) -> v1::MuteRequest {
     v1::MuteRequest {
-        incident,
+        problem,
         until_unix_ms: now() + HOUR_MS,
         reason: "new cables".to_owned(),
         ..v1::MuteRequest::default()
     }
 }
 
-fn unmute(incident: u64) -> v1::UnmuteRequest {
+fn unmute(problem: u64) -> v1::UnmuteRequest {
     v1::UnmuteRequest {
-        incident,
+        problem,
         cluster: String::new(),
     }
 }
@@ -86,16 +86,16 @@ fn bond_with_one_port() -> v1::Fact {
     }
 }
 
-/// Waits for a `bond-degraded` incident that satisfies `is_so`.
-async fn incident(
+/// Waits for a `bond-degraded` problem that satisfies `is_so`.
+async fn problem(
     fixture: &Fixture,
     cert: &ClientCert,
     line: &Line,
-    is_so: fn(&v1::Incident) -> bool,
-) -> v1::Incident {
+    is_so: fn(&v1::Problem) -> bool,
+) -> v1::Problem {
     let mut query = QueryClient::new(fixture.connect(cert).await);
     let mut number = 0;
-    wait_until("the incident", async || {
+    wait_until("the problem", async || {
         number += 1;
         line.send(Message::Heartbeat(v1::Heartbeat {
             number,
@@ -104,18 +104,18 @@ async fn incident(
         .await;
         let status = query.get_status(v1::GetStatusRequest::default()).await;
         let clusters = status.unwrap().into_inner().clusters.into_iter();
-        let mut all = clusters.flat_map(|cluster| cluster.incidents);
-        let is_it = |one: &v1::Incident| one.rule == "bond-degraded" && is_so(one);
+        let mut all = clusters.flat_map(|cluster| cluster.problems);
+        let is_it = |one: &v1::Problem| one.rule == "bond-degraded" && is_so(one);
         all.find(is_it)
     })
     .await
 }
 
-/// Reports a degraded bond, and returns the number of its incident.
-pub(crate) async fn open_incident(fixture: &Fixture, cert: &ClientCert, line: &Line) -> u64 {
+/// Reports a degraded bond, and returns the number of its problem.
+pub(crate) async fn open_problem(fixture: &Fixture, cert: &ClientCert, line: &Line) -> u64 {
     let facts = vec![bond_with_one_port()];
     line.send(Message::Report(v1::Report { facts })).await;
-    incident(fixture, cert, line, |open| open.mute.is_none())
+    problem(fixture, cert, line, |open| open.mute.is_none())
         .await
         .number
 }
@@ -128,12 +128,12 @@ async fn operator_can_mute_accept_and_unmute() {
     let line = Line::open(&fixture, &agent, hello("pve-01", VERSION))
         .await
         .unwrap();
-    let number = open_incident(&fixture, &operator, &line).await;
+    let number = open_problem(&fixture, &operator, &line).await;
     let mut anna = alerts(&fixture, &operator).await;
 
     let summary = check(anna.mute(mute(number)).await, Done);
     assert!(fixture.log.line(&summary).await.contains("audit="));
-    let shown = incident(&fixture, &operator, &line, |open| open.mute.is_some())
+    let shown = problem(&fixture, &operator, &line, |open| open.mute.is_some())
         .await
         .mute
         .unwrap();
@@ -166,7 +166,7 @@ async fn operator_can_mute_accept_and_unmute() {
 }
 
 #[tokio::test]
-async fn lookup_gives_the_incidents_of_a_thing() {
+async fn lookup_gives_the_problems_of_a_thing() {
     let fixture = Fixture::whole().await;
     let agent = fixture.agent("pve-01").await;
     let other = fixture.agent("pve-02").await;
@@ -177,7 +177,7 @@ async fn lookup_gives_the_incidents_of_a_thing() {
     let line = Line::open(&fixture, &agent, hello("pve-01", VERSION))
         .await
         .unwrap();
-    let number = open_incident(&fixture, &viewer, &line).await;
+    let number = open_problem(&fixture, &viewer, &line).await;
 
     let names = vec!["pve-01".to_owned(), "pve-02".to_owned(), number.to_string()];
     let mut query = QueryClient::new(fixture.connect(&viewer).await);
@@ -189,7 +189,7 @@ async fn lookup_gives_the_incidents_of_a_thing() {
         .await;
     let things = found.unwrap().into_inner().things;
     assert_eq!(
-        Vec::from_iter(things.iter().map(|thing| thing.incidents.contains(&number))),
+        Vec::from_iter(things.iter().map(|thing| thing.problems.contains(&number))),
         [true, false, true]
     );
 }
@@ -292,7 +292,7 @@ async fn mute_is_accepted_while_another_collector_claims_the_cluster() {
     let line = Line::open(&fixture, &cert, contesting).await.unwrap();
     let operator = fixture.person(Role::Operator, "anna");
     let mut anna = alerts(&fixture, &operator).await;
-    let number = open_incident(&fixture, &operator, &line).await;
+    let number = open_problem(&fixture, &operator, &line).await;
     check(anna.mute(mute(number)).await, Done);
 
     // Only the collector that decides can change verdicts.

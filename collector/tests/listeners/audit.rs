@@ -5,7 +5,7 @@ use facts::name::identity::Role;
 use jiff::Timestamp;
 use quorate_collector::access::identity::audit::AuditActor;
 
-use crate::alerts::{alerts, mute, open_incident};
+use crate::alerts::{alerts, mute, open_problem};
 use crate::fixture::{Fixture, VERSION};
 use crate::fleet::{Line, hello};
 
@@ -28,7 +28,7 @@ async fn audit_log_records_actions() {
         .unwrap();
     let operator = fixture.person(Role::Operator, "anna");
     let mut anna = alerts(&fixture, &operator).await;
-    let number = open_incident(&fixture, &operator, &line).await;
+    let number = open_problem(&fixture, &operator, &line).await;
     anna.mute(mute(number)).await.unwrap();
     let now = Timestamp::now();
     fixture.identities.revoke_node("pve-01", None, now).unwrap();

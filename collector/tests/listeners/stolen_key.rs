@@ -42,10 +42,10 @@ async fn maintenance_of_revoked_node_blocks_and_is_reported() {
 
     let anna = fixture.person(Role::Operator, "anna");
     let mut query = QueryClient::new(fixture.connect(&anna).await);
-    wait_until("the incident", async || {
+    wait_until("the problem", async || {
         let status = query.get_status(v1::GetStatusRequest::default()).await;
-        let incidents = status.unwrap().into_inner().clusters.remove(0).incidents;
-        incidents
+        let problems = status.unwrap().into_inner().clusters.remove(0).problems;
+        problems
             .into_iter()
             .find(|open| open.rule == "maintenance-node-revoked")
     })

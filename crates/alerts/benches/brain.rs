@@ -16,7 +16,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use alerts::incident::{IncidentWatch, Incidents};
+use alerts::problem::{ProblemWatch, Problems};
 use facts::name::NodeName;
 use facts::report::NodeReport;
 use health::cluster::{Cache, NodeFacts};
@@ -97,7 +97,7 @@ fn median(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Duration {
     took[runs / 2]
 }
 
-/// Toggles a port of one node. After each change, evaluates all rules and updates the incidents.
+/// Toggles a port of one node. After each change, evaluates all rules and updates the problems.
 fn rules(nodes: u32, limit: Duration) -> Figure {
     let mut fixture = simulated(&format!("nodes = {nodes}"));
     let node = name("pve-03");
@@ -106,7 +106,7 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
         value(&mut report.links)[2].carrier = Some(false);
     });
     let states = [up, seen(&fixture, &node)];
-    let (mut watch, incidents) = (IncidentWatch::default(), Incidents::default());
+    let (mut watch, problems) = (ProblemWatch::default(), Problems::default());
     let took = median(2_000, |run| {
         fixture.now.mono_ms += 100;
         fixture.base.now.unix_ms += 100;
@@ -120,7 +120,7 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
         fixture.base.cluster.apply(&node, seen, fixture.base.now);
         let scene = fixture.scene();
         let found = rule::findings(&scene);
-        let steps = watch.update(&incidents, &found, &scene);
+        let steps = watch.update(&problems, &found, &scene);
         let took = begun.elapsed();
         drop(steps);
         took

@@ -1,17 +1,17 @@
-//! Formats agent events and incident changes as readable history lines. The terminal, the web UI
+//! Formats agent events and problem changes as readable history lines. The terminal, the web UI
 //! and chat messages share this wording.
 
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::incident::{IncidentDetails, IncidentStep, IncidentTransition, Role};
+use crate::problem::{ProblemDetails, ProblemStep, ProblemTransition, Role};
 
 /// One line of history.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HistoryLine {
     /// The time, by the node's own clock. `None` if the event has none.
     pub at: Option<Timestamp>,
-    /// The line's origin: the program that logged it, the kind of fact that changed, or `incident`.
+    /// The line's origin: the program that logged it, the kind of fact that changed, or `problem`.
     pub source: String,
     pub sentence: String,
 }
@@ -40,7 +40,7 @@ struct JournalGapJson {
 
 const JOURNAL: &str = "journal";
 const AGENT: &str = "agent";
-const INCIDENT: &str = "problem";
+const PROBLEM: &str = "problem";
 
 impl HistoryLine {
     /// Parses a journal entry from the agent's JSON.
@@ -116,48 +116,45 @@ impl HistoryLine {
         }
     }
 
-    /// Builds the line for a change of an incident. `opening` holds the details that the fault
+    /// Builds the line for a change of a problem. `opening` holds the details that the finding
     /// opened with, if they are still stored.
-    pub fn of_step(step: &IncidentTransition, opening: Option<&IncidentDetails>) -> Self {
+    pub fn of_step(step: &ProblemTransition, opening: Option<&ProblemDetails>) -> Self {
         Self {
             at: Timestamp::from_millisecond(step.at_unix_ms).ok(),
-            source: INCIDENT.to_owned(),
+            source: PROBLEM.to_owned(),
             sentence: describe_transition(step, opening),
         }
     }
 }
 
-/// Describes a change of an incident:
+/// Describes a change of a problem:
 /// `#7 opened, warning: bond0 of pve-03 runs on 1 of 2 ports: eno2 is down`.
-fn describe_transition(
-    transition: &IncidentTransition,
-    opening: Option<&IncidentDetails>,
-) -> String {
-    let (number, place) = (transition.place.incident, transition.place);
+fn describe_transition(transition: &ProblemTransition, opening: Option<&ProblemDetails>) -> String {
+    let (number, place) = (transition.place.problem, transition.place);
     let is_first = place.role == Role::First;
     let about = opening.map_or_else(String::new, |details| {
         format!(": {}", details.text.attributed())
     });
 
     let (news, details) = match &transition.step {
-        IncidentStep::Opened { said, .. } if is_first => ("opened", said),
-        IncidentStep::Opened { said, .. } if place.under.is_some() => ("has an effect", said),
-        IncidentStep::Opened { said, .. } => ("has another part", said),
-        IncidentStep::Changed { said } => ("changed", said),
-        IncidentStep::CameBack { said } => ("came back", said),
-        IncidentStep::Moved if place.under.is_some() => {
+        ProblemStep::Opened { said, .. } if is_first => ("opened", said),
+        ProblemStep::Opened { said, .. } if place.under.is_some() => ("has an effect", said),
+        ProblemStep::Opened { said, .. } => ("has another part", said),
+        ProblemStep::Changed { said } => ("changed", said),
+        ProblemStep::CameBack { said } => ("came back", said),
+        ProblemStep::Moved if place.under.is_some() => {
             return format!("#{number} explains{about}");
         }
-        IncidentStep::Moved if is_first => return format!("#{number} stands by itself{about}"),
-        IncidentStep::Moved => return format!("#{number} includes{about}"),
-        IncidentStep::Reset { node } => return format!("#{number}: {node} was reset"),
-        IncidentStep::Closed { why, impact } => {
+        ProblemStep::Moved if is_first => return format!("#{number} stands by itself{about}"),
+        ProblemStep::Moved => return format!("#{number} includes{about}"),
+        ProblemStep::Reset { node } => return format!("#{number}: {node} was reset"),
+        ProblemStep::Closed { why, impact } => {
             let end = why.describe(impact);
             let part = if is_first { "is" } else { "has a part that is" };
             let line = format!("#{number} {part} {}{about}", end.headline);
             return [vec![line], end.clauses].concat().join("; ");
         }
-        IncidentStep::Told { node, words, .. } => {
+        ProblemStep::Told { node, words, .. } => {
             return format!("#{number} reported late: {node}: {words}");
         }
     };
@@ -171,7 +168,7 @@ mod tests {
     use expect_test::{Expect, expect};
 
     use super::*;
-    use crate::incident::{CloseReason, Place};
+    use crate::problem::{CloseReason, Place};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -233,15 +230,15 @@ mod tests {
     }
 
     #[test]
-    fn incident_line_contains_the_number_and_the_change() {
-        let details = IncidentDetails::new(Severity::Warning, "bond0 runs on 1 of 2 ports");
-        let step = |step| IncidentTransition {
-            fault: 20,
+    fn problem_line_contains_the_number_and_the_change() {
+        let details = ProblemDetails::new(Severity::Warning, "bond0 runs on 1 of 2 ports");
+        let step = |step| ProblemTransition {
+            record: 20,
             place: Place::first(7),
             at_unix_ms: 0,
             step,
         };
-        let opened = step(IncidentStep::Opened {
+        let opened = step(ProblemStep::Opened {
             rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Cluster,
             said: details.clone(),
@@ -252,7 +249,7 @@ mod tests {
                 1970-01-01T00:00:00Z problem: #7 opened, warning: bond0 runs on 1 of 2 ports
             "#]],
         );
-        let mut moved = step(IncidentStep::Moved);
+        let mut moved = step(ProblemStep::Moved);
         moved.place.under = Some(3);
         check(
             &HistoryLine::of_step(&moved, Some(&details)),
@@ -260,9 +257,9 @@ mod tests {
                 1970-01-01T00:00:00Z problem: #7 explains: bond0 runs on 1 of 2 ports
             "#]],
         );
-        let closed = step(IncidentStep::Closed {
+        let closed = step(ProblemStep::Closed {
             why: CloseReason::NotFoundAnyMore,
-            impact: crate::incident::Impact::default(),
+            impact: crate::problem::Impact::default(),
         });
         check(
             &HistoryLine::of_step(&closed, None),

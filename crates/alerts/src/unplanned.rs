@@ -1,9 +1,9 @@
 //! Nodes that went down, or are about to, without a maintenance.
 //!
-//! The list is derived from incidents, which are persisted. It therefore survives a collector
+//! The list is derived from problems, which are persisted. It therefore survives a collector
 //! restart while the node is down.
 
-use crate::incident::Incidents;
+use crate::problem::Problems;
 use facts::name::NodeName;
 use facts::system::power::ShutdownKind;
 use health::cluster::{Cluster, GoingDown, Now, RememberedValue};
@@ -22,18 +22,18 @@ impl UnplannedShutdown {
     /// Returns the nodes that shut down without a maintenance. Each is listed until it reports a new
     /// boot, cancels the shutdown, or leaves the cluster.
     pub fn all(
-        incidents: &Incidents,
+        problems: &Problems,
         maintenances: &Maintenances,
         cluster: &Cluster,
         now: Now,
     ) -> Vec<Self> {
         let mut shutdowns = Vec::new();
-        for fault in incidents.open() {
-            if fault.rule != judge::rule::faults::NODE_SHUTTING_DOWN {
+        for record in problems.open() {
+            if record.rule != judge::rule::faults::NODE_SHUTTING_DOWN {
                 continue;
             }
 
-            for (node, remembered) in &fault.said.recalls {
+            for (node, remembered) in &record.said.recalls {
                 let RememberedValue::GoingDown(going) = remembered else {
                     continue;
                 };
@@ -88,7 +88,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::incident::IncidentWatch;
+    use crate::problem::ProblemWatch;
     use facts::system::power::{Power, PowerState, ScheduledShutdown, ShutdownMode};
     use health::cluster::ConnectionState;
     use judge::rule;
@@ -116,29 +116,29 @@ mod tests {
         });
     }
 
-    /// Records the current findings as incidents, and returns the unplanned shutdowns that the
+    /// Records the current findings as problems, and returns the unplanned shutdowns that the
     /// maintenance list shows.
     fn unplanned(
         fixture: &ClusterFixture,
-        watch: &mut IncidentWatch,
-        incidents: &mut Incidents,
+        watch: &mut ProblemWatch,
+        problems: &mut Problems,
     ) -> Vec<UnplannedShutdown> {
         let found = rule::findings(&fixture.scene());
-        for step in watch.update(incidents, &found, &fixture.scene()) {
-            incidents.apply(&step);
+        for step in watch.update(problems, &found, &fixture.scene()) {
+            problems.apply(&step);
         }
         let maintenances = fixture.maintenances.as_ref().unwrap();
-        UnplannedShutdown::all(incidents, maintenances, &fixture.cluster, fixture.now)
+        UnplannedShutdown::all(problems, maintenances, &fixture.cluster, fixture.now)
     }
 
     #[test]
     fn unplanned_shutdown_stays_listed_across_collector_restart() {
-        let (mut fixture, mut incidents) = (ClusterFixture::with_nodes(3), Incidents::default());
-        let mut watch = IncidentWatch::waiting(0);
+        let (mut fixture, mut problems) = (ClusterFixture::with_nodes(3), Problems::default());
+        let mut watch = ProblemWatch::waiting(0);
         power(&mut fixture, PowerState::Running);
-        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut problems), []);
         announce(&mut fixture, ShutdownMode::PowerOff);
-        let listed = unplanned(&fixture, &mut watch, &mut incidents);
+        let listed = unplanned(&fixture, &mut watch, &mut problems);
         assert_eq!(listed.len(), 1);
         assert_eq!(listed[0].kind, ShutdownKind::Shutdown);
         expect!["pve-02 is down or going down outside maintenance (a shutdown), since 2027-01-15 08:00 UTC"]
@@ -148,26 +148,26 @@ mod tests {
             .leave(2)
             .connection("pve-02", ConnectionState::Silent);
         fixture.advance_s(7_200);
-        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut problems), listed);
 
         // Simulate a collector restart: only the ledger's contents remain.
         fixture.cluster = Cluster::default();
         fixture.connection("pve-02", ConnectionState::NeverHeard);
         fixture.cluster.nodes.remove(&name("pve-02"));
-        fixture.cluster.recall(incidents.recalls());
+        fixture.cluster.recall(problems.recalls());
         fixture.advance_s(1);
-        let mut watch = IncidentWatch::default();
-        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), listed);
+        let mut watch = ProblemWatch::default();
+        assert_eq!(unplanned(&fixture, &mut watch, &mut problems), listed);
 
         fixture
             .connection("pve-02", ConnectionState::Connected)
             .reboot("pve-02");
         power(&mut fixture, PowerState::Running);
         fixture.all_are_members();
-        assert_eq!(unplanned(&fixture, &mut watch, &mut incidents), []);
+        assert_eq!(unplanned(&fixture, &mut watch, &mut problems), []);
         let going = &fixture.cluster.nodes[&name("pve-02")].past.going_down;
         assert!(going.is_none());
-        let mut recalls = incidents.recalls();
+        let mut recalls = problems.recalls();
         assert!(recalls.any(|(_, recall)| matches!(recall, RememberedValue::GoingDown(_))));
     }
 }

@@ -46,7 +46,7 @@ const ENDPOINTS: &[ApiEndpoint] = &[
         "GetStatusResponse",
     ),
     endpoint(
-        "incidents",
+        "problems",
         "As `quorate why --problems --json`",
         &[],
         "GetStatusResponse",

@@ -130,7 +130,7 @@ pub struct Known {
     pub at_unix_ms: i64,
     /// The parts that could not be read, and are therefore unknown.
     #[prost(message, repeated, tag = "3")]
-    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    pub problems: ::prost::alloc::vec::Vec<ReadProblem>,
     /// The number of this family's JSON format. A receiver with another one uses what it understands,
     /// and counts the reading as incomplete.
     #[prost(uint32, tag = "4")]
@@ -139,7 +139,7 @@ pub struct Known {
 /// A line, file or command output that could not be read.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Problem {
+pub struct ReadProblem {
     /// The path in a capture, such as `proc/net/bonding/bond0` or `commands/corosync-quorumtool_-s`.
     #[prost(string, tag = "1")]
     pub source: ::prost::alloc::string::String,
@@ -312,7 +312,7 @@ impl Family {
         }
     }
 }
-/// The part of a cluster that an incident or a reason is about.
+/// The part of a cluster that a problem or a reason is about.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Subject {
@@ -506,7 +506,7 @@ pub struct FindThingsResponse {
     #[prost(uint32, tag = "2")]
     pub omitted: u32,
 }
-/// A part of the cluster, or an incident.
+/// A part of the cluster, or a problem.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Thing {
@@ -528,12 +528,12 @@ pub struct Thing {
     /// A name that can mean nothing else: `guest:102`.
     #[prost(string, tag = "5")]
     pub spelling: ::prost::alloc::string::String,
-    /// Not set for an incident.
+    /// Not set for a problem.
     #[prost(message, optional, tag = "6")]
     pub subject: ::core::option::Option<Subject>,
-    /// The numbers of the open and recent incidents that concern it. A search leaves them out.
+    /// The numbers of the open and recent problems that concern it. A search leaves them out.
     #[prost(uint64, repeated, tag = "7")]
-    pub incidents: ::prost::alloc::vec::Vec<u64>,
+    pub problems: ::prost::alloc::vec::Vec<u64>,
 }
 /// How well a part of a cluster works.
 #[derive(serde::Serialize)]
@@ -607,8 +607,8 @@ pub enum ThingKind {
     Link = 6,
     #[serde(rename = "qdevice")]
     Qdevice = 7,
-    #[serde(rename = "incident")]
-    Incident = 8,
+    #[serde(rename = "problem")]
+    Problem = 8,
     /// A port, bond, bridge or VLAN interface.
     #[serde(rename = "port")]
     Port = 9,
@@ -631,7 +631,7 @@ impl ThingKind {
             Self::Vlan => "THING_KIND_VLAN",
             Self::Link => "THING_KIND_LINK",
             Self::Qdevice => "THING_KIND_QDEVICE",
-            Self::Incident => "THING_KIND_INCIDENT",
+            Self::Problem => "THING_KIND_PROBLEM",
             Self::Port => "THING_KIND_PORT",
             Self::SwitchLink => "THING_KIND_SWITCH_LINK",
         }
@@ -647,7 +647,7 @@ impl ThingKind {
             "THING_KIND_VLAN" => Some(Self::Vlan),
             "THING_KIND_LINK" => Some(Self::Link),
             "THING_KIND_QDEVICE" => Some(Self::Qdevice),
-            "THING_KIND_INCIDENT" => Some(Self::Incident),
+            "THING_KIND_PROBLEM" => Some(Self::Problem),
             "THING_KIND_PORT" => Some(Self::Port),
             "THING_KIND_SWITCH_LINK" => Some(Self::SwitchLink),
             _ => None,
@@ -1338,11 +1338,11 @@ pub struct Reason {
         serialize_with = "crate::json::field::word::<crate::v1::Visibility, _>"
     )]
     pub visibility: i32,
-    /// The open incident that causes it. If it can be accepted, then by this number.
+    /// The open problem that causes it. If it can be accepted, then by this number.
     #[prost(uint64, optional, tag = "13")]
-    pub incident: ::core::option::Option<u64>,
+    pub problem: ::core::option::Option<u64>,
 }
-/// A reading that supports a reason or an incident.
+/// A reading that supports a reason or a problem.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Evidence {
@@ -3307,16 +3307,16 @@ pub struct MuteRequest {
     /// The id or name of the cluster. Optional if there is only one.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// The number of an open incident.
+    /// The number of an open problem.
     #[prost(uint64, tag = "2")]
-    pub incident: u64,
+    pub problem: u64,
     /// At most 366 days from now.
     #[prost(int64, tag = "3")]
     pub until_unix_ms: i64,
     /// One line of at most 500 characters. It can be empty.
     #[prost(string, tag = "4")]
     pub reason: ::prost::alloc::string::String,
-    /// Also turns the incident's warnings into notes in verdicts. The request is refused if none can be accepted.
+    /// Also turns the problem's warnings into notes in verdicts. The request is refused if none can be accepted.
     #[prost(bool, tag = "5")]
     pub accept: bool,
 }
@@ -3325,7 +3325,7 @@ pub struct UnmuteRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
     #[prost(uint64, tag = "2")]
-    pub incident: u64,
+    pub problem: u64,
 }
 /// The answer to Mute and Unmute.
 #[derive(serde::Serialize)]
@@ -3342,16 +3342,16 @@ pub struct ListMutesRequest {
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListMutesResponse {
-    /// Also those whose incident is over, or is worse at the moment.
+    /// Also those whose problem is over, or is worse at the moment.
     #[prost(message, repeated, tag = "1")]
     pub mutes: ::prost::alloc::vec::Vec<Mute>,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mute {
-    /// The number that the incident had when it was muted.
+    /// The number that the problem had when it was muted.
     #[prost(uint64, tag = "1")]
-    pub incident: u64,
+    pub problem: u64,
     /// Its headline at that time.
     #[prost(string, tag = "2")]
     pub headline: ::prost::alloc::string::String,
@@ -3363,7 +3363,7 @@ pub struct Mute {
     /// It can be empty.
     #[prost(string, tag = "5")]
     pub reason: ::prost::alloc::string::String,
-    /// Whether verdicts accept the incident too.
+    /// Whether verdicts accept the problem too.
     #[prost(bool, tag = "6")]
     pub accepts: bool,
 }
@@ -3458,7 +3458,7 @@ pub mod alerts_client {
             self.inner = self.inner.max_encoding_message_size(limit);
             self
         }
-        /// Stops the messages about an open incident until a given time, except while it is worse than now. Operators only.
+        /// Stops the messages about an open problem until a given time, except while it is worse than now. Operators only.
         pub async fn mute(
             &mut self,
             request: impl tonic::IntoRequest<super::MuteRequest>,
@@ -3537,7 +3537,7 @@ pub mod alerts_server {
     /// Generated trait containing gRPC methods that should be implemented for use with AlertsServer.
     #[async_trait]
     pub trait Alerts: std::marker::Send + std::marker::Sync + 'static {
-        /// Stops the messages about an open incident until a given time, except while it is worse than now. Operators only.
+        /// Stops the messages about an open problem until a given time, except while it is worse than now. Operators only.
         async fn mute(
             &self,
             request: tonic::Request<super::MuteRequest>,
@@ -4703,7 +4703,7 @@ pub struct GetTrendsResponse {
     /// Set if stored trends cannot be read. The answer then lacks some or all but the last hour.
     #[prost(string, optional, tag = "8")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
-    /// Set if the period may lack incidents or maintenance before this time, because only the newest are kept.
+    /// Set if the period may lack problems or maintenance before this time, because only the newest are kept.
     #[prost(int64, optional, tag = "9")]
     pub marks_cut_unix_ms: ::core::option::Option<i64>,
 }
@@ -4746,12 +4746,12 @@ pub struct TrendMark {
     /// The present, if it still goes on.
     #[prost(int64, tag = "3")]
     pub to_unix_ms: i64,
-    /// For people: the headline of an incident, the target, reason and owner of a maintenance, or the node of a backup.
+    /// For people: the headline of a problem, the target, reason and owner of a maintenance, or the node of a backup.
     #[prost(string, tag = "4")]
     pub label: ::prost::alloc::string::String,
-    /// The number of the incident, if it is one.
+    /// The number of the problem, if it is one.
     #[prost(uint64, optional, tag = "5")]
-    pub incident: ::core::option::Option<u64>,
+    pub problem: ::core::option::Option<u64>,
 }
 /// A network setting that got a new value, on one node or on several at the same time.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -4832,7 +4832,7 @@ impl Metric {
 #[repr(i32)]
 pub enum TrendMarkKind {
     Unspecified = 0,
-    Incident = 1,
+    Problem = 1,
     Maintenance = 2,
     Backup = 3,
 }
@@ -4844,7 +4844,7 @@ impl TrendMarkKind {
     pub fn as_str_name(&self) -> &'static str {
         match self {
             Self::Unspecified => "TREND_MARK_KIND_UNSPECIFIED",
-            Self::Incident => "TREND_MARK_KIND_INCIDENT",
+            Self::Problem => "TREND_MARK_KIND_PROBLEM",
             Self::Maintenance => "TREND_MARK_KIND_MAINTENANCE",
             Self::Backup => "TREND_MARK_KIND_BACKUP",
         }
@@ -4853,7 +4853,7 @@ impl TrendMarkKind {
     pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
         match value {
             "TREND_MARK_KIND_UNSPECIFIED" => Some(Self::Unspecified),
-            "TREND_MARK_KIND_INCIDENT" => Some(Self::Incident),
+            "TREND_MARK_KIND_PROBLEM" => Some(Self::Problem),
             "TREND_MARK_KIND_MAINTENANCE" => Some(Self::Maintenance),
             "TREND_MARK_KIND_BACKUP" => Some(Self::Backup),
             _ => None,
@@ -4873,9 +4873,9 @@ pub struct GetStatusRequest {
     /// The id or name of a cluster. Empty for all clusters.
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// Also return the most recently closed incidents.
+    /// Also return the most recently closed problems.
     #[prost(bool, tag = "2")]
-    pub with_closed_incidents: bool,
+    pub with_closed_problems: bool,
     /// Also return the ports, needs and guests of each node.
     #[prost(bool, tag = "3")]
     pub with_overview: bool,
@@ -4898,9 +4898,9 @@ pub struct GetStatusResponse {
     /// Only set if the collector runs on PostgreSQL.
     #[prost(message, optional, tag = "4")]
     pub store: ::core::option::Option<StoreStatus>,
-    /// The open incidents of the collector itself, such as a failing store or receiver. They belong to no cluster, and their `number` is 0.
+    /// The open problems of the collector itself, such as a failing store or receiver. They belong to no cluster, and their `number` is 0.
     #[prost(message, repeated, tag = "6")]
-    pub collector_incidents: ::prost::alloc::vec::Vec<Incident>,
+    pub collector_problems: ::prost::alloc::vec::Vec<Problem>,
 }
 /// The PostgreSQL store, and the collectors that share it.
 #[derive(serde::Serialize)]
@@ -4959,13 +4959,13 @@ pub struct ClusterStatus {
     pub is_authority: bool,
     #[prost(message, repeated, tag = "4")]
     pub nodes: ::prost::alloc::vec::Vec<NodeStatus>,
-    /// The open incidents by number, followed by closed ones if they were requested.
+    /// The open problems by number, followed by closed ones if they were requested.
     #[prost(message, repeated, tag = "7")]
-    pub incidents: ::prost::alloc::vec::Vec<Incident>,
-    /// The number of incident updates that `incidents` lacks because they are still being written. 0 while `ledger_error` is set.
+    pub problems: ::prost::alloc::vec::Vec<Problem>,
+    /// The number of problem updates that `problems` lacks because they are still being written. 0 while `ledger_error` is set.
     #[prost(uint64, tag = "8")]
-    pub unsaved_incident_updates: u64,
-    /// Why the ledger cannot be read or written now. While this is set, `incidents` includes updates that a restart would lose, and can lack stored incidents.
+    pub unsaved_problem_updates: u64,
+    /// Why the ledger cannot be read or written now. While this is set, `problems` includes updates that a restart would lose, and can lack stored problems.
     #[prost(string, optional, tag = "14")]
     pub ledger_error: ::core::option::Option<::prost::alloc::string::String>,
     /// The votes of each partition, the quorate one first. Empty if no node reports its votes.
@@ -5083,10 +5083,10 @@ pub struct Glance {
     /// The number of nodes whose agent is connected.
     #[prost(uint32, tag = "7")]
     pub nodes_connected: u32,
-    /// The number of open incidents that are not muted.
+    /// The number of open problems that are not muted.
     #[prost(uint32, tag = "8")]
-    pub incidents: u32,
-    /// The highest severity among those incidents. Not set if there are none.
+    pub problems: u32,
+    /// The highest severity among those problems. Not set if there are none.
     #[prost(enumeration = "Severity", optional, tag = "9")]
     #[serde(
         rename = "worst",
@@ -5195,7 +5195,7 @@ pub struct BondStatus {
 /// One problem, with its effects, from the time when a rule found it until it ended.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Incident {
+pub struct Problem {
     /// Counts up within a cluster. It stays the same if the problem flaps or the collector restarts.
     #[prost(uint64, tag = "1")]
     pub number: u64,
@@ -5225,17 +5225,17 @@ pub struct Incident {
     #[prost(int64, tag = "6")]
     #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
     pub opened_unix_ms: i64,
-    /// Not set while the incident is open.
+    /// Not set while the problem is open.
     #[prost(int64, optional, tag = "7")]
     #[serde(rename = "closed", serialize_with = "crate::json::field::unix_ms")]
     pub closed_unix_ms: ::core::option::Option<i64>,
-    /// How often the incident was reopened.
+    /// How often the problem was reopened.
     #[prost(uint32, tag = "9")]
     pub recurrences: u32,
     /// The first and the latest updates of the cause, oldest first.
     #[prost(message, repeated, tag = "10")]
-    pub history: ::prost::alloc::vec::Vec<IncidentUpdate>,
-    /// Whether the rule finds the problem now. If not, an open incident is about to close or lacks fresh data.
+    pub history: ::prost::alloc::vec::Vec<ProblemUpdate>,
+    /// Whether the rule finds the problem now. If not, an open problem is about to close or lacks fresh data.
     #[prost(bool, tag = "11")]
     pub is_found: bool,
     /// The readings that show the problem now.
@@ -5244,21 +5244,21 @@ pub struct Incident {
     /// What to do, step by step.
     #[prost(string, repeated, tag = "13")]
     pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// Set only while a mute holds: the incident is open, and no worse than when it was muted.
+    /// Set only while a mute holds: the problem is open, and no worse than when it was muted.
     #[prost(message, optional, tag = "15")]
     pub mute: ::core::option::Option<Mute>,
-    /// The alerts about this incident, oldest first.
+    /// The alerts about this problem, oldest first.
     #[prost(message, repeated, tag = "17")]
     pub deliveries: ::prost::alloc::vec::Vec<AlertDelivery>,
-    /// For people: `switch sw-a is back`. Set once fresh data no longer shows the problem, also before the incident closes.
+    /// For people: `switch sw-a is back`. Set once fresh data no longer shows the problem, also before the problem closes.
     #[prost(string, optional, tag = "18")]
     pub recovery: ::core::option::Option<::prost::alloc::string::String>,
     /// The affected nodes.
     #[prost(string, repeated, tag = "40")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// The periods in which the incident was open, oldest first. The time between them was healthy.
+    /// The periods in which the problem was open, oldest first. The time between them was healthy.
     #[prost(message, repeated, tag = "42")]
-    pub periods: ::prost::alloc::vec::Vec<IncidentPeriod>,
+    pub periods: ::prost::alloc::vec::Vec<ProblemPeriod>,
     /// How long the fault lasted in the periods that are over, without any healthy time.
     #[prost(uint64, tag = "43")]
     pub lasted_ms: u64,
@@ -5267,18 +5267,18 @@ pub struct Incident {
     pub cost: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The cause, followed by its effects and by what began during a fault of the whole cluster.
     #[prost(message, repeated, tag = "45")]
-    pub findings: ::prost::alloc::vec::Vec<IncidentFinding>,
-    /// The numbers of the incidents that turned out to be part of this one.
+    pub findings: ::prost::alloc::vec::Vec<ProblemFinding>,
+    /// The numbers of the problems that turned out to be part of this one.
     #[prost(uint64, repeated, tag = "47")]
     pub former_numbers: ::prost::alloc::vec::Vec<u64>,
-    /// For people: why the incident stays open although it is not found now, such as `pve-03 does not report`.
+    /// For people: why the problem stays open although it is not found now, such as `pve-03 does not report`.
     #[prost(string, optional, tag = "48")]
     pub unconfirmed: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// One line of an incident: a finding, on one node or on several.
+/// One line of a problem: a finding, on one node or on several.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct IncidentFinding {
+pub struct ProblemFinding {
     #[prost(string, tag = "1")]
     pub rule: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "2")]
@@ -5301,19 +5301,19 @@ pub struct IncidentFinding {
     #[prost(bool, tag = "8")]
     pub is_over: bool,
 }
-/// One period in which an incident was open.
+/// One period in which a problem was open.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IncidentPeriod {
+pub struct ProblemPeriod {
     #[prost(int64, tag = "1")]
     #[serde(rename = "opened", serialize_with = "crate::json::field::unix_ms")]
     pub opened_unix_ms: i64,
-    /// Not set for the current period of an open incident.
+    /// Not set for the current period of an open problem.
     #[prost(int64, optional, tag = "2")]
     #[serde(rename = "closed", serialize_with = "crate::json::field::unix_ms")]
     pub closed_unix_ms: ::core::option::Option<i64>,
 }
-/// One alert about an incident to one receiver.
+/// One alert about a problem to one receiver.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AlertDelivery {
@@ -5334,10 +5334,10 @@ pub struct AlertDelivery {
     #[prost(string, optional, tag = "4")]
     pub error: ::core::option::Option<::prost::alloc::string::String>,
 }
-/// One line in the history of an incident.
+/// One line in the history of a problem.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct IncidentUpdate {
+pub struct ProblemUpdate {
     #[prost(int64, tag = "1")]
     #[serde(rename = "at", serialize_with = "crate::json::field::unix_ms")]
     pub at_unix_ms: i64,
@@ -5464,7 +5464,7 @@ pub struct StoredEvent {
 pub struct ListHistoryRequest {
     #[prost(string, tag = "1")]
     pub cluster: ::prost::alloc::string::String,
-    /// Only this node's events, and the incidents that concern it. Empty for all nodes.
+    /// Only this node's events, and the problems that concern it. Empty for all nodes.
     #[prost(string, tag = "2")]
     pub node: ::prost::alloc::string::String,
     /// Only entries that the collector stored at or after this time.
@@ -5487,7 +5487,7 @@ pub struct HistoryCursor {
     /// The position among the events.
     #[prost(uint64, tag = "1")]
     pub event: u64,
-    /// The position among the incident updates.
+    /// The position among the problem updates.
     #[prost(uint64, tag = "2")]
     pub step: u64,
 }
@@ -5511,7 +5511,7 @@ pub mod list_history_response {
         Entry(super::HistoryEntry),
     }
 }
-/// An event of a node, or an update of an incident.
+/// An event of a node, or an update of a problem.
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct HistoryEntry {
@@ -5523,26 +5523,26 @@ pub struct HistoryEntry {
     #[prost(int64, tag = "1")]
     #[serde(rename = "stored", serialize_with = "crate::json::field::unix_ms")]
     pub stored_unix_ms: i64,
-    /// Not set for an incident update.
+    /// Not set for a problem update.
     #[prost(string, optional, tag = "3")]
     pub node: ::core::option::Option<::prost::alloc::string::String>,
-    /// The program that wrote the journal line, the family of facts that changed, or `incident`.
+    /// The program that wrote the journal line, the family of facts that changed, or `problem`.
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
     /// What happened, for people.
     #[prost(string, tag = "5")]
     pub sentence: ::prost::alloc::string::String,
-    /// The number of the incident. Only set for an incident update.
+    /// The number of the problem. Only set for a problem update.
     #[prost(uint64, optional, tag = "6")]
-    pub incident: ::core::option::Option<u64>,
-    /// The severity of the incident after the update. Only set for an incident update.
+    pub problem: ::core::option::Option<u64>,
+    /// The severity of the problem after the update. Only set for a problem update.
     #[prost(enumeration = "Severity", optional, tag = "7")]
     #[serde(
         rename = "severity",
         serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
     )]
     pub severity: ::core::option::Option<i32>,
-    /// The event as the agent sent it. Not set for incident updates and lost events.
+    /// The event as the agent sent it. Not set for problem updates and lost events.
     #[prost(string, optional, tag = "8")]
     #[serde(rename = "event", serialize_with = "crate::json::field::embedded")]
     pub event_json: ::core::option::Option<::prost::alloc::string::String>,
@@ -5866,9 +5866,9 @@ pub struct ExportRequest {
 pub mod export_request {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Around {
-        /// The number of an incident.
+        /// The number of a problem.
         #[prost(uint64, tag = "2")]
-        Incident(u64),
+        Problem(u64),
         /// The `id` of a verdict.
         #[prost(string, tag = "3")]
         Verdict(::prost::alloc::string::String),
@@ -5892,7 +5892,7 @@ pub struct ExportResponse {
 pub enum AlertKind {
     #[serde(rename = "unknown")]
     Unspecified = 0,
-    /// The first alert about the incident.
+    /// The first alert about the problem.
     #[serde(rename = "opened")]
     Opened = 1,
     /// Its description changed.
@@ -5901,7 +5901,7 @@ pub enum AlertKind {
     /// It became more severe.
     #[serde(rename = "worse")]
     Worse = 3,
-    /// Another incident joined its group.
+    /// Another problem joined its group.
     #[serde(rename = "more")]
     More = 4,
     /// It was reopened.
@@ -5916,7 +5916,7 @@ pub enum AlertKind {
     /// It is now shown under its cause.
     #[serde(rename = "joined")]
     Joined = 8,
-    /// It ended. Only sent to services that list open incidents, and notifies nobody.
+    /// It ended. Only sent to services that list open problems, and notifies nobody.
     #[serde(rename = "closed")]
     Closed = 9,
     /// The weekly summary.
@@ -5961,7 +5961,7 @@ impl AlertKind {
         }
     }
 }
-/// How serious an incident is.
+/// How serious a problem is.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -6291,7 +6291,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "GetStatus"));
             self.inner.unary(req, path, codec).await
         }
-        /// Finds nodes, switches, guests, incidents and more by the names that a person types.
+        /// Finds nodes, switches, guests, problems and more by the names that a person types.
         pub async fn find_things(
             &mut self,
             request: impl tonic::IntoRequest<super::FindThingsRequest>,
@@ -6413,7 +6413,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListEvents"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Streams events and incident updates as readable lines, oldest first.
+        /// Streams events and problem updates as readable lines, oldest first.
         pub async fn list_history(
             &mut self,
             request: impl tonic::IntoRequest<super::ListHistoryRequest>,
@@ -6507,7 +6507,7 @@ pub mod query_client {
                 .insert(GrpcMethod::new("quorate.v1.Query", "ListRisks"));
             self.inner.unary(req, path, codec).await
         }
-        /// Returns the recording around an incident or a verdict. Fails with NOT_FOUND if none is kept.
+        /// Returns the recording around a problem or a verdict. Fails with NOT_FOUND if none is kept.
         pub async fn export(
             &mut self,
             request: impl tonic::IntoRequest<super::ExportRequest>,
@@ -6550,7 +6550,7 @@ pub mod query_server {
             tonic::Response<super::GetStatusResponse>,
             tonic::Status,
         >;
-        /// Finds nodes, switches, guests, incidents and more by the names that a person types.
+        /// Finds nodes, switches, guests, problems and more by the names that a person types.
         async fn find_things(
             &self,
             request: tonic::Request<super::FindThingsRequest>,
@@ -6596,7 +6596,7 @@ pub mod query_server {
             >
             + std::marker::Send
             + 'static;
-        /// Streams events and incident updates as readable lines, oldest first.
+        /// Streams events and problem updates as readable lines, oldest first.
         async fn list_history(
             &self,
             request: tonic::Request<super::ListHistoryRequest>,
@@ -6625,7 +6625,7 @@ pub mod query_server {
             tonic::Response<super::ListRisksResponse>,
             tonic::Status,
         >;
-        /// Returns the recording around an incident or a verdict. Fails with NOT_FOUND if none is kept.
+        /// Returns the recording around a problem or a verdict. Fails with NOT_FOUND if none is kept.
         async fn export(
             &self,
             request: tonic::Request<super::ExportRequest>,

@@ -44,16 +44,16 @@ fn verdict_answers_serialize_in_upper_case() {
 
 #[test]
 fn times_serialize_as_rfc_3339() {
-    let incident = |opened_unix_ms| {
-        value(&v1::Incident {
+    let problem = |opened_unix_ms| {
+        value(&v1::Problem {
             opened_unix_ms,
-            ..v1::Incident::default()
+            ..v1::Problem::default()
         })
     };
-    let open = incident(1_700_000_000_123);
+    let open = problem(1_700_000_000_123);
     assert_eq!(open["opened"], "2023-11-14T22:13:20.123Z");
     assert_eq!(open.get("closed"), Some(&Value::Null));
-    assert_eq!(incident(i64::MIN)["opened"], "0000-01-01T00:00:00Z");
+    assert_eq!(problem(i64::MIN)["opened"], "0000-01-01T00:00:00Z");
     let status = v1::GetStatusResponse {
         newest_backup_unix_s: Some(1_700_000_000),
         ..v1::GetStatusResponse::default()
@@ -75,7 +75,7 @@ fn oneofs_are_flattened_and_json_payloads_are_embedded() {
 
 #[test]
 fn json_schemas_match_the_serialized_form() {
-    let schema = schema("Incident");
+    let schema = schema("Problem");
     let closed = &schema["properties"]["closed"];
     assert_eq!(closed["type"], json!(["string", "null"]));
     assert_eq!(closed["format"], "date-time");
@@ -89,7 +89,7 @@ fn json_schemas_match_the_serialized_form() {
 #[test]
 fn schemas_require_the_serialized_keys() {
     for (name, message) in [
-        ("Incident", value(&v1::Incident::default())),
+        ("Problem", value(&v1::Problem::default())),
         ("Verdict", value(&v1::Verdict::default())),
         ("Event", value(&v1::Event::default())),
     ] {

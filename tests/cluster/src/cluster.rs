@@ -96,9 +96,9 @@ impl TestCluster {
         self.collector.events(&self.rack, CLUSTER_ID)
     }
 
-    /// Returns the saved incidents, open and closed.
-    pub fn incidents(&self) -> Result<Vec<v1::Incident>> {
-        self.collector.incidents(&self.rack, CLUSTER_ID)
+    /// Returns the saved problems, open and closed.
+    pub fn problems(&self) -> Result<Vec<v1::Problem>> {
+        self.collector.problems(&self.rack, CLUSTER_ID)
     }
 
     /// Waits until the agents of all nodes are connected.
@@ -119,16 +119,16 @@ impl TestCluster {
         found.with_context(|| format!("last status: {last:#}"))
     }
 
-    /// Waits for an open finding of this rule about this subject, and returns its incident's number.
-    pub fn wait_for_incident(&self, rule: &str, subject: &str) -> Result<u64> {
+    /// Waits for an open finding of this rule about this subject, and returns its problem's number.
+    pub fn wait_for_problem(&self, rule: &str, subject: &str) -> Result<u64> {
         let mut last = Vec::new();
         let found = wait_until(&format!("{rule} about {subject}"), TIMEOUT, || {
-            last = self.incidents()?;
+            last = self.problems()?;
             let mut all = last.iter();
-            let found = all.find(|incident| incident.open_findings().contains(&(rule, subject)));
-            Ok(found.map(|incident| incident.number))
+            let found = all.find(|problem| problem.open_findings().contains(&(rule, subject)));
+            Ok(found.map(|problem| problem.number))
         });
-        found.with_context(|| format!("last incidents: {last:#?}"))
+        found.with_context(|| format!("last problems: {last:#?}"))
     }
 
     /// Waits until the collector reports the cluster's real state: every running agent is

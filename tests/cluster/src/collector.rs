@@ -297,7 +297,7 @@ impl Collector {
     pub fn cluster(&self, rack: &Rack, with_closed: bool) -> Result<v1::ClusterStatus> {
         let request = v1::GetStatusRequest {
             cluster: String::new(),
-            with_closed_incidents: with_closed,
+            with_closed_problems: with_closed,
             with_overview: false,
         };
         let clusters = self.ask(rack, async |channel| {
@@ -341,12 +341,12 @@ impl Collector {
         })
     }
 
-    /// Returns the saved incidents of a cluster, open and closed. Waits while the ledger is slow or
-    /// unread, because the collector then shows incidents that are not saved.
-    pub fn incidents(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::Incident>> {
+    /// Returns the saved problems of a cluster, open and closed. Waits while the ledger is slow or
+    /// unread, because the collector then shows problems that are not saved.
+    pub fn problems(&self, rack: &Rack, cluster: &str) -> Result<Vec<v1::Problem>> {
         let request = v1::GetStatusRequest {
             cluster: cluster.to_owned(),
-            with_closed_incidents: true,
+            with_closed_problems: true,
             with_overview: false,
         };
         wait_until("the ledger to be written", TIMEOUT, || {
@@ -356,8 +356,8 @@ impl Collector {
                 Ok(answer.into_inner().clusters)
             })?;
             let are_saved = clusters.iter().all(|one| one.ledger_error.is_none());
-            let incidents = clusters.into_iter().flat_map(|one| one.incidents);
-            Ok(are_saved.then(|| incidents.collect()))
+            let problems = clusters.into_iter().flat_map(|one| one.problems);
+            Ok(are_saved.then(|| problems.collect()))
         })
     }
 

@@ -4,7 +4,7 @@ use judge::rule::RuleId;
 
 /// Something that can be wrong with the demo's site of eight nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Fault {
+pub struct DemoFault {
     pub subject: &'static str,
     /// The words for causing and for repairing it.
     pub verbs: [&'static str; 2],
@@ -20,7 +20,7 @@ pub struct Fault {
     pub look_at: &'static str,
 }
 
-impl Fault {
+impl DemoFault {
     /// A node's failure is last, because HA does not move its guests back.
     pub const ALL: [Self; 6] = [
         Self::SWITCH_OFF,

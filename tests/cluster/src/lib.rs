@@ -40,7 +40,7 @@ pub use collector::Collector;
 pub use container::Container;
 pub use corosync::Membership;
 pub use disk::Disk;
-pub use fault::Fault;
+pub use fault::DemoFault;
 pub use history::History;
 pub use hook::{Delivery, Hook, Reply};
 pub use journal::{Journal, Speaker, spoken};

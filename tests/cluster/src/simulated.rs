@@ -15,7 +15,7 @@ use crate::binary::{collector_binary, fleet_binary, terminal_binary};
 use crate::browser::Browser;
 use crate::clock::{TIMEOUT, wait_until};
 use crate::collector::connected_agents;
-use crate::fault::Fault;
+use crate::fault::DemoFault;
 use crate::program::{LocalProgram, free_port};
 
 const CONFIG: &str = "collector.toml";
@@ -64,7 +64,7 @@ impl SimulatedCluster {
         Ok(cluster)
     }
 
-    /// Like `start`, with 30 days of incidents, maintenance, changes and measurements.
+    /// Like `start`, with 30 days of problems, maintenance, changes and measurements.
     pub fn start_with_past() -> Result<Self> {
         let cluster = Self::launch(SiteSize::DEMO, None, |dir| {
             crate::past::write(dir, SiteSize::DEMO.nodes)
@@ -132,7 +132,7 @@ impl SimulatedCluster {
     }
 
     /// Injects or repairs a fault.
-    pub fn set(&mut self, fault: Fault, is_present: bool) -> Result<()> {
+    pub fn set(&mut self, fault: DemoFault, is_present: bool) -> Result<()> {
         self.play(fault.event(is_present))
     }
 

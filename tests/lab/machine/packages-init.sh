@@ -75,11 +75,11 @@ answers() { # CODE ARGUMENT...: quorate exits with CODE
   [ "$code" = "$expected" ]
 }
 status_matches() { quorate status --json | jq -e "$1"; }
-incident() { quorate why --problems --json | jq -e "any(.clusters[0].incidents[]; $1)"; }
-no_open_incidents() { quorate status --json | jq -e '[.clusters[0].incidents[] | select(.closed == null and .severity != "info")] == []'; }
+problem() { quorate why --problems --json | jq -e "any(.clusters[0].problems[]; $1)"; }
+no_open_problems() { quorate status --json | jq -e '[.clusters[0].problems[] | select(.closed == null and .severity != "info")] == []'; }
 
 # Prints one line per alert received since the last `forget`.
-messages() { tail -n "+$((alert_offset + 1))" "/lab/collector/root$received" 2>/dev/null | jq -r '"\(.kind) \(.incident.rule) \(.incident.subject)"'; }
+messages() { tail -n "+$((alert_offset + 1))" "/lab/collector/root$received" 2>/dev/null | jq -r '"\(.kind) \(.problem.rule) \(.problem.subject)"'; }
 forget() { alert_offset=$({ cat "/lab/collector/root$received" 2>/dev/null; } | wc -l); }
 alert_offset=0
 alerts_are() { [ "$(messages)" = "$1" ]; }
@@ -131,7 +131,7 @@ install_all() {
 }
 agent_is() { [ "$(on "$2" systemctl show -P ActiveState quorate-agent.service)" = "$1" ]; }
 
-# High thresholds keep slow emulation and closely spaced failures from opening incidents.
+# High thresholds keep slow emulation and closely spaced failures from opening problems.
 set_up_collector() {
   cat > /lab/collector/root/etc/quorate/collector.toml <<TOML
 [thresholds]
@@ -200,22 +200,22 @@ test_failure() { # WORDS RULE SUBJECT INJECT... -- REPAIR...
   "${inject[@]}"
   wait_for "$words: one alert arrives" alerts_are "opened $rule $subject"
   record "  $(tail -n 1 "/lab/collector/root$received" | jq -r .summary)"
-  check 'quorate status lists it' incident ".rule == \"$rule\" and .subject.label == \"$subject\" and .closed == null"
+  check 'quorate status lists it' problem ".rule == \"$rule\" and .subject.label == \"$subject\" and .closed == null"
   check 'quorate status shows it' status_prints "$rule" "$subject"
   sleep "$settle_s"
   check 'a reboot of pve-02 is no longer GO' is_warn_or_no_go
   record "  $(quorate check pve-02 | head -n 1)"
   check 'no further alert arrives' alerts_are "opened $rule $subject"
   "$@"
-  wait_for 'the repair resolves the incident and sends an alert' alerts_are "opened $rule $subject
+  wait_for 'the repair resolves the problem and sends an alert' alerts_are "opened $rule $subject
 over $rule $subject"
 }
-is_healthy() { no_open_incidents && answers 0 check pve-02; }
+is_healthy() { no_open_problems && answers 0 check pve-02; }
 is_warn_or_no_go() { ! answers 0 check pve-02 && ! answers 3 check pve-02; }
-status_prints() { # RULE SUBJECT: the headline of this open incident
+status_prints() { # RULE SUBJECT: the headline of this open problem
   local news
   news=$(quorate status --json | jq -er --arg rule "$1" --arg subject "$2" \
-    '[.clusters[0].incidents[] | select(.rule == $rule and .subject.label == $subject and .closed == null)][0].headline') &&
+    '[.clusters[0].problems[] | select(.rule == $rule and .subject.label == $subject and .closed == null)][0].headline') &&
     quorate status | tr -s ' \n' ' ' | grep -qF "$news"
 }
 
@@ -240,7 +240,7 @@ upgrade_all() {
   set_ports up p2-1
   check 'all nodes have the next version' all has_version "$next"
   wait_for 'all agents are connected' status_matches ".clusters[0].nodes | length == $nodes and all(.[]; .agent_state == \"connected\")"
-  wait_for 'no incident is open' no_open_incidents
+  wait_for 'no problem is open' no_open_problems
   sleep "$settle_s"
   check 'the only alerts are about the port' only_port_alerts
   log "$(messages)"

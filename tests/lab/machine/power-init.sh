@@ -37,14 +37,14 @@ until listens 7460; do sleep 0.1; done
 fleet() { "$here/fleet" --agents 8 --address 127.0.0.1:7460 --identities "$state/fleet" "$@"; }
 
 if grep -qw last /proc/cmdline; then
-  fleet --watch-incidents "$state/viewer.json" > "$state/incidents" &
+  fleet --watch-problems "$state/viewer.json" > "$state/problems" &
   watcher=$!
   fleet --audit "$state/viewer.json"
-  until grep -q '}$' "$state/incidents"; do
+  until grep -q '}$' "$state/problems"; do
     kill -0 "$watcher"
     sleep 0.1
   done
-  grep '}$' "$state/incidents"
+  grep '}$' "$state/problems"
   echo "power: audited"
   kill "$running"
   wait "$running" || true
@@ -58,5 +58,5 @@ if [ ! -e "$state/ready" ]; then
   touch "$state/ready"
   sync
 fi
-fleet --watch-incidents "$state/viewer.json" &
+fleet --watch-problems "$state/viewer.json" &
 fleet --events-per-second 50 --print-acks --pull-cables

@@ -80,7 +80,7 @@ pub struct Site {
     /// A node's address in the Ceph network. Each node then runs a monitor, a manager and an OSD.
     pub ceph: Option<String>,
 
-    /// The rules that rightly call this layout weak. Their incidents are no false alarms unless
+    /// The rules that rightly call this layout weak. Their problems are no false alarms unless
     /// they are sent.
     pub weak_points: Vec<String>,
     /// Mistakes that an administrator can make on a running node, by name.
@@ -219,13 +219,13 @@ pub struct Mistake {
     pub on_host: Option<String>,
     /// The command that undoes it. The default is `ifreload -a`.
     pub repair: Option<String>,
-    /// The interfaces that a right incident may be about.
+    /// The interfaces that a right problem may be about.
     pub interfaces: Vec<String>,
-    /// The switch that a right incident is about, if the mistake hits all its ports.
+    /// The switch that a right problem is about, if the mistake hits all its ports.
     pub whole_switch: Option<String>,
-    /// Whether it makes the node collide with the next one. An incident may then be about either.
+    /// Whether it makes the node collide with the next one. A problem may then be about either.
     pub collides: bool,
-    /// Whether only a test can find it. An incident may then be about the whole node.
+    /// Whether only a test can find it. A problem may then be about the whole node.
     pub hidden: bool,
 }
 

@@ -444,7 +444,7 @@ impl Event {
                 .iter()
                 .any(|switch| first.switches(site).contains(switch));
         let same_cable = matches!((self, first), (Self::Port(_, one), Self::Port(_, other)) if site.peer_of(one).as_ref() == Some(other));
-        // A second bad file can join the incident of the first.
+        // A second bad file can join the problem of the first.
         let both_edit =
             matches!((self, first), (Self::Edit(..), Self::Edit(..))) && first.is_fault();
         let same_server = self.storage().is_some() && self.storage() == first.storage();

@@ -227,9 +227,9 @@ fn differences(old: &Replay, new: &Replay) -> Vec<Difference> {
     }
 
     found.extend(blame_differences(
-        "in incidents",
-        &blame_in_incidents(old),
-        &blame_in_incidents(new),
+        "in problems",
+        &blame_in_problems(old),
+        &blame_in_problems(new),
     ));
     found.extend(blame_differences(
         "at the end",
@@ -295,12 +295,12 @@ fn blame_at_end(replay: &Replay) -> Blamed<'_> {
     blamed
 }
 
-fn blame_in_incidents(replay: &Replay) -> Blamed<'_> {
+fn blame_in_problems(replay: &Replay) -> Blamed<'_> {
     let mut blamed = Blamed::new();
-    for incident in replay.incidents.iter().flat_map(|(_, all)| all) {
-        let blame = blamed.entry(incident.subject.label.as_str()).or_default();
-        blame.severity = blame.severity.max(Some(incident.severity));
-        let ids = incident.guests.iter().filter_map(|guest| guest.get("id"));
+    for problem in replay.problems.iter().flat_map(|(_, all)| all) {
+        let blame = blamed.entry(problem.subject.label.as_str()).or_default();
+        blame.severity = blame.severity.max(Some(problem.severity));
+        let ids = problem.guests.iter().filter_map(|guest| guest.get("id"));
         blame.guests.extend(ids.map(ToString::to_string));
     }
     blamed
@@ -318,16 +318,16 @@ fn alarms(replay: &Replay) -> Vec<(i64, Severity)> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Incident;
+    use crate::record::Problem;
 
     #[test]
     fn saved_trials_have_exactly_their_known_failures() {
         run(&[], None).unwrap();
     }
 
-    fn edit_incidents(replay: &mut Replay, edit: fn(&mut Incident)) {
+    fn edit_problems(replay: &mut Replay, edit: fn(&mut Problem)) {
         replay
-            .incidents
+            .problems
             .iter_mut()
             .flat_map(|(_, all)| all)
             .for_each(edit);
@@ -342,9 +342,9 @@ mod tests {
             |new| new.verdicts[0].1.answer = Answer::Go,
             |new| new.messages.clear(),
             |new| new.messages[0].0 += 5_000,
-            |new| edit_incidents(new, |incident| incident.severity = Severity::Info),
-            |new| edit_incidents(new, |incident| incident.guests.clear()),
-            |new| edit_incidents(new, |incident| incident.subject.label.clear()),
+            |new| edit_problems(new, |problem| problem.severity = Severity::Info),
+            |new| edit_problems(new, |problem| problem.guests.clear()),
+            |new| edit_problems(new, |problem| problem.subject.label.clear()),
         ];
         for (index, edit) in edits.iter().enumerate() {
             let mut new = old.clone();
@@ -358,7 +358,7 @@ mod tests {
         let mut reworded = old.clone();
         reworded.verdicts[0].1.sentence.clear();
         reworded.messages[0].1.summary.clear();
-        edit_incidents(&mut reworded, |incident| incident.headline.clear());
+        edit_problems(&mut reworded, |problem| problem.headline.clear());
         assert!(differences(&old, &reworded).is_empty());
     }
 }

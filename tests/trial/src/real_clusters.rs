@@ -20,13 +20,13 @@ fn alerts(replay: &Replay) -> Vec<(&str, Severity)> {
             continue;
         }
 
-        let (_, incidents) = replay.incidents.last().unwrap();
-        let incident = incidents
+        let (_, problems) = replay.problems.last().unwrap();
+        let problem = problems
             .iter()
-            .find(|incident| incident.number == message.incident);
-        let incident = incident.unwrap();
-        assert!(incident.closed.is_some(), "{incident:?}");
-        alerts.push((incident.rule.as_str(), message.severity));
+            .find(|problem| problem.number == message.problem);
+        let problem = problem.unwrap();
+        assert!(problem.closed.is_some(), "{problem:?}");
+        alerts.push((problem.rule.as_str(), message.severity));
     }
     alerts
 }

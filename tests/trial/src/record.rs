@@ -36,14 +36,15 @@ pub(crate) struct Phase {
     pub(crate) began_unix_ms: i64,
     /// For how long messages counted.
     pub(crate) window_ms: i64,
-    /// When the incidents had been listed.
+    /// When the problems had been listed.
     pub(crate) ended_unix_ms: i64,
     /// The prediction of `quorate what-if` for the event.
     pub(crate) forecast: Option<Forecast>,
     /// The messages that reached the receiver in this phase.
     pub(crate) messages: Vec<Message>,
-    /// All open and closed incidents at its end.
-    pub(crate) incidents: Vec<Incident>,
+    /// All open and closed problems at its end.
+    #[serde(alias = "incidents")]
+    pub(crate) problems: Vec<Problem>,
     /// The state at its end.
     pub(crate) truth: Truth,
 }
@@ -259,7 +260,7 @@ impl Verdict {
     }
 }
 
-/// The subject of an incident or a reason. At most one of the optional fields is set.
+/// The subject of a problem or a reason. At most one of the optional fields is set.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Subject {
@@ -304,7 +305,7 @@ pub(crate) struct Vlan {
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct Incident {
+pub(crate) struct Problem {
     pub(crate) number: u64,
     pub(crate) rule: String,
     pub(crate) subject: Subject,
@@ -315,19 +316,19 @@ pub(crate) struct Incident {
     #[serde(default)]
     pub(crate) former_numbers: Vec<u64>,
     #[serde(default)]
-    pub(crate) findings: Vec<IncidentFinding>,
+    pub(crate) findings: Vec<ProblemFinding>,
     /// The hurt guests.
     #[serde(default, skip_serializing)]
     pub(crate) guests: Vec<Value>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct IncidentFinding {
+pub(crate) struct ProblemFinding {
     pub(crate) rule: String,
     pub(crate) subjects: Vec<Subject>,
 }
 
-impl Incident {
+impl Problem {
     pub(crate) fn has_number(&self, number: u64) -> bool {
         self.number == number || self.former_numbers.contains(&number)
     }
@@ -352,7 +353,8 @@ pub(crate) struct Message {
     /// The time since the phase began.
     pub(crate) after_s: u64,
     pub(crate) kind: MessageKind,
-    pub(crate) incident: u64,
+    #[serde(alias = "incident")]
+    pub(crate) problem: u64,
     pub(crate) severity: Severity,
     pub(crate) summary: String,
 }
@@ -364,7 +366,7 @@ pub(crate) enum MessageKind {
     Worse,
     More,
     Again,
-    /// An edit, the end of an incident, or another message that reports no new problem.
+    /// An edit, the end of a problem, or another message that reports no new problem.
     #[serde(other)]
     Other,
 }

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
 use tempfile::NamedTempFile;
 
-use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Record, Severity, Verdict};
+use crate::record::{Answer, Forecast, Message, MessageKind, Problem, Record, Severity, Verdict};
 
 #[derive(Deserialize)]
 struct Line {
@@ -21,7 +21,8 @@ struct Line {
 #[serde(rename_all = "snake_case")]
 enum Outcome {
     Start {},
-    Incidents(Vec<Incident>),
+    #[serde(alias = "incidents")]
+    Problems(Vec<Problem>),
     Message(SentMessage),
     Verdict(Verdict),
     Forecast(Option<Forecast>),
@@ -31,7 +32,7 @@ enum Outcome {
     },
 }
 
-/// A fault at the end of a recording, which need not be an incident yet.
+/// A fault at the end of a recording, which need not be a problem yet.
 #[derive(Clone, Deserialize)]
 pub(crate) struct LastFault {
     pub(crate) subject: String,
@@ -42,7 +43,8 @@ pub(crate) struct LastFault {
 #[derive(Clone, Deserialize)]
 pub(crate) struct SentMessage {
     pub(crate) kind: MessageKind,
-    pub(crate) incident: u64,
+    #[serde(alias = "incident")]
+    pub(crate) problem: u64,
     pub(crate) severity: Severity,
     pub(crate) summary: String,
 }
@@ -50,7 +52,7 @@ pub(crate) struct SentMessage {
 /// What one build makes of a recording. Each item has its time, in milliseconds since 1970.
 #[derive(Clone, Default)]
 pub(crate) struct Replay {
-    pub(crate) incidents: Vec<(i64, Vec<Incident>)>,
+    pub(crate) problems: Vec<(i64, Vec<Problem>)>,
     pub(crate) messages: Vec<(i64, SentMessage)>,
     pub(crate) verdicts: Vec<(i64, Verdict)>,
     pub(crate) forecasts: Vec<(i64, Option<Forecast>)>,
@@ -82,7 +84,7 @@ impl Replay {
             } = line?;
             match outcome {
                 Outcome::Start {} => {}
-                Outcome::Incidents(all) => replay.incidents.push((at_unix_ms, all)),
+                Outcome::Problems(all) => replay.problems.push((at_unix_ms, all)),
                 Outcome::Message(message) => replay.messages.push((at_unix_ms, message)),
                 Outcome::Verdict(verdict) => replay.verdicts.push((at_unix_ms, verdict)),
                 Outcome::Forecast(forecast) => replay.forecasts.push((at_unix_ms, forecast)),
@@ -101,8 +103,8 @@ impl Replay {
         let mut since = 0;
         for phase in [&mut record.healthy].into_iter().chain(&mut record.phases) {
             phase.forecast = last_between(&self.forecasts, since, phase.began_unix_ms).flatten();
-            phase.incidents =
-                last_between(&self.incidents, 0, phase.ended_unix_ms).unwrap_or_default();
+            phase.problems =
+                last_between(&self.problems, 0, phase.ended_unix_ms).unwrap_or_default();
 
             phase.messages.clear();
             for (at_unix_ms, sent) in &self.messages {
@@ -111,7 +113,7 @@ impl Replay {
                     phase.messages.push(Message {
                         after_s: after_ms.unsigned_abs() / 1_000,
                         kind: sent.kind,
-                        incident: sent.incident,
+                        problem: sent.problem,
                         severity: sent.severity,
                         summary: sent.summary.clone(),
                     });

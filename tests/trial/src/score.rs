@@ -8,8 +8,8 @@ use site::{Edit, Event, Harmless, Node, NodeFault, Port, PortFault, Site, Switch
 use crate::action::Action;
 use crate::plan::FailureKind;
 use crate::record::{
-    Answer, Forecast, Incident, Message, MessageKind, Need, Phase, Record, Severity, Subject,
-    Truth, Verdict,
+    Answer, Forecast, Message, MessageKind, Need, Phase, Problem, Record, Severity, Subject, Truth,
+    Verdict,
 };
 
 /// The times in which a fault that cuts off a guest must be reported: if a node can read it, and if
@@ -46,7 +46,7 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
         if *event == Event::Repair {
             of_event.extend(score_repair(record, previous, phase));
         } else if !event.is_fault() {
-            of_event.extend(false_alarms(site, &previous.incidents, phase));
+            of_event.extend(false_alarms(site, &previous.problems, phase));
         } else if is_observable(event, site, &previous.truth) {
             of_event.extend(score_alerts(event, site, &record.healthy, phase));
         }
@@ -73,7 +73,7 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Detection {
     pub(crate) fault: String,
-    /// Whether it was one incident with the right cause.
+    /// Whether it was one problem with the right cause.
     pub(crate) is_right: bool,
     pub(crate) first_message_s: Option<u64>,
     /// The time for that message, if the fault cut off a running guest or its storage.
@@ -128,9 +128,9 @@ pub(crate) fn located(record: &Record) -> Vec<bool> {
         if site.frame_tests && event.is_hidden(site) && is_observable(event, site, &previous.truth)
         {
             let is_new =
-                |it: &&Incident| previous.incidents.iter().all(|old| old.number != it.number);
-            let new = phase.incidents.iter().filter(is_new);
-            let mut subjects = new.flat_map(Incident::subjects);
+                |it: &&Problem| previous.problems.iter().all(|old| old.number != it.number);
+            let new = phase.problems.iter().filter(is_new);
+            let mut subjects = new.flat_map(Problem::subjects);
             located.push(subjects.any(|subject| is_place_of(subject, event, site, &phase.truth)));
         }
         previous = phase;
@@ -325,17 +325,16 @@ pub(crate) fn is_observable(event: &Event, site: &Site, before: &Truth) -> bool 
             .map_or_else(|| site.nodes().any(reports), reports)
 }
 
-/// Returns a failure for the incidents that opened although nothing was wrong.
-fn false_alarms(site: &Site, known: &[Incident], phase: &Phase) -> Option<Failure> {
-    let is_new = |incident: &&Incident| known.iter().all(|old| old.number != incident.number);
-    let mut incidents = phase.incidents.iter().filter(is_new);
-    let first = incidents.find(|incident| {
+/// Returns a failure for the problems that opened although nothing was wrong.
+fn false_alarms(site: &Site, known: &[Problem], phase: &Phase) -> Option<Failure> {
+    let is_new = |problem: &&Problem| known.iter().all(|old| old.number != problem.number);
+    let mut problems = phase.problems.iter().filter(is_new);
+    let first = problems.find(|problem| {
         let is_sent = phase
             .messages
             .iter()
-            .any(|message| message.incident == incident.number);
-        is_sent
-            || (incident.severity > Severity::Info && !site.weak_points.contains(&incident.rule))
+            .any(|message| message.problem == problem.number);
+        is_sent || (problem.severity > Severity::Info && !site.weak_points.contains(&problem.rule))
     })?;
     Some(Failure::new(
         FailureKind::FalseAlarm,
@@ -343,7 +342,7 @@ fn false_alarms(site: &Site, known: &[Incident], phase: &Phase) -> Option<Failur
     ))
 }
 
-/// A repair must send no alarm. An incident that was sent must last until the repair, and then end.
+/// A repair must send no alarm. A problem that was sent must last until the repair, and then end.
 fn score_repair(record: &Record, faulty: &Phase, repaired: &Phase) -> Vec<Failure> {
     let mut failures = Vec::new();
     if let Some(alarm) = alerts(&record.healthy, repaired).first() {
@@ -357,19 +356,18 @@ fn score_repair(record: &Record, faulty: &Phase, repaired: &Phase) -> Vec<Failur
             .iter()
             .flat_map(|phase| alerts(&record.healthy, phase)),
     );
-    let was_sent =
-        |incident: &&Incident| sent.iter().any(|alarm| incident.has_number(alarm.incident));
+    let was_sent = |problem: &&Problem| sent.iter().any(|alarm| problem.has_number(alarm.problem));
 
-    let before = Vec::from_iter(faulty.incidents.iter().filter(was_sent));
+    let before = Vec::from_iter(faulty.problems.iter().filter(was_sent));
     if let Some(first) = before.first()
-        && before.iter().all(|incident| incident.closed.is_some())
+        && before.iter().all(|problem| problem.closed.is_some())
     {
         let detail = format!("ended before the repair: {}", first.headline);
         failures.push(Failure::new(FailureKind::WrongEnd, detail));
     }
 
-    let mut after = repaired.incidents.iter().filter(was_sent);
-    if let Some(open) = after.find(|incident| incident.closed.is_none()) {
+    let mut after = repaired.problems.iter().filter(was_sent);
+    if let Some(open) = after.find(|problem| problem.closed.is_none()) {
         let detail = format!("still open after the repair: {}", open.headline);
         failures.push(Failure::new(FailureKind::WrongEnd, detail));
     }
@@ -378,13 +376,13 @@ fn score_repair(record: &Record, faulty: &Phase, repaired: &Phase) -> Vec<Failur
 
 /// Returns the messages of a phase that report a problem.
 fn alerts<'a>(healthy: &Phase, phase: &'a Phase) -> Vec<&'a Message> {
-    // An incident of the healthy site is a false alarm, not a report of this fault.
+    // A problem of the healthy site is a false alarm, not a report of this fault.
     let is_old_news = |message: &Message| {
         message.kind == MessageKind::Opened
             && healthy
-                .incidents
+                .problems
                 .iter()
-                .any(|it| it.number == message.incident)
+                .any(|it| it.number == message.problem)
     };
     let alerts = phase
         .messages
@@ -400,9 +398,9 @@ fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> V
     };
     let mut failures = Vec::new();
     let cause = phase
-        .incidents
+        .problems
         .iter()
-        .find(|incident| incident.has_number(first.incident));
+        .find(|problem| problem.has_number(first.problem));
     if !cause.is_some_and(|cause| is_about(&cause.subject, event, site, &phase.truth)) {
         let subject = cause.map_or("nothing", |cause| &cause.subject.label);
         let detail = format!("{event} was reported about {subject}: {}", first.summary);

@@ -154,7 +154,7 @@ fn listen(rig: &mut Rig, quorate: &Quorate, start: Instant, window: Duration) ->
     Ok(Phase {
         forecast: None,
         messages: quorate.messages(start, window)?,
-        incidents: quorate.incidents(rig)?,
+        problems: quorate.problems(rig)?,
         began_unix_ms: unix_ms(SystemTime::now() - start.elapsed())?,
         window_ms: window.as_millis().try_into()?,
         ended_unix_ms: unix_ms(SystemTime::now())?,

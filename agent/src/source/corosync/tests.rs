@@ -2,7 +2,7 @@ use expect_test::expect;
 use std::fs;
 
 use facts::corosync::LinkPeer;
-use facts::report::reading::Problem;
+use facts::report::reading::ReadProblem;
 use tempfile::TempDir;
 
 use super::*;
@@ -40,7 +40,7 @@ fn reading(files: &[(&str, &str)]) -> Reading<Corosync> {
 }
 
 #[track_caller]
-fn known(files: &[(&str, &str)]) -> (Corosync, Vec<Problem>) {
+fn known(files: &[(&str, &str)]) -> (Corosync, Vec<ReadProblem>) {
     match reading(files) {
         Reading::Known {
             value, problems, ..

@@ -226,13 +226,13 @@ fn refuse_include(builder: &mut ReadingBuilder, source: &IncludeLine, why: &str)
 mod tests {
     use std::fs;
 
-    use facts::report::reading::Problem;
+    use facts::report::reading::ReadProblem;
 
     use super::*;
 
     /// Reads a tree of these files, and returns the value and the problems.
     #[track_caller]
-    fn read(files: &[(&str, &str)]) -> (Interfaces, Vec<Problem>) {
+    fn read(files: &[(&str, &str)]) -> (Interfaces, Vec<ReadProblem>) {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let full = root.path().join("etc/network").join(path);

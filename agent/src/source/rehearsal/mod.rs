@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use facts::name::NodeName;
 use facts::proxmox::logins::REUSE_MINUTES;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::system::rehearsal::{BlockedConnection, Rehearsal, Rejection, Tester};
 use jiff::Timestamp;
 
@@ -59,7 +59,7 @@ struct Step<T> {
     ended: Option<Instant>,
     failures: Vec<T>,
     /// The errors that kept a part of it from being tried.
-    problems: Vec<Problem>,
+    problems: Vec<ReadProblem>,
 }
 
 impl<T> Step<T> {

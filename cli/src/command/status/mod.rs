@@ -94,7 +94,7 @@ fn fetch_and_render(args: &Args) -> Result<String, ClientError> {
     let answer = client.get_status(&v1::GetStatusRequest {
         cluster: args.cluster.clone().unwrap_or_default(),
         // The table shows the last 24 hours.
-        with_closed_incidents: !args.output.json,
+        with_closed_problems: !args.output.json,
         with_overview: true,
     })?;
     if args.output.json {

@@ -48,11 +48,11 @@ impl StatusText<'_> {
             .map(|status| self.render_cluster(status));
         text += &Vec::from_iter(clusters).join("\n");
 
-        if !answer.collector_incidents.is_empty() {
+        if !answer.collector_problems.is_empty() {
             text += "\nQuorate itself:\n";
         }
-        for incident in &answer.collector_incidents {
-            text += &self.render_problem(incident);
+        for problem in &answer.collector_problems {
+            text += &self.render_problem(problem);
         }
 
         if let Some(store) = store {
@@ -67,7 +67,7 @@ impl StatusText<'_> {
     }
 
     fn render_cluster(&self, status: &v1::ClusterStatus) -> String {
-        let summary = Summary::new(status, &self.answer.collector_incidents);
+        let summary = Summary::new(status, &self.answer.collector_problems);
 
         let mut text = self.render_heading(status, &summary);
         for notice in summary.notices() {
@@ -77,11 +77,11 @@ impl StatusText<'_> {
         if !summary.problems.is_empty() || !summary.muted.is_empty() {
             text.push('\n');
         }
-        for incident in &summary.problems {
-            text += &self.render_problem(incident);
+        for problem in &summary.problems {
+            text += &self.render_problem(problem);
         }
-        for incident in &summary.muted {
-            text += &self.render_brief_incident("muted", incident);
+        for problem in &summary.muted {
+            text += &self.render_brief_problem("muted", problem);
         }
 
         if let Some(first) = summary.problems.first() {
@@ -95,8 +95,8 @@ impl StatusText<'_> {
         if !summary.advice.is_empty() {
             text.push('\n');
         }
-        for incident in &summary.advice {
-            text += &self.render_brief_incident("advice", incident);
+        for problem in &summary.advice {
+            text += &self.render_brief_problem("advice", problem);
         }
         text
     }
@@ -129,7 +129,7 @@ impl StatusText<'_> {
             return String::new();
         }
 
-        table.add_day_column(&status.incidents, self.now);
+        table.add_day_column(&status.problems, self.now);
         if let Some(reboots) = &self.reboots {
             table.add_reboot_column(|node| reboot_preview(reboots, node));
         }
@@ -154,40 +154,40 @@ impl StatusText<'_> {
         text
     }
 
-    /// Formats an incident, such as `#4 critical: pve-08 left the cluster`, with its remedy below.
-    fn render_problem(&self, incident: &v1::Incident) -> String {
-        let word = severity::word(incident.severity());
-        let sentence = &incident.headline;
-        let words = if incident.is_found {
+    /// Formats a problem, such as `#4 critical: pve-08 left the cluster`, with its remedy below.
+    fn render_problem(&self, problem: &v1::Problem) -> String {
+        let word = severity::word(problem.severity());
+        let sentence = &problem.headline;
+        let words = if problem.is_found {
             format!("{word}: {sentence}")
-        } else if incident.is_recovering() {
-            format!("recovering: {}", incident.recovery())
+        } else if problem.is_recovering() {
+            format!("recovering: {}", problem.recovery())
         } else {
             format!("{word}, last known state: {sentence}")
         };
 
-        let number = match incident.number {
+        let number = match problem.number {
             0 => String::new(),
             number => format!("#{number} "),
         };
-        let style = node_table::symbol_style(Some(Symbol::of_incident(incident)));
+        let style = node_table::symbol_style(Some(Symbol::of_problem(problem)));
         let mut text = self.styled_line(
             style,
             &format!("  {}{number}{words}", terminal::status_prefix(style)),
         );
 
         let width = Some(self.width);
-        if !incident.is_recovering() {
-            text += &terminal::render_below(&incident.text().body_lines(), width);
+        if !problem.is_recovering() {
+            text += &terminal::render_below(&problem.text().body_lines(), width);
         }
-        match incident.why_not_found() {
+        match problem.why_not_found() {
             Some(why) => text + &terminal::render_below(&[why], width),
-            None => text + &terminal::render_remedy(&incident.remedy, width),
+            None => text + &terminal::render_remedy(&problem.remedy, width),
         }
     }
 
-    fn render_brief_incident(&self, label: &str, incident: &v1::Incident) -> String {
-        let line = format!("  #{} {label}: {}", incident.number, incident.headline);
+    fn render_brief_problem(&self, label: &str, problem: &v1::Problem) -> String {
+        let line = format!("  #{} {label}: {}", problem.number, problem.headline);
         self.styled_line(PLAIN, &line)
     }
 

@@ -1,4 +1,4 @@
-//! `quorate status THING`: one incident, or the health and the open incidents of anything else.
+//! `quorate status THING`: one problem, or the health and the open problems of anything else.
 
 use proto::v1::{self, ThingKind};
 use serde::Serialize;
@@ -21,7 +21,7 @@ struct TargetStatus {
     status: v1::GetStatusResponse,
 }
 
-/// Resolves `name`, and formats the health and the incidents of what it names.
+/// Resolves `name`, and formats the health and the problems of what it names.
 pub(super) fn fetch_and_render(
     args: &Args,
     cluster: &str,
@@ -29,7 +29,7 @@ pub(super) fn fetch_and_render(
 ) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = client.resolve(cluster, name, &[])?;
-    let with_closed = target.kind() == ThingKind::Incident;
+    let with_closed = target.kind() == ThingKind::Problem;
     let status = problems::fetch_status_for(&client, cluster, Some(&target), with_closed)?;
 
     if args.output.json {
@@ -61,11 +61,11 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
             details,
             terminal::table_width(),
         ));
-    } else if target.kind() != ThingKind::Incident {
+    } else if target.kind() != ThingKind::Problem {
         let problems = cluster
-            .incidents
+            .problems
             .iter()
-            .filter(|incident| !is_weak_point(incident));
+            .filter(|problem| !is_weak_point(problem));
         let count = match problems.count() {
             0 => "no open problem".to_owned(),
             count => facts::text::counted(count, "open problem"),
@@ -74,15 +74,15 @@ fn render_target(target: &v1::Thing, cluster: &v1::ClusterStatus, width: Option<
         paragraphs.push(terminal::styled(HEAD, &heading, 2, width));
     }
 
-    let mut shown = Vec::from_iter(&cluster.incidents);
-    shown.sort_by_key(|incident| severity::incident_sort_key(incident));
+    let mut shown = Vec::from_iter(&cluster.problems);
+    shown.sort_by_key(|problem| severity::problem_sort_key(problem));
     let mut advice = String::new();
-    for incident in shown {
-        if is_weak_point(incident) && target.kind() != ThingKind::Incident {
-            let line = format!("#{} advice: {}", incident.number, incident.headline);
+    for problem in shown {
+        if is_weak_point(problem) && target.kind() != ThingKind::Problem {
+            let line = format!("#{} advice: {}", problem.number, problem.headline);
             advice += &terminal::styled(terminal::PLAIN, &line, 4, width);
         } else {
-            paragraphs.push(problems::render_incident(cluster, incident, width));
+            paragraphs.push(problems::render_problem(cluster, problem, width));
         }
     }
 

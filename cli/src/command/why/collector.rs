@@ -1,4 +1,4 @@
-//! What a collector adds to a post-mortem: the journal lines that it stored, and its incidents.
+//! What a collector adds to a post-mortem: the journal lines that it stored, and its problems.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -20,8 +20,8 @@ use views::layout::causes::is_weak_point;
 use super::Args;
 use crate::client::{Client, ClientError, HistoryUpdate};
 
-/// The limit of listed incidents. The rest are only counted.
-const MAX_INCIDENTS: usize = 6;
+/// The limit of listed problems. The rest are only counted.
+const MAX_PROBLEMS: usize = 6;
 /// The same for outages that the collector learnt of afterwards.
 const MAX_UNSEEN: usize = 8;
 /// The number of the newest events in which earlier outages are searched.
@@ -32,21 +32,21 @@ pub(super) struct Records {
     pub(super) past: Past,
     /// What the name on the command line means.
     pub(super) target: Option<v1::Thing>,
-    /// Incidents, and outages that the collector learnt of afterwards.
+    /// Problems, and outages that the collector learnt of afterwards.
     pub(super) lines: Vec<(Timestamp, String)>,
     pub(super) notes: Vec<Line>,
     /// The name of each cluster, guest, storage and switch, for `--anonymize`.
     pub(super) names: Vec<String>,
 }
 
-/// Fetches the journal lines, incidents and outages that the collector has for a post-mortem.
+/// Fetches the journal lines, problems and outages that the collector has for a post-mortem.
 pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records, ClientError> {
     let client = Client::new(&args.client_args)?;
     let cluster = &args.cluster.name;
     let target = super::resolve_target(&client, args)?;
     let status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.clone(),
-        with_closed_incidents: true,
+        with_closed_problems: true,
         with_overview: args.anonymize,
     })?;
 
@@ -57,9 +57,9 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
         records.names = names_to_anonymize(&status, storages);
     }
 
-    let (mut incidents, mut skews_ms) = (Vec::new(), BTreeMap::new());
+    let (mut problems, mut skews_ms) = (Vec::new(), BTreeMap::new());
     for cluster in status.clusters {
-        incidents.extend(cluster.incidents);
+        problems.extend(cluster.problems);
         for node in &cluster.nodes {
             add_node_status(&mut records.past, node, question.now);
             skews_ms.extend(NodeName::new(&node.node).ok().zip(node.skew_ms));
@@ -75,7 +75,7 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
         changes.retain(|change| is_node && target.id == change.node.as_str());
     }
     add_late_reported_outages(&mut records, unseen::outages(&changes, &skews_ms));
-    add_incidents(&mut records, &incidents, target.as_ref(), question.begins());
+    add_problems(&mut records, &problems, target.as_ref(), question.begins());
     Ok(Records { target, ..records })
 }
 
@@ -190,90 +190,90 @@ fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, Str
     }
 }
 
-/// Adds a line for each of the first `MAX_INCIDENTS` relevant incidents, and notes on the rest and
+/// Adds a line for each of the first `MAX_PROBLEMS` relevant problems, and notes on the rest and
 /// on weak points.
-fn add_incidents(
+fn add_problems(
     records: &mut Records,
-    incidents: &[v1::Incident],
+    problems: &[v1::Problem],
     target: Option<&v1::Thing>,
     since: Timestamp,
 ) {
     let since_ms = since.as_millisecond();
-    let mut listed = Vec::from_iter(incidents);
-    listed.retain(|incident| is_relevant(incident, target, since_ms));
-    listed.sort_by_key(|incident| began_unix_ms(incident));
+    let mut listed = Vec::from_iter(problems);
+    listed.retain(|problem| is_relevant(problem, target, since_ms));
+    listed.sort_by_key(|problem| began_unix_ms(problem));
 
-    for incident in listed.iter().take(MAX_INCIDENTS) {
-        let at = Timestamp::from_millisecond(began_unix_ms(incident)).unwrap_or_default();
-        records.lines.push((at, describe(incident)));
+    for problem in listed.iter().take(MAX_PROBLEMS) {
+        let at = Timestamp::from_millisecond(began_unix_ms(problem)).unwrap_or_default();
+        records.lines.push((at, describe(problem)));
     }
     records.lines.sort();
 
-    let more = listed.len().saturating_sub(MAX_INCIDENTS);
+    let more = listed.len().saturating_sub(MAX_PROBLEMS);
     if more > 0 {
         let note = format!("`quorate why --problems` lists {more} more problems.");
         records.notes.push(Line::new(note));
     }
 
-    add_weak_points(records, incidents, since_ms);
+    add_weak_points(records, problems, since_ms);
 }
 
-/// Whether the post-mortem lists the incident: it was asked for by number, or it is a fault that
+/// Whether the post-mortem lists the problem: it was asked for by number, or it is a fault that
 /// concerns `target` and was open since `since_ms`.
-fn is_relevant(incident: &v1::Incident, target: Option<&v1::Thing>, since_ms: i64) -> bool {
+fn is_relevant(problem: &v1::Problem, target: Option<&v1::Thing>, since_ms: i64) -> bool {
     if let Some(target) = target {
-        if !target.incidents.contains(&incident.number) {
+        if !target.problems.contains(&problem.number) {
             return false;
         }
-        if target.kind() == v1::ThingKind::Incident {
+        if target.kind() == v1::ThingKind::Problem {
             return true;
         }
     }
 
-    incident.severity() != v1::Severity::Info
-        && !is_weak_point(incident)
-        && super::was_open_since(incident, since_ms)
+    problem.severity() != v1::Severity::Info
+        && !is_weak_point(problem)
+        && super::was_open_since(problem, since_ms)
 }
 
 /// Adds a note for each open weak point, if quorum was lost in the period.
-fn add_weak_points(records: &mut Records, incidents: &[v1::Incident], since_ms: i64) {
+fn add_weak_points(records: &mut Records, problems: &[v1::Problem], since_ms: i64) {
     let quorum_lost = judge::rule::faults::QUORUM_LOST.name;
-    let has_lost_quorum = incidents
+    let has_lost_quorum = problems
         .iter()
-        .any(|incident| incident.has_rule(quorum_lost) && incident.opened_unix_ms >= since_ms);
+        .any(|problem| problem.has_rule(quorum_lost) && problem.opened_unix_ms >= since_ms);
     if !has_lost_quorum {
         return;
     }
 
-    for incident in incidents {
-        if incident.closed_unix_ms.is_none() && is_weak_point(incident) {
-            let note = format!("Advice: {}.", incident.text());
+    for problem in problems {
+        if problem.closed_unix_ms.is_none() && is_weak_point(problem) {
+            let note = format!("Advice: {}.", problem.text());
             records.notes.push(Line::new(note).foreign());
         }
     }
 }
 
-/// Returns when the incident began. That is before it was opened if its first events arrived late.
-fn began_unix_ms(incident: &v1::Incident) -> i64 {
-    let first = incident.history.first();
+/// Returns when the problem began. That is before it was opened if its first events arrived late.
+fn began_unix_ms(problem: &v1::Problem) -> i64 {
+    let first = problem.history.first();
     let first_ms = first.map_or(i64::MAX, |line| line.at_unix_ms);
-    first_ms.min(incident.opened_unix_ms)
+    first_ms.min(problem.opened_unix_ms)
 }
 
-/// Sums up an incident: `pve-02 left the cluster (for 3 min). pve-02 was reset.`
-fn describe(incident: &v1::Incident) -> String {
-    let headline = &incident.headline;
-    if incident.closed_unix_ms.is_none() {
-        let command = shell!("quorate status problem:{}", incident.number);
+/// Sums up a problem: `pve-02 left the cluster (for 3 min). pve-02 was reset.`
+fn describe(problem: &v1::Problem) -> String {
+    let headline = &problem.headline;
+    if problem.closed_unix_ms.is_none() {
+        let command = shell!("quorate status problem:{}", problem.number);
         return format!("{headline}. This is not resolved yet: `{command}`");
     }
 
-    let lasted = format_duration(i64::try_from(incident.lasted_ms).unwrap_or(i64::MAX));
-    let mut text = match incident.periods.len() {
+    let lasted = format_duration(i64::try_from(problem.lasted_ms).unwrap_or(i64::MAX));
+    let mut text = match problem.periods.len() {
         0 | 1 => format!("{headline} (for {lasted})."),
         outages => format!("{headline} (for {lasted} in {outages} outages)."),
     };
-    for damage in &incident.cost {
+    for damage in &problem.cost {
         text += &format!(" {damage}.");
     }
     text
@@ -284,25 +284,25 @@ mod tests {
     use super::*;
 
     #[test]
-    fn incidents_are_selected_by_lookup_not_by_wording() {
-        let incidents = [(1, "link 1 is down"), (2, "pve-01 is slower than pve-02")].map(
-            |(number, headline)| v1::Incident {
+    fn problems_are_selected_by_lookup_not_by_wording() {
+        let problems = [(1, "link 1 is down"), (2, "pve-01 is slower than pve-02")].map(
+            |(number, headline)| v1::Problem {
                 number,
                 headline: headline.to_owned(),
                 severity: v1::Severity::Warning.into(),
-                ..v1::Incident::default()
+                ..v1::Problem::default()
             },
         );
         let target = v1::Thing {
             id: "pve-02".to_owned(),
-            incidents: vec![1],
+            problems: vec![1],
             ..v1::Thing::default()
         };
 
         let mut records = Records::default();
-        add_incidents(
+        add_problems(
             &mut records,
-            &incidents,
+            &problems,
             Some(&target),
             Timestamp::UNIX_EPOCH,
         );

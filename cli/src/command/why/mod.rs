@@ -128,7 +128,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         return events::run(args);
     }
     if args.problems {
-        return answer::print(list_incidents(args), args.output.json);
+        return answer::print(list_problems(args), args.output.json);
     }
 
     let width = terminal::table_width().min(MAX_WIDTH);
@@ -147,14 +147,14 @@ fn resolve_target(client: &Client, args: &Args) -> Result<Option<v1::Thing>, Cli
     client.resolve(&args.cluster.name, name, &[]).map(Some)
 }
 
-/// Whether the incident was open at any time since `since_ms`.
-fn was_open_since(incident: &v1::Incident, since_ms: i64) -> bool {
-    incident
+/// Whether the problem was open at any time since `since_ms`.
+fn was_open_since(problem: &v1::Problem, since_ms: i64) -> bool {
+    problem
         .closed_unix_ms
         .is_none_or(|closed| closed >= since_ms)
 }
 
-fn list_incidents(args: &Args) -> Result<String, ClientError> {
+fn list_problems(args: &Args) -> Result<String, ClientError> {
     let client = Client::new(&args.client_args)?;
     let target = resolve_target(&client, args)?;
     let mut status =
@@ -163,8 +163,8 @@ fn list_incidents(args: &Args) -> Result<String, ClientError> {
     let since_ms = args.since.map_or(i64::MIN, Timestamp::as_millisecond);
     for cluster in &mut status.clusters {
         cluster
-            .incidents
-            .retain(|incident| was_open_since(incident, since_ms));
+            .problems
+            .retain(|problem| was_open_since(problem, since_ms));
     }
     Ok(args.output.format(&status, || problems::render(&status)))
 }
@@ -181,7 +181,7 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
     let nodes = records.past.nodes.keys().chain(records.past.ids.values());
     let nodes = BTreeSet::from_iter(nodes.map(NodeName::to_string));
 
-    // Outages belong to nodes. For anything else, only its incidents are listed.
+    // Outages belong to nodes. For anything else, only its problems are listed.
     if args.target.is_some() && question.node.is_none() {
         records.past = Past::default();
     }

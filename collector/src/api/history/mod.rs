@@ -1,4 +1,4 @@
-//! Streams a cluster's history: agent events and incident changes ("steps"), merged by storage
+//! Streams a cluster's history: agent events and problem changes ("steps"), merged by storage
 //! time.
 //!
 //! Both are read from the ledger in pages, so memory use does not depend on the length of the
@@ -115,7 +115,7 @@ impl HistoryReader {
             }
             Some(place) => Ok(v1::HistoryCursor {
                 event: place.event,
-                // Clamp the cursor: retention deletes old incidents, possibly including the last
+                // Clamp the cursor: retention deletes old problems, possibly including the last
                 // stored change.
                 step: place.step.min(newest.last_step),
             }),
@@ -156,7 +156,7 @@ impl HistoryReader {
                 place.step = step.place;
                 match &self.wanted.node {
                     Some(node) if !step.is_about(node) => None,
-                    _ => Some(incident_entry(&step)),
+                    _ => Some(problem_entry(&step)),
                 }
             } else {
                 return Ok(place);
@@ -175,7 +175,7 @@ impl HistoryReader {
     }
 }
 
-/// The paging state for reading either events or incident changes.
+/// The paging state for reading either events or problem changes.
 struct Pages<T> {
     page: VecDeque<T>,
     read_up_to: u64,
@@ -205,13 +205,13 @@ impl<T> Pages<T> {
     }
 }
 
-/// Whether the event sorts before the incident change. On a tie it does, because events explain
-/// incidents.
+/// Whether the event sorts before the problem change. On a tie it does, because events explain
+/// problems.
 fn is_before(event: &KeptEvent, step: &KeptStep) -> bool {
     event.event.kept_unix_ms <= step.step.at_unix_ms
 }
 
-/// Returns the cursor before the newest `last` entries, counting events and incident changes
+/// Returns the cursor before the newest `last` entries, counting events and problem changes
 /// together. With `None`, returns the cursor before all entries in `newest`.
 fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
     let mut events = newest.events.as_slice();
@@ -227,7 +227,7 @@ fn cursor_for_last(newest: &Newest, last: Option<usize>) -> v1::HistoryCursor {
             (None, Some(_)) => Ordering::Less,
             (Some(event), Some(step)) => event.kept_unix_ms.cmp(&step.kept_unix_ms),
         };
-        // At equal times, the incident change counts as newer than the event.
+        // At equal times, the problem change counts as newer than the event.
         if order == Ordering::Greater {
             place.event = pop_cursor(&mut events, place.event);
         } else {
@@ -272,14 +272,14 @@ fn event_entry(kept: &KeptEvent) -> Option<v1::HistoryEntry> {
         node: Some(kept.event.node.to_string()),
         source: happened.source,
         sentence: happened.sentence,
-        incident: None,
+        problem: None,
         severity: None,
         event_json: json,
         cursor: None,
     })
 }
 
-fn incident_entry(kept: &KeptStep) -> v1::HistoryEntry {
+fn problem_entry(kept: &KeptStep) -> v1::HistoryEntry {
     let opening = kept.opening_details();
     let happened = HistoryLine::of_step(&kept.step, opening);
     let said = kept.step.step.details().or(opening);
@@ -289,7 +289,7 @@ fn incident_entry(kept: &KeptStep) -> v1::HistoryEntry {
         node: None,
         source: happened.source,
         sentence: happened.sentence,
-        incident: Some(kept.step.place.incident),
+        problem: Some(kept.step.place.problem),
         severity: Some(
             said.map_or(v1::Severity::Unspecified, |said| {
                 said.severity.into_message()

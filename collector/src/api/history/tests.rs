@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use alerts::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition, Place};
+use alerts::problem::{CloseReason, Place, ProblemDetails, ProblemStep, ProblemTransition};
 use expect_test::expect;
 use facts::report::Family;
 use health::element::Element;
@@ -34,7 +34,7 @@ impl HistoryFixture {
         }
     }
 
-    fn append(&mut self, events: Vec<TakenEvent>, transitions: Vec<IncidentTransition>) {
+    fn append(&mut self, events: Vec<TakenEvent>, transitions: Vec<ProblemTransition>) {
         let id = DecisionId {
             writer: 1,
             number: self.revision,
@@ -68,9 +68,9 @@ impl HistoryFixture {
         self.append(vec![event], vec![]);
     }
 
-    fn step(&mut self, number: u64, at_unix_ms: i64, step: IncidentStep) {
-        let transition = IncidentTransition {
-            fault: number,
+    fn step(&mut self, number: u64, at_unix_ms: i64, step: ProblemStep) {
+        let transition = ProblemTransition {
+            record: number,
             place: Place::first(number),
             at_unix_ms,
             step,
@@ -79,12 +79,12 @@ impl HistoryFixture {
     }
 
     fn open(&mut self, number: u64, of: &str, at_unix_ms: i64) {
-        let said = IncidentDetails {
+        let said = ProblemDetails {
             nodes: BTreeSet::from([node(of)]),
             rests_on: BTreeSet::from([(node(of), Family::Bonds)]),
-            ..IncidentDetails::new(Severity::Warning, format!("about {of}"))
+            ..ProblemDetails::new(Severity::Warning, format!("about {of}"))
         };
-        let step = IncidentStep::Opened {
+        let step = ProblemStep::Opened {
             rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Node(node(of)),
             said,
@@ -138,9 +138,9 @@ fn two_nodes() -> HistoryFixture {
     fixture.step(
         1,
         4_000,
-        IncidentStep::Closed {
+        ProblemStep::Closed {
             why,
-            impact: alerts::incident::Impact::default(),
+            impact: alerts::problem::Impact::default(),
         },
     );
     fixture
@@ -162,7 +162,7 @@ async fn entries_are_ordered_by_storage_time() {
 }
 
 #[tokio::test]
-async fn limit_counts_events_and_incident_changes_together() {
+async fn limit_counts_events_and_problem_changes_together() {
     let fixture = two_nodes();
     for last in 0..=6 {
         let wanted = HistoryRequest {
@@ -175,7 +175,7 @@ async fn limit_counts_events_and_incident_changes_together() {
 }
 
 #[tokio::test]
-async fn node_filter_selects_its_events_and_incidents() {
+async fn node_filter_selects_its_events_and_problems() {
     let fixture = two_nodes();
     let of = |name: &str| HistoryRequest {
         node: Some(node(name)),

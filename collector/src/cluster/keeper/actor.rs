@@ -569,9 +569,9 @@ impl Actor {
         let view = Arc::new(view);
         let before = self.publish.send_replace(Arc::clone(&view));
         if let Some(recorder) = &mut self.recorder
-            && !Arc::ptr_eq(&before.incidents, &view.incidents)
+            && !Arc::ptr_eq(&before.problems, &view.problems)
         {
-            recorder.watch(&view.incidents, self.clock.now());
+            recorder.watch(&view.problems, self.clock.now());
         }
 
         // A previous actor for this cluster may have removed it from the list of clusters with

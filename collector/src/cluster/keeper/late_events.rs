@@ -1,9 +1,9 @@
-//! Detects events that arrive late. [`alerts::incident::late`] summarises them.
+//! Detects events that arrive late. [`alerts::problem::late`] summarises them.
 //!
 //! An event's time comes from its node's wall clock, corrected by the skew seen in reports and
 //! heartbeats. Until the skew is known, no event counts as late.
 
-use alerts::incident::late::{LATE_MS, LateLine, reportable_event};
+use alerts::problem::late::{LATE_MS, LateLine, reportable_event};
 use facts::journal::{Journal, JournalEvent, Meaning};
 use facts::name::NodeName;
 use jiff::Timestamp;

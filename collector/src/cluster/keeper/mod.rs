@@ -112,7 +112,7 @@ pub const MAX_RULE_DELAY_MS: u64 = 100;
 /// The interval between runs of the rules while a node is silent or in maintenance.
 pub const URGENT_RULE_INTERVAL_MS: u64 = 500;
 /// The number of steps that can wait for the ledger. Beyond it, their history is dropped, and only
-/// the current state of incidents and alerts remains.
+/// the current state of problems and alerts remains.
 pub const MAX_WAITING_STEPS: usize = 10_000;
 /// An identity counts as cloned if its stream returns this often to an agent that it had left,
 /// within `CLONE_WITHIN_MS`.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use alerts::incident::late::LateLine;
+use alerts::problem::late::LateLine;
 use facts::name::NodeName;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;

@@ -1,4 +1,4 @@
-//! Changes ("steps") to incidents, maintenances and alerts that are decided but not yet on disk.
+//! Changes ("steps") to problems, maintenances and alerts that are decided but not yet on disk.
 //!
 //! Each step builds on all earlier ones, persisted or pending. A delayed append from an earlier run
 //! can change the ledger meanwhile. The pending steps are then discarded, because their numbers may
@@ -12,8 +12,8 @@ use std::mem::{discriminant, take};
 use std::sync::Arc;
 
 use alerts::alert::{self, Alarm, AlertStep, Alerts, MessageKind, PendingMessage};
-use alerts::incident::late::{self, LateLine};
-use alerts::incident::{FIRST_PROVISIONAL, FaultId, IncidentStep, IncidentTransition, Incidents};
+use alerts::problem::late::{self, LateLine};
+use alerts::problem::{FIRST_PROVISIONAL, ProblemStep, ProblemTransition, Problems, RecordId};
 use judge::maintenance::{self, Maintenances};
 
 use super::{MAX_WAITING_STEPS, Now};
@@ -31,10 +31,10 @@ pub(crate) fn provisional_start(random: u64) -> u64 {
 
 #[derive(Debug)]
 pub(crate) struct PendingSteps {
-    /// Incident steps not yet sent to the ledger.
-    waiting: Vec<IncidentTransition>,
-    /// The incidents after all persisted, in-flight and queued steps.
-    ahead: Arc<Incidents>,
+    /// Problem steps not yet sent to the ledger.
+    waiting: Vec<ProblemTransition>,
+    /// The problems after all persisted, in-flight and queued steps.
+    ahead: Arc<Problems>,
     waiting_maintenances: Vec<maintenance::MaintenanceTransition>,
     maintenances_ahead: Maintenances,
     waiting_alerts: Vec<alert::AlertTransition>,
@@ -48,7 +48,7 @@ impl PendingSteps {
     pub(super) fn after(kept: &LedgerState) -> Self {
         Self {
             waiting: Vec::new(),
-            ahead: Arc::clone(&kept.incidents),
+            ahead: Arc::clone(&kept.problems),
             waiting_maintenances: Vec::new(),
             maintenances_ahead: Maintenances::clone(&kept.maintenances),
             waiting_alerts: Vec::new(),
@@ -57,12 +57,12 @@ impl PendingSteps {
         }
     }
 
-    /// Starts from an empty state while the ledger cannot be read. Incidents and alerts get
+    /// Starts from an empty state while the ledger cannot be read. Problems and alerts get
     /// temporary numbers from a range that `random` selects.
     pub(crate) fn provisional(random: u64) -> Self {
         let last = provisional_start(random);
         Self::after(&LedgerState {
-            incidents: Arc::new(Incidents::after(last, last)),
+            problems: Arc::new(Problems::after(last, last)),
             alerts: Arc::new(Alerts::after(last)),
             ..LedgerState::default()
         })
@@ -70,31 +70,31 @@ impl PendingSteps {
 
     /// Replays the changes made while the ledger was unreadable on top of the stored state `kept`.
     ///
-    /// A fault that is open there too continues in its stored incident. Its provisional thread
+    /// A fault that is open there too continues in its stored problem. Its provisional thread
     /// remains, so that each alert that went out is resolved.
     pub(super) fn rebase(&mut self, kept: &LedgerState) {
         let provisional = std::mem::replace(self, Self::after(kept));
         let mut stored = BTreeMap::new();
         for mut transition in provisional.waiting {
             match &transition.step {
-                IncidentStep::Opened { rule, subject, .. } => {
+                ProblemStep::Opened { rule, subject, .. } => {
                     let same = self.ahead.about(*rule, subject);
                     if let Some(open) = same.filter(|same| same.is_open()) {
-                        stored.insert(transition.fault, open.id);
+                        stored.insert(transition.record, open.id);
                         continue;
                     }
                 }
                 // The rules assign causes again. Mixing old and new ones could form a cycle.
-                IncidentStep::Moved => continue,
+                ProblemStep::Moved => continue,
                 _ => {}
             }
 
             transition.place.under = None;
             if let Some(fault) = stored
-                .get(&transition.fault)
+                .get(&transition.record)
                 .and_then(|id| self.ahead.get(*id))
             {
-                (transition.fault, transition.place) = (fault.id, fault.place);
+                (transition.record, transition.place) = (fault.id, fault.place);
             }
             self.decide(vec![transition]);
         }
@@ -153,17 +153,17 @@ impl PendingSteps {
         take(&mut self.waiting_alerts)
     }
 
-    /// Returns the incidents including pending steps.
-    pub(crate) fn ahead(&self) -> &Arc<Incidents> {
+    /// Returns the problems including pending steps.
+    pub(crate) fn ahead(&self) -> &Arc<Problems> {
         &self.ahead
     }
 
-    pub(super) fn queued_incident_count(&self) -> usize {
+    pub(super) fn queued_problem_count(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Applies incident changes in memory, and queues them for the ledger.
-    pub(crate) fn decide(&mut self, steps: Vec<IncidentTransition>) {
+    /// Applies problem changes in memory, and queues them for the ledger.
+    pub(crate) fn decide(&mut self, steps: Vec<ProblemTransition>) {
         for step in &steps {
             Arc::make_mut(&mut self.ahead).apply(step);
         }
@@ -171,14 +171,14 @@ impl PendingSteps {
         self.compact_if_full();
     }
 
-    /// Queues the incident changes for journal lines that arrived late.
+    /// Queues the problem changes for journal lines that arrived late.
     pub(super) fn add_late_lines(&mut self, lines: &[LateLine], now: Now) {
         let steps = late::steps(&self.ahead, lines, now.unix_ms);
         self.decide(steps);
     }
 
-    /// Takes the queued incident changes for the next append to the ledger.
-    pub(super) fn take_incidents(&mut self) -> Vec<IncidentTransition> {
+    /// Takes the queued problem changes for the next append to the ledger.
+    pub(super) fn take_problems(&mut self) -> Vec<ProblemTransition> {
         self.compact_at = MAX_WAITING_STEPS;
         take(&mut self.waiting)
     }
@@ -189,7 +189,7 @@ impl PendingSteps {
             return;
         }
 
-        self.compact_incidents();
+        self.compact_problems();
         self.compact_alerts();
         let left = self.waiting.len() + self.waiting_alerts.len();
         self.compact_at = MAX_WAITING_STEPS.max(2 * left);
@@ -197,24 +197,24 @@ impl PendingSteps {
 
     /// Keeps the last step of each kind for each fault, and none of a fault that opened, closed
     /// and was forgotten in the queue.
-    fn compact_incidents(&mut self) {
+    fn compact_problems(&mut self) {
         let mut forgotten = BTreeSet::new();
         for transition in &self.waiting {
-            let is_opening = matches!(transition.step, IncidentStep::Opened { .. });
-            if is_opening && self.ahead.get(transition.fault).is_none() {
-                forgotten.insert(transition.fault);
+            let is_opening = matches!(transition.step, ProblemStep::Opened { .. });
+            if is_opening && self.ahead.get(transition.record).is_none() {
+                forgotten.insert(transition.record);
             }
         }
 
         let mut seen = HashSet::new();
         self.waiting.reverse();
         self.waiting.retain(|transition| {
-            let is_last = seen.insert((transition.fault, discriminant(&transition.step)));
+            let is_last = seen.insert((transition.record, discriminant(&transition.step)));
             let is_event = matches!(
                 transition.step,
-                IncidentStep::Told { .. } | IncidentStep::Reset { .. }
+                ProblemStep::Told { .. } | ProblemStep::Reset { .. }
             );
-            (is_last || is_event) && !forgotten.contains(&transition.fault)
+            (is_last || is_event) && !forgotten.contains(&transition.record)
         });
         self.waiting.reverse();
     }
@@ -240,7 +240,7 @@ impl PendingSteps {
     }
 }
 
-/// Whether the alert is the opening or the latest message about its incident for any receiver.
+/// Whether the alert is the opening or the latest message about its problem for any receiver.
 fn is_first_or_last_of_thread(alerts: &Alerts, alert: &PendingMessage) -> bool {
     let is_first = alert.message.kind == MessageKind::Opened;
     alert
@@ -253,21 +253,21 @@ fn is_first_or_last_of_thread(alerts: &Alerts, alert: &PendingMessage) -> bool {
 /// Replaces the provisional ids in a message. `head` stays: receivers know the thread by it.
 fn renumber(
     pending: &mut PendingMessage,
-    stored: &BTreeMap<FaultId, FaultId>,
-    incidents: &Incidents,
+    stored: &BTreeMap<RecordId, RecordId>,
+    problems: &Problems,
 ) {
-    let stored_id = |id: &FaultId| *stored.get(id).unwrap_or(id);
+    let stored_id = |id: &RecordId| *stored.get(id).unwrap_or(id);
     pending.members = pending.members.iter().map(stored_id).collect();
 
     let message = &mut pending.message;
-    message.fault = stored_id(&message.fault);
+    message.record = stored_id(&message.record);
     message.cause = message.cause.as_ref().map(stored_id);
-    if let Some(fault) = incidents.get(message.fault) {
-        message.incident = fault.place.incident;
+    if let Some(fault) = problems.get(message.record) {
+        message.problem = fault.place.problem;
     }
 
     let alarms = message.alarms.iter().map(|alarm| Alarm {
-        fault: stored_id(&alarm.fault),
+        record: stored_id(&alarm.record),
         ..*alarm
     });
     message.alarms = alarms.collect();
@@ -275,7 +275,7 @@ fn renumber(
 
 #[cfg(test)]
 mod tests {
-    use alerts::incident::{CloseReason, IncidentDetails, Place};
+    use alerts::problem::{CloseReason, Place, ProblemDetails};
     use health::element::Element;
     use judge::finding::Severity;
 
@@ -285,7 +285,7 @@ mod tests {
     #[test]
     fn long_outage_keeps_the_state_and_bounds_the_queue() {
         let mut steps = PendingSteps::after(&LedgerState::default());
-        let said = || IncidentDetails::new(Severity::Critical, "no quorum");
+        let said = || ProblemDetails::new(Severity::Critical, "no quorum");
         let (rule, why) = (
             judge::rule::faults::BOND_DEGRADED,
             CloseReason::NotFoundAnyMore,
@@ -294,21 +294,21 @@ mod tests {
             let at_unix_ms = id.cast_signed() * 1_000;
             let (said, subject) = (said(), Element::Cluster);
             let flap = match id {
-                1 => vec![IncidentStep::Opened {
+                1 => vec![ProblemStep::Opened {
                     rule,
                     subject,
                     said,
                 }],
                 _ => vec![
-                    IncidentStep::Closed {
+                    ProblemStep::Closed {
                         why,
                         impact: Default::default(),
                     },
-                    IncidentStep::CameBack { said },
+                    ProblemStep::CameBack { said },
                 ],
             };
-            let transition = |step| IncidentTransition {
-                fault: 1,
+            let transition = |step| ProblemTransition {
+                record: 1,
                 place: Place::first(1),
                 at_unix_ms,
                 step,
@@ -336,10 +336,10 @@ mod tests {
             let transition = |step| alert::AlertTransition { at_unix_ms, step };
             steps.decide_alerts([pending, delivered].map(transition).into());
         }
-        let (incidents, alerts) = (steps.take_incidents(), steps.take_alerts());
-        assert!(incidents.len() + alerts.len() < MAX_WAITING_STEPS);
-        let mut stored = (Incidents::default(), Alerts::default());
-        incidents.iter().for_each(|step| stored.0.apply(step));
+        let (problems, alerts) = (steps.take_problems(), steps.take_alerts());
+        assert!(problems.len() + alerts.len() < MAX_WAITING_STEPS);
+        let mut stored = (Problems::default(), Alerts::default());
+        problems.iter().for_each(|step| stored.0.apply(step));
         alerts.iter().for_each(|step| stored.1.apply(step));
         assert_eq!(stored.0.open().count(), 1);
         assert_eq!(stored.1.pending().count(), 0);

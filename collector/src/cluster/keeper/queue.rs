@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use alerts::incident::late::LateLine;
+use alerts::problem::late::LateLine;
 use facts::name::NodeName;
 use prost::Message as _;
 

@@ -1,11 +1,11 @@
-//! Remembers a keeper's latest inputs, and saves those around incidents and verdicts.
+//! Remembers a keeper's latest inputs, and saves those around problems and verdicts.
 //!
 //! Inputs are kept in two segments, the current one and the one before. Each begins with a
 //! [`Start`](super::state::Start). A quiet cluster is never serialised, and writes nothing.
 
 use std::collections::BTreeSet;
 
-use alerts::incident::{FaultId, Incidents};
+use alerts::problem::{Problems, RecordId};
 use facts::name::identity::ClusterId;
 use judge::finding::Severity;
 use prost::Message as _;
@@ -15,7 +15,7 @@ use super::intake::DecodedMessage;
 use super::state::{Entry, Input, KeeperState};
 use crate::store::recording::{AFTERMATH_MS, ChunkName, Occasion, Recordings, SEGMENT_MS};
 
-/// The interval of writes in the minutes after an incident.
+/// The interval of writes in the minutes after a problem.
 const WRITE_EVERY_MS: u64 = 30_000;
 /// The estimated memory use of an entry, a fact or an event without its content.
 const ENTRY_BYTES: usize = 512;
@@ -38,7 +38,7 @@ pub(super) struct Recorder {
     /// Why inputs are being saved, and until when.
     saving: Option<(Occasion, u64)>,
     next_write_ms: u64,
-    open_faults: BTreeSet<(FaultId, Severity)>,
+    open_faults: BTreeSet<(RecordId, Severity)>,
 }
 
 impl Recorder {
@@ -101,9 +101,9 @@ impl Recorder {
     }
 
     /// Saves the inputs around a warning or a critical fault that opens, changes its severity or ends.
-    pub(super) fn watch(&mut self, incidents: &Incidents, now: Now) {
+    pub(super) fn watch(&mut self, problems: &Problems, now: Now) {
         let mut open_faults = BTreeSet::new();
-        for fault in incidents.open() {
+        for fault in problems.open() {
             if fault.said.severity > Severity::Info {
                 open_faults.insert((fault.id, fault.said.severity));
             }
@@ -187,7 +187,7 @@ fn memory_bytes(input: &Input) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use alerts::incident::{IncidentDetails, IncidentStep, IncidentTransition, Place};
+    use alerts::problem::{Place, ProblemDetails, ProblemStep, ProblemTransition};
     use health::element::Element;
 
     use super::*;
@@ -210,7 +210,7 @@ mod tests {
         let mut state = KeeperState::new(cluster.clone(), own, "0.1.0", 1, Snapshot::default());
         let mut recorder = Recorder::new(store.clone(), cluster.clone());
 
-        let mut incidents = Incidents::default();
+        let mut problems = Problems::default();
         for minute in 0..120_u64 {
             let mono_ms = minute * 60_000;
             let now = Now {
@@ -218,19 +218,19 @@ mod tests {
                 unix_ms: mono_ms.cast_signed(),
             };
             if minute == 44 {
-                incidents.apply(&IncidentTransition {
-                    fault: 1,
+                problems.apply(&ProblemTransition {
+                    record: 1,
                     place: Place::first(1),
                     at_unix_ms: now.unix_ms,
-                    step: IncidentStep::Opened {
+                    step: ProblemStep::Opened {
                         rule: judge::rule::faults::QUORUM_LOST,
                         subject: Element::Cluster,
-                        said: IncidentDetails::new(severity, "trouble"),
+                        said: ProblemDetails::new(severity, "trouble"),
                     },
                 });
             }
             recorder.record(Input::Refresh, &mut state, now);
-            recorder.watch(&incidents, now);
+            recorder.watch(&problems, now);
             recorder.write_if_due(now);
         }
 
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn saves_only_the_time_around_an_incident() {
+    async fn saves_only_the_time_around_a_problem() {
         assert_eq!(saved_minutes(Severity::Warning).await, [30, 49]);
         assert!(saved_minutes(Severity::Info).await.is_empty());
     }

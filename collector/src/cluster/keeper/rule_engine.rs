@@ -1,10 +1,10 @@
-//! Runs the rules on a cluster and turns their findings into incidents.
+//! Runs the rules on a cluster and turns their findings into problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert::Alerts;
-use alerts::incident::{FaultId, IncidentTransition, IncidentWatch, Incidents};
+use alerts::problem::{ProblemTransition, ProblemWatch, Problems, RecordId};
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
@@ -25,10 +25,10 @@ use super::view::{ClusterView, NodeView};
 /// A larger change of skew between two heartbeats means that a clock was set.
 const CLOCK_JUMP_MS: u64 = 250;
 
-/// The incident and maintenance changes from one run of the rules, to be written to the ledger.
+/// The problem and maintenance changes from one run of the rules, to be written to the ledger.
 #[derive(Debug)]
 pub(super) struct RuleDecisions {
-    pub(super) incidents: Vec<IncidentTransition>,
+    pub(super) problems: Vec<ProblemTransition>,
     pub(super) maintenances: Vec<maintenance::MaintenanceTransition>,
 }
 
@@ -36,13 +36,13 @@ pub(super) struct RuleDecisions {
 pub(super) struct RuleEngine {
     pub(super) cluster: Cluster,
     declared: Declarations,
-    watch: IncidentWatch,
+    watch: ProblemWatch,
     maintenance_watch: watch::MaintenanceWatch,
     found: Arc<Vec<Finding>>,
     votes: Arc<[votes::PartitionVotes]>,
     seen: Arc<Cluster>,
     pub(super) schedule: RuleSchedule,
-    /// Whether the baselines of open incidents have been restored.
+    /// Whether the baselines of open problems have been restored.
     has_recalled: bool,
 }
 
@@ -52,7 +52,7 @@ impl RuleEngine {
         schedule.has_news = true;
         Self {
             cluster: Cluster::default(),
-            watch: IncidentWatch::waiting(declared.window_ms),
+            watch: ProblemWatch::waiting(declared.window_ms),
             declared,
             maintenance_watch: watch::MaintenanceWatch::default(),
             found: Arc::default(),
@@ -118,7 +118,7 @@ impl RuleEngine {
         self.schedule.has_news = true;
     }
 
-    /// Schedules a run of the rules that first restores, from the open incidents, what the cluster
+    /// Schedules a run of the rules that first restores, from the open problems, what the cluster
     /// looked like before them.
     pub(super) fn schedule_baseline_restore(&mut self) {
         self.has_recalled = false;
@@ -132,21 +132,21 @@ impl RuleEngine {
 
     /// Runs the rules if they are due, and returns the changes to write to the ledger.
     ///
-    /// `incidents` is `None` if another member decides about them. The rules still run.
+    /// `problems` is `None` if another member decides about them. The rules still run.
     pub(super) fn evaluate(
         &mut self,
-        incidents: Option<&Incidents>,
+        problems: Option<&Problems>,
         alerts: Option<&Alerts>,
         maintenances: Option<&Maintenances>,
         now: Now,
     ) -> RuleDecisions {
         let mut runs_rules = self.schedule.record_wake_up(now.mono_ms);
         if !self.has_recalled
-            && let Some(incidents) = incidents
+            && let Some(problems) = problems
         {
             self.has_recalled = true;
             runs_rules = true;
-            self.cluster.recall(incidents.recalls());
+            self.cluster.recall(problems.recalls());
         }
 
         let scene = self
@@ -154,12 +154,12 @@ impl RuleEngine {
             .scene(&self.cluster, now)
             .with_maintenances(maintenances);
         if runs_rules {
-            let mut found = match incidents {
-                Some(incidents) => self.watch.findings(incidents, &scene),
+            let mut found = match problems {
+                Some(problems) => self.watch.findings(problems, &scene),
                 None => rule::findings(&scene),
             };
-            if let (Some(alerts), Some(incidents)) = (alerts, incidents) {
-                alerts.annotate(&mut found, incidents, now.unix_ms);
+            if let (Some(alerts), Some(problems)) = (alerts, problems) {
+                alerts.annotate(&mut found, problems, now.unix_ms);
             }
             if found != *self.found {
                 self.found = Arc::new(found);
@@ -169,12 +169,12 @@ impl RuleEngine {
         }
 
         let found = Arc::clone(&self.found);
-        let steps = incidents.map(|incidents| self.watch.update(incidents, &found, &scene));
+        let steps = problems.map(|problems| self.watch.update(problems, &found, &scene));
         let maintenance_steps = maintenances
             .map(|maintenances| self.maintenance_watch.update(maintenances, &found, &scene));
         self.seen = Arc::new(self.cluster.clone());
 
-        self.schedule.settled_ms = incidents.and(self.watch.settled_ms());
+        self.schedule.settled_ms = problems.and(self.watch.settled_ms());
         self.schedule.is_waiting = false;
         self.schedule.is_urgent =
             maintenances.is_some_and(|maintenances| maintenances.current().is_some());
@@ -186,7 +186,7 @@ impl RuleEngine {
         }
 
         RuleDecisions {
-            incidents: steps.unwrap_or_default(),
+            problems: steps.unwrap_or_default(),
             maintenances: maintenance_steps.unwrap_or_default(),
         }
     }
@@ -224,12 +224,12 @@ impl RuleEngine {
     }
 
     /// Returns the faults that are still open although their element works again.
-    pub(super) fn recovering(&self, incidents: &Incidents) -> BTreeSet<FaultId> {
-        self.watch.recovering(incidents, &self.found)
+    pub(super) fn recovering(&self, problems: &Problems) -> BTreeSet<RecordId> {
+        self.watch.recovering(problems, &self.found)
     }
 
     /// Returns the faults that are no longer found but cannot close yet, each with the reason.
-    pub(super) fn unconfirmed(&self) -> BTreeMap<FaultId, String> {
+    pub(super) fn unconfirmed(&self) -> BTreeMap<RecordId, String> {
         self.watch.unconfirmed()
     }
 

@@ -1,6 +1,6 @@
 //! Schedules the rules of a cluster. A quiet cluster has no timer.
 //!
-//! | cluster | rules | incidents and alerts |
+//! | cluster | rules | problems and alerts |
 //! | --- | --- | --- |
 //! | a fact changed, or a finding has settled | at once | at once |
 //! | a node has gone silent, or is in maintenance | twice a second | twice a second |
@@ -32,7 +32,7 @@ pub(super) struct RuleSchedule {
     pub(super) is_urgent: bool,
     /// Whether a node has not reported since the start.
     pub(super) is_waiting: bool,
-    /// When the next finding will have lasted long enough to open an incident.
+    /// When the next finding will have lasted long enough to open a problem.
     pub(super) settled_ms: Option<u64>,
     /// Whether updates that contain only measurements arrived since the rules last ran.
     has_measures: bool,

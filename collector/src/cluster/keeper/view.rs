@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert::Alerts;
-use alerts::incident::{FaultId, Incidents};
+use alerts::problem::{Problems, RecordId};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use facts::report::Family;
@@ -27,18 +27,18 @@ pub struct ClusterView {
     pub own: CollectorRole,
     pub claim: Claim,
     pub nodes: BTreeMap<NodeName, Arc<NodeView>>,
-    /// Why the ledger cannot be written, if so. `incidents` then includes pending steps.
+    /// Why the ledger cannot be written, if so. `problems` then includes pending steps.
     pub ledger_error: Option<String>,
     /// The nodes' facts and history, as the rules last saw them.
     pub seen: Arc<Cluster>,
     /// The current findings of the rules.
     pub found: Arc<Vec<Finding>>,
-    /// The persisted incidents. While the ledger is unwritable, includes pending steps.
-    pub incidents: Arc<Incidents>,
+    /// The persisted problems. While the ledger is unwritable, includes pending steps.
+    pub problems: Arc<Problems>,
     /// The faults that are still open although their element works again.
-    pub recovering: BTreeSet<FaultId>,
+    pub recovering: BTreeSet<RecordId>,
     /// The faults that are not found now and still cannot close, each with the reason.
-    pub unconfirmed: BTreeMap<FaultId, String>,
+    pub unconfirmed: BTreeMap<RecordId, String>,
     /// The persisted maintenances; `None` if unknown.
     pub maintenances: Option<Arc<Maintenances>>,
     /// Pending and sent alerts.
@@ -51,7 +51,7 @@ pub struct ClusterView {
     /// Since when the conditions for ending the maintenance have held, on the collector's monotonic
     /// clock.
     pub well_since_ms: Option<u64>,
-    /// The number of incident changes that are not on disk yet.
+    /// The number of problem changes that are not on disk yet.
     pub steps_waiting: usize,
     pub revision: Revision,
     /// The position of the last persisted event.

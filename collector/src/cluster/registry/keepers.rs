@@ -91,8 +91,8 @@ pub struct Keepers {
     keepers: RwLock<BTreeMap<ClusterId, Keeper>>,
     /// The time of the collector's newest backup.
     newest_backup: watch::Sender<Option<Timestamp>>,
-    /// The open incidents of the collector itself, for display.
-    collector_incidents: watch::Sender<Vec<v1::Incident>>,
+    /// The open problems of the collector itself, for display.
+    collector_problems: watch::Sender<Vec<v1::Problem>>,
 }
 
 impl std::fmt::Debug for Keepers {
@@ -129,7 +129,7 @@ impl Keepers {
             other_members: watch::Sender::default(),
             keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
-            collector_incidents: watch::Sender::default(),
+            collector_problems: watch::Sender::default(),
         }
     }
 
@@ -204,12 +204,12 @@ impl Keepers {
         self.newest_backup.send_replace(newest);
     }
 
-    pub(crate) fn collector_incidents(&self) -> Vec<v1::Incident> {
-        self.collector_incidents.borrow().clone()
+    pub(crate) fn collector_problems(&self) -> Vec<v1::Problem> {
+        self.collector_problems.borrow().clone()
     }
 
-    pub(crate) fn set_collector_incidents(&self, incidents: Vec<v1::Incident>) {
-        self.collector_incidents.send_replace(incidents);
+    pub(crate) fn set_collector_problems(&self, problems: Vec<v1::Problem>) {
+        self.collector_problems.send_replace(problems);
     }
 
     pub fn version(&self) -> &'static str {

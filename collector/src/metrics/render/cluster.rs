@@ -100,22 +100,22 @@ pub(super) fn write_votes_margin(snapshot: &MetricsSnapshot, lines: &mut MetricL
     add_votes_per_cluster(snapshot, lines, PartitionVotes::spare_votes);
 }
 
-/// Adds the number of incidents. Omitted while the ledger is unwritable, because incidents cannot
+/// Adds the number of problems. Omitted while the ledger is unwritable, because problems cannot
 /// open or close then.
-pub(super) fn write_incident_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+pub(super) fn write_problem_counts(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
     for cluster in &snapshot.clusters {
         let view = &cluster.view;
         if !cluster.is_ledger_loaded() || !view.are_alerts_kept {
             continue;
         }
 
-        let mut open = view.incidents.all();
-        open.retain(|incident| incident.is_open());
+        let mut open = view.problems.all();
+        open.retain(|problem| problem.is_open());
 
         for (severity, word) in SEVERITIES {
             let count = open
                 .iter()
-                .filter(|incident| incident.lead.said.severity == severity)
+                .filter(|problem| problem.lead.said.severity == severity)
                 .count();
             lines.add(&[&view.name, view.cluster.as_str(), word], count);
         }

@@ -105,7 +105,7 @@ impl MetricsHandler {
             refusals: self.sources.refusals.counts(),
             given: self.sources.given.counts(),
             receivers: (self.sources.receivers)(),
-            collector_incidents: keepers.collector_incidents(),
+            collector_problems: keepers.collector_problems(),
             clusters: clusters.collect(),
         }
     }

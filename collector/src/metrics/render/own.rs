@@ -56,8 +56,8 @@ pub(super) fn write_receivers_failing_since(
     }
 }
 
-pub(super) fn write_open_incidents(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
-    for incident in &snapshot.collector_incidents {
-        lines.add(&[&incident.rule, incident.subject_label()], 1);
+pub(super) fn write_open_problems(snapshot: &MetricsSnapshot, lines: &mut MetricLines<'_>) {
+    for problem in &snapshot.collector_problems {
+        lines.add(&[&problem.rule, problem.subject_label()], 1);
     }
 }

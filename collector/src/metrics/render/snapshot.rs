@@ -22,7 +22,7 @@ pub(super) struct MetricsSnapshot {
     pub(super) refusals: Vec<(RefusalReason, u64)>,
     pub(super) given: [(&'static str, u64); 4],
     pub(super) receivers: Vec<ReceiverHealth>,
-    pub(super) collector_incidents: Vec<proto::v1::Incident>,
+    pub(super) collector_problems: Vec<proto::v1::Problem>,
     pub(super) clusters: Vec<ClusterMetrics>,
 }
 

@@ -40,8 +40,8 @@ families! {
         "1: the last alert did not arrive.";
     "quorate_receiver_failing_since_timestamp_seconds" "gauge" &["receiver", "kind"], own::write_receivers_failing_since:
         "Since when, in seconds since 1970; only while it fails.";
-    "quorate_collector_incident_open" "gauge" &["rule", "subject"], own::write_open_incidents:
-        "1 for each open incident of the collector itself.";
+    "quorate_collector_problem_open" "gauge" &["rule", "subject"], own::write_open_problems:
+        "1 for each open problem of the collector itself.";
     "quorate_cluster_authority" "gauge" of_cluster!(), cluster::write_is_authority:
         "1: this collector decides for the cluster.";
     "quorate_cluster_nodes" "gauge" of_cluster!("standing"), cluster::write_node_counts:
@@ -58,8 +58,8 @@ families! {
         "Votes needed for quorum.";
     "quorate_cluster_votes_margin" "gauge" of_cluster!(), cluster::write_votes_margin:
         "Votes that can be lost before quorum is.";
-    "quorate_cluster_incidents" "gauge" of_cluster!("severity"), cluster::write_incident_counts:
-        "Open incidents by severity, each cause once.";
+    "quorate_cluster_problems" "gauge" of_cluster!("severity"), cluster::write_problem_counts:
+        "Open problems by severity, each cause once.";
     "quorate_cluster_maintenance_held" "gauge" of_cluster!(), cluster::write_maintenance_held:
         "1: a maintenance runs.";
     "quorate_cluster_events_total" "counter" of_cluster!(), cluster::write_event_count:

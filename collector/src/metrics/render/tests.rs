@@ -80,7 +80,7 @@ pub(super) fn view(name: &str, samples: &[NodeSample]) -> ClusterView {
         found: Arc::default(),
         recovering: [].into(),
         unconfirmed: [].into(),
-        incidents: Arc::default(),
+        problems: Arc::default(),
         maintenances: Some(Arc::new(Maintenances::default())),
         alerts: Arc::default(),
         alerts_kept: Arc::default(),
@@ -119,13 +119,13 @@ pub(super) fn picture(views: Vec<ClusterView>) -> MetricsSnapshot {
                 last_delivered_unix_ms: None,
             },
         ],
-        collector_incidents: vec![proto::v1::Incident {
+        collector_problems: vec![proto::v1::Problem {
             rule: "collector-receiver".to_owned(),
             subject: Some(
                 (&Element::Collector(CollectorPart::Receiver("mail-ops".to_owned())))
                     .into_message(),
             ),
-            ..proto::v1::Incident::default()
+            ..proto::v1::Problem::default()
         }],
         clusters: views.map(|view| ClusterMetrics::new(view, NOW)).collect(),
     }
@@ -166,7 +166,7 @@ fn unknown_values_are_omitted() {
         ..view("pve", &[CONNECTED, (ConnectionState::NeverHeard, None, 0)])
     };
     let output = written(unread);
-    for name in ["incidents", "maintenance", "events", "ledger", "alerts"] {
+    for name in ["problems", "maintenance", "events", "ledger", "alerts"] {
         assert_eq!(values(&output, &format!("quorate_cluster_{name}")), [""; 0]);
     }
     assert_eq!(
@@ -178,7 +178,7 @@ fn unknown_values_are_omitted() {
         ..view("pve", &[CONNECTED])
     };
     assert_eq!(
-        values(&written(not_written), "quorate_cluster_incidents"),
+        values(&written(not_written), "quorate_cluster_problems"),
         [""; 0]
     );
     let no_size = MetricsSnapshot {

@@ -21,7 +21,7 @@ use crate::cluster::registry::placement::ClusterPlacement;
 use crate::notify::health::DeliveryHealth;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// The file with the collector's incidents and their alerts, relative to the state directory.
+/// The file with the collector's problems and their alerts, relative to the state directory.
 const FILE: &str = "collector-incidents.json";
 /// The limit for an error, which can quote a server.
 const MAX_ERROR_CHARS: usize = 400;
@@ -66,7 +66,7 @@ impl SelfCheck {
         }
     }
 
-    /// Checks the collector once, and publishes its open incidents and any new alerts about them.
+    /// Checks the collector once, and publishes its open problems and any new alerts about them.
     async fn update(&self, name: &str, id: &str, clock: &CollectorClock) {
         let views = self.keepers.views().await;
         let (placement, policy) = (self.keepers.placement(), self.policy());
@@ -82,7 +82,7 @@ impl SelfCheck {
         let own = &self.health.collector;
         own.send_if_modified(|own| own.update(&input));
         self.keepers
-            .set_collector_incidents(own.borrow().open_incidents());
+            .set_collector_problems(own.borrow().open_problems());
     }
 
     pub(crate) fn policy(&self) -> Arc<Policy> {
@@ -166,7 +166,7 @@ fn is_first_live_member(placement: &ClusterPlacement) -> bool {
     first.is_none_or(|(name, _)| *name == placement.own)
 }
 
-/// The saved incidents. No alert waits for this file, because its disk may be the fault.
+/// The saved problems. No alert waits for this file, because its disk may be the fault.
 struct StateFile {
     path: PathBuf,
     saved: Vec<u8>,

@@ -1,12 +1,12 @@
 //! Sends alerts to Prometheus Alertmanager, whose routes, silences and receivers then apply.
 //!
 //! Based on Alertmanager's page "Alerts API" and its OpenAPI description (`POST /api/v2/alerts`).
-//! Alertmanager drops an alert at `endsAt`. The last message of an open incident is therefore
+//! Alertmanager drops an alert at `endsAt`. The last message of an open problem is therefore
 //! repeated every minute with an end five minutes ahead, so the alerts of a dead collector expire
 //! soon.
 //!
-//! Labels identify an alert, and routes see only labels, so the severity must be a label. An
-//! incident that gets worse thus becomes a different alert. The new alert is sent together with the
+//! Labels identify an alert, and routes see only labels, so the severity must be a label. A
+//! problem that gets worse thus becomes a different alert. The new alert is sent together with the
 //! end of the alert one severity below. An alert with any other severity expires within five
 //! minutes.
 
@@ -114,7 +114,7 @@ impl Chat for Alertmanager {
         Some(REPEAT)
     }
 
-    fn lists_open_incidents(&self) -> bool {
+    fn lists_open_problems(&self) -> bool {
         true
     }
 
@@ -182,7 +182,7 @@ fn alert_labels(message: &Message, severity: Severity) -> Json {
         "cluster_id": label(&message.cluster_id),
         "severity": severity.to_string(),
         "subject": label(&message.subject),
-        "incident": message.incident.to_string(),
+        "problem": message.problem.to_string(),
     });
 
     // Put the number of different alarms in a label, so that a new one notifies even at the same
@@ -204,7 +204,7 @@ mod tests {
     fn new_alarm_changes_the_labels() {
         let mut message = crate::notify::sample::switch_down();
         let alarm = |fault, rule| alerts::alert::Alarm {
-            fault,
+            record: fault,
             rule: judge::rule::named(rule).unwrap(),
             is_countdown: false,
         };

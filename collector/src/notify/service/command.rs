@@ -30,7 +30,7 @@ pub(crate) struct CommandRow {
     program: PathBuf,
     #[serde(default, deserialize_with = "parse_arguments")]
     arguments: Vec<String>,
-    /// Whether to send a message when the description of an open incident changes.
+    /// Whether to send a message when the description of an open problem changes.
     #[serde(default)]
     changes: bool,
 }
@@ -87,7 +87,7 @@ impl Chat for CommandChat {
             ("QUORATE_KIND", message.kind.name().to_owned()),
             ("QUORATE_SEVERITY", message.severity.to_string()),
             ("QUORATE_CLUSTER", variable(&message.cluster)),
-            ("QUORATE_INCIDENT", message.incident.to_string()),
+            ("QUORATE_PROBLEM", message.problem.to_string()),
             ("QUORATE_SUMMARY", variable(&message.summary())),
             ("QUORATE_KEY", variable(sending.key)),
         ]);

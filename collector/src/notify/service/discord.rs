@@ -67,7 +67,7 @@ impl Discord {
 }
 
 impl Chat for Discord {
-    /// Builds the request that posts a new message, or edits the incident's first one.
+    /// Builds the request that posts a new message, or edits the problem's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (url, query) = self.split_url();
         let payload = message_payload(sending);
@@ -136,7 +136,7 @@ fn rate_limit_delay(answer: &ChatAnswer, json: &Json) -> Option<Duration> {
 fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let mut embed = json!({
-        "title": format!("Problem {}", message.incident),
+        "title": format!("Problem {}", message.problem),
         "color": Tone::from_message(message).rgb(),
         "fields": embed_fields(&message_lines(sending)),
     });

@@ -1,4 +1,4 @@
-//! Sends alerts by mail, as plain text and HTML, with one thread per incident.
+//! Sends alerts by mail, as plain text and HTML, with one thread per problem.
 //!
 //! Based on RFC 5321 (reply codes), RFC 5322 (`Message-ID`, `In-Reply-To`, `References`) and RFC
 //! 3834 (`Auto-Submitted`, which prevents out-of-office replies). The `Message-ID` is derived from

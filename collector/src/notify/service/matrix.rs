@@ -69,7 +69,7 @@ impl Receiver for MatrixRow {
 
 impl Chat for Matrix {
     /// Builds the request that sends a room message: a new one, a reply, or an edit of the
-    /// incident's first one.
+    /// problem's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut content = event_content(sending);
         match (send_mode(sending)?, sending.first) {

@@ -75,7 +75,7 @@ impl Receiver for MattermostRow {
 }
 
 impl Chat for Mattermost {
-    /// Builds the request that creates a post, or edits the incident's first one. A webhook cannot
+    /// Builds the request that creates a post, or edits the problem's first one. A webhook cannot
     /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let attachments = attachments_json(sending);

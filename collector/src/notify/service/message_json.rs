@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 use crate::notify::OutgoingMessage;
 use crate::notify::parts::{PLAIN_BYTES, escape_to_fit, format_rfc3339};
 
-const VERSION: u32 = 1;
+const VERSION: u32 = 2;
 /// The limit for each text field, far above the length of any real sentence.
 const TEXT_BYTES: usize = 16_000;
 const MAX_TEXTS: usize = 32;
@@ -30,8 +30,8 @@ pub(crate) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
         "thread": sending.thread,
         "kind": message.kind.name(),
         "cluster": {"id": truncated_text(&message.cluster_id), "name": truncated_text(&message.cluster)},
-        "incident": {
-            "number": message.incident,
+        "problem": {
+            "number": message.problem,
             "rule": truncated_text(&message.rule),
             "subject": truncated_text(&message.subject),
             "severity": message.severity.to_string(),

@@ -110,7 +110,7 @@ impl Chat for PagerDuty {
         }
     }
 
-    fn lists_open_incidents(&self) -> bool {
+    fn lists_open_problems(&self) -> bool {
         true
     }
 

@@ -67,7 +67,7 @@ impl Chat for Proxmox {
             PLAIN_BYTES,
         ));
 
-        // RESOLVED keeps the incident's severity, so that it reaches the same targets.
+        // RESOLVED keeps the problem's severity, so that it reaches the same targets.
         let severity = match message.severity {
             Severity::Critical => NotificationSeverity::Error,
             Severity::Warning => NotificationSeverity::Warning,

@@ -103,7 +103,7 @@ impl Receiver for RocketChatRow {
 }
 
 impl Chat for RocketChat {
-    /// Builds the request that posts a message, or edits the incident's first one. A webhook cannot
+    /// Builds the request that posts a message, or edits the problem's first one. A webhook cannot
     /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let (server, token, user_id, channel) = match self {

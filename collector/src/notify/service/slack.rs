@@ -105,7 +105,7 @@ impl Receiver for SlackRow {
 }
 
 impl Chat for Slack {
-    /// Builds the request that posts a message, or edits the incident's first one. A webhook cannot
+    /// Builds the request that posts a message, or edits the problem's first one. A webhook cannot
     /// edit.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut payload = message_payload(sending);
@@ -223,7 +223,7 @@ fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     })
 }
 
-/// Formats the lines with bold labels, and the incident's page as a link.
+/// Formats the lines with bold labels, and the problem's page as a link.
 fn markdown_lines(lines: &[MessageLine], link: Option<&str>) -> String {
     let link_size = link.map_or(0, |link| utf16_len(link) + "<|open>".len());
     let room = SECTION_CHARS - link_size;

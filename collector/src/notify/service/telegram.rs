@@ -80,7 +80,7 @@ impl Receiver for TelegramRow {
 }
 
 impl Chat for Telegram {
-    /// Builds the request that sends a message, or edits the incident's first one.
+    /// Builds the request that sends a message, or edits the problem's first one.
     fn request(&self, sending: &OutgoingMessage<'_>) -> Option<ChatRequest> {
         let mut payload = json!({
             "chat_id": self.chat_id,

@@ -78,9 +78,19 @@ impl Template {
 
     /// Renders the body. Returns an error message for an unknown field or any other failure.
     pub(crate) fn render_body(&self, fields: &Json) -> Result<String, String> {
+        // The templates of 0.1.0 call the problem an incident.
+        let mut fields = fields.clone();
+        if let Some(all) = fields.as_object_mut() {
+            all.extend(
+                all.get("problem")
+                    .cloned()
+                    .map(|it| ("incident".to_owned(), it)),
+            );
+        }
+
         let template = self.engine.get_template(&self.name);
         let body = template
-            .and_then(|template| template.render(Serde(fields)))
+            .and_then(|template| template.render(Serde(&fields)))
             .map_err(|error| error.to_string())?;
         if self.is_json
             && let Err(error) = serde_json::from_str::<Json>(&body)
@@ -98,7 +108,7 @@ impl Template {
         for (_, sample) in SAMPLES {
             for kind in KINDS {
                 let whole = Message { kind, ..sample() };
-                // Some incidents have only their text and no details.
+                // Some problems have only their text and no details.
                 let bare = Message {
                     quorum: String::new(),
                     evidence: Vec::new(),
@@ -143,7 +153,7 @@ mod tests {
 
     #[test]
     fn values_in_json_templates_are_rendered_as_json() {
-        let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ incident.severity == "critical" }}}"#;
+        let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ problem.severity == "critical" }}}"#;
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
         assert_eq!(body["loud"], true);
@@ -168,14 +178,14 @@ mod tests {
             "Application/JSON",
             "application/vnd.api+json",
         ] {
-            let json = fill(r#"{"text": {{ incident.headline }}}"#, json);
+            let json = fill(r#"{"text": {{ problem.headline }}}"#, json);
             let json: Json = serde_json::from_str(&json).unwrap();
             assert_eq!(json, serde_json::json!({"text": evil.text.headline}));
         }
         let html = fill("<p>{{ incident.headline }}</p>", "text/html");
         assert!(html.contains("&lt;b&gt;&amp;"), "{html}");
         let form = fill(
-            "text={{ incident.headline|urlencode }}",
+            "text={{ problem.headline|urlencode }}",
             "application/x-www-form-urlencoded",
         );
         assert!(form.ends_with("%3Cb%3E%26"), "{form}");

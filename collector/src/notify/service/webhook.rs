@@ -30,7 +30,7 @@ pub(crate) struct WebhookRow {
     /// The signing key. If unset, requests are not signed.
     #[serde(default)]
     key: Secret,
-    /// Whether to send a message when the description of an open incident changes.
+    /// Whether to send a message when the description of an open problem changes.
     #[serde(default)]
     changes: bool,
     /// The template for the body. `None` sends the documented JSON.

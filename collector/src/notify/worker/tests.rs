@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use alerts::alert::{AlertTransition, Message, PendingMessage};
-use alerts::incident::Number;
+use alerts::problem::Number;
 use tokio::time::sleep;
 
 use super::*;
@@ -17,7 +17,7 @@ const DEADLINE: Duration = Duration::from_secs(15);
 const HTTP_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, Copy)]
-enum Fault {
+enum Misbehaviour {
     /// Status 429, with this many seconds in `Retry-After`.
     RateLimited(u64),
     Unavailable,
@@ -28,14 +28,14 @@ enum Fault {
     Slow,
 }
 
-const FAULTS: [Fault; 4] = [
-    Fault::RateLimited(2),
-    Fault::Unavailable,
-    Fault::ConnectionRefused,
-    Fault::Hangs,
+const FAULTS: [Misbehaviour; 4] = [
+    Misbehaviour::RateLimited(2),
+    Misbehaviour::Unavailable,
+    Misbehaviour::ConnectionRefused,
+    Misbehaviour::Hangs,
 ];
 
-/// A fake service whose request body is the incident number. It sends only opening messages.
+/// A fake service whose request body is the problem number. It sends only opening messages.
 #[derive(Debug)]
 struct NumberChat;
 
@@ -45,7 +45,7 @@ impl Chat for NumberChat {
             method: "POST",
             url: String::new(),
             headers: Vec::new(),
-            body: sending.message.incident.to_string(),
+            body: sending.message.problem.to_string(),
         });
         (sending.message.kind == MessageKind::Opened).then_some(request)
     }
@@ -58,7 +58,7 @@ impl Chat for NumberChat {
 /// A request that the receiver saw.
 #[derive(Debug, Clone, Copy)]
 struct Attempt {
-    incident: Number,
+    problem: Number,
     at: Duration,
     is_delivered: bool,
 }
@@ -69,7 +69,7 @@ struct SimulatedReceiver<F> {
     attempts: Arc<Mutex<Vec<Attempt>>>,
 }
 
-impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
+impl<F: Fn(Number, Duration) -> Option<Misbehaviour> + Send + Sync> RequestSender
     for SimulatedReceiver<F>
 {
     async fn send(&self, request: &ChatRequest) -> Result<ChatAnswer, String> {
@@ -78,10 +78,10 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
             ChatRequest::Command(call) => (&call.input, Duration::from_secs(60)),
             ChatRequest::Mail(_) | ChatRequest::Node(_) => panic!("{request:?}"),
         };
-        let (incident, at) = (body.parse().unwrap(), self.start.elapsed());
-        let fault = (self.fault)(incident, at);
+        let (problem, at) = (body.parse().unwrap(), self.start.elapsed());
+        let fault = (self.fault)(problem, at);
         self.attempts.lock().unwrap().push(Attempt {
-            incident,
+            problem,
             at,
             is_delivered: fault.is_none(),
         });
@@ -91,18 +91,18 @@ impl<F: Fn(Number, Duration) -> Option<Fault> + Send + Sync> RequestSender
         };
         match fault {
             None => Ok(answer(200)),
-            Some(Fault::RateLimited(seconds)) => Ok(ChatAnswer {
+            Some(Misbehaviour::RateLimited(seconds)) => Ok(ChatAnswer {
                 headers: [("retry-after".to_owned(), seconds.to_string())].into(),
                 ..answer(429)
             }),
-            Some(Fault::Unavailable) => Ok(answer(503)),
-            Some(Fault::Refuses) => Ok(answer(400)),
-            Some(Fault::Slow) => {
+            Some(Misbehaviour::Unavailable) => Ok(answer(503)),
+            Some(Misbehaviour::Refuses) => Ok(answer(400)),
+            Some(Misbehaviour::Slow) => {
                 sleep(Duration::from_secs(25)).await;
                 Ok(answer(200))
             }
-            Some(Fault::ConnectionRefused) => Err("no connection".to_owned()),
-            Some(Fault::Hangs) => {
+            Some(Misbehaviour::ConnectionRefused) => Err("no connection".to_owned()),
+            Some(Misbehaviour::Hangs) => {
                 sleep(time_limit).await;
                 Err("timed out".to_owned())
             }
@@ -126,7 +126,7 @@ impl Chat for LoggingChat {
             program: "/page".into(),
             arguments: Vec::new(),
             environment: BTreeMap::new(),
-            input: sending.message.incident.to_string(),
+            input: sending.message.problem.to_string(),
         }))
     }
 
@@ -143,20 +143,20 @@ impl Chat for LoggingChat {
     }
 }
 
-/// A pending message: its cluster, incident, kind and severity.
+/// A pending message: its cluster, problem, kind and severity.
 type Pending = (u32, Number, MessageKind, Severity);
 
-fn step(id: MessageId, (_, incident, kind, severity): Pending) -> AlertStep {
+fn step(id: MessageId, (_, problem, kind, severity): Pending) -> AlertStep {
     AlertStep::Pending(Box::new(PendingMessage {
         id,
         to: [RECEIVER.to_owned()].into(),
-        head: incident,
-        members: [incident].into(),
+        head: problem,
+        members: [problem].into(),
         group: String::new(),
         ends_quietly: false,
         message: Message {
             kind,
-            incident,
+            problem,
             severity,
             text: format!("text {id}").into(),
             at_unix_ms: wall_clock::unix_ms() - 1_000 + id.cast_signed(),
@@ -201,27 +201,27 @@ async fn keepers(messages: &[Pending]) -> Arc<Keepers> {
     Arc::new(keepers)
 }
 
-/// Runs a worker with critical alerts for incidents 1, 2 and so on. `clusters` gives the cluster of
-/// each incident.
+/// Runs a worker with critical alerts for problems 1, 2 and so on. `clusters` gives the cluster of
+/// each problem.
 async fn attempts(
     clusters: &[u32],
     duration: Duration,
-    fault: impl Fn(Number, Duration) -> Option<Fault> + Send + Sync,
+    fault: impl Fn(Number, Duration) -> Option<Misbehaviour> + Send + Sync,
 ) -> Vec<Attempt> {
-    let critical = |(incident, cluster): (Number, &u32)| {
-        (*cluster, incident, MessageKind::Opened, Severity::Critical)
+    let critical = |(problem, cluster): (Number, &u32)| {
+        (*cluster, problem, MessageKind::Opened, Severity::Critical)
     };
     let messages = Vec::from_iter((1..).zip(clusters).map(critical));
     run(&messages, NumberChat, Arc::default(), duration, fault).await
 }
 
-/// Runs a worker for a while. `fault` gets the incident and the time of each request.
+/// Runs a worker for a while. `fault` gets the problem and the time of each request.
 async fn run(
     messages: &[Pending],
     chat: impl Chat + 'static,
     health: Arc<DeliveryHealth>,
     duration: Duration,
-    fault: impl Fn(Number, Duration) -> Option<Fault> + Send + Sync,
+    fault: impl Fn(Number, Duration) -> Option<Misbehaviour> + Send + Sync,
 ) -> Vec<Attempt> {
     let keepers = keepers(messages).await;
     health.set_receivers([(RECEIVER, "webhook")]);
@@ -254,7 +254,7 @@ async fn run(
 
 fn delivered(attempts: &[Attempt]) -> Vec<Number> {
     let delivered = attempts.iter().filter(|attempt| attempt.is_delivered);
-    delivered.map(|attempt| attempt.incident).collect()
+    delivered.map(|attempt| attempt.problem).collect()
 }
 
 #[tokio::test(start_paused = true)]
@@ -277,7 +277,7 @@ async fn alerts_arrive_soon_after_an_outage_of_any_length() {
 
 #[tokio::test(start_paused = true)]
 async fn brief_failure_keeps_messages_in_order() {
-    let fails = |_, at| (at < Duration::from_secs(4)).then_some(Fault::Unavailable);
+    let fails = |_, at| (at < Duration::from_secs(4)).then_some(Misbehaviour::Unavailable);
     let attempts = attempts(&[1, 2, 1], DEADLINE, fails).await;
     assert_eq!(delivered(&attempts), [1, 2, 3]);
 }
@@ -285,7 +285,7 @@ async fn brief_failure_keeps_messages_in_order() {
 #[tokio::test(start_paused = true)]
 async fn nothing_is_sent_before_retry_after() {
     let limit = Duration::from_secs(120);
-    let fails = |_, at| (at < limit * 2).then_some(Fault::RateLimited(limit.as_secs()));
+    let fails = |_, at| (at < limit * 2).then_some(Misbehaviour::RateLimited(limit.as_secs()));
     let attempts = attempts(&[1, 1], limit * 2 + DEADLINE, fails).await;
     let times: Vec<u64> = attempts
         .iter()
@@ -295,12 +295,12 @@ async fn nothing_is_sent_before_retry_after() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn undeliverable_message_does_not_block_other_incidents() {
+async fn undeliverable_message_does_not_block_other_problems() {
     // The last layout has more clusters than fit into a batch.
     let many: Vec<u32> = (1..=40).collect();
     for clusters in [&[1; 2][..], &[1; 40], &many] {
         for fault in FAULTS {
-            let fails = |incident, _| (incident == 1).then_some(fault);
+            let fails = |problem, _| (problem == 1).then_some(fault);
             let attempts = attempts(clusters, DEADLINE * 4, fails).await;
             let others: Vec<Number> = (2..).take(clusters.len() - 1).collect();
             assert_eq!(delivered(&attempts), others, "{fault:?}");
@@ -318,9 +318,9 @@ async fn undeliverable_message_does_not_delay_others_after_an_outage() {
     for fault in FAULTS {
         for seconds in 60..80 {
             let outage = Duration::from_secs(seconds);
-            let fails = |incident, at| match incident {
+            let fails = |problem, at| match problem {
                 _ if at < outage => Some(fault),
-                1 => Some(Fault::Unavailable),
+                1 => Some(Misbehaviour::Unavailable),
                 _ => None,
             };
             let attempts = attempts(&[1, 1], outage + DEADLINE, fails).await;
@@ -332,12 +332,12 @@ async fn undeliverable_message_does_not_delay_others_after_an_outage() {
 #[tokio::test(start_paused = true)]
 async fn failing_message_is_retried_until_it_arrives() {
     let cured = Duration::from_secs(100);
-    let fails = |incident, at| (incident == 1 && at < cured).then_some(Fault::Unavailable);
+    let fails = |problem, at| (problem == 1 && at < cured).then_some(Misbehaviour::Unavailable);
     let attempts = attempts(&[1, 1], cured + DEADLINE, fails).await;
     assert_eq!(delivered(&attempts), [2, 1]);
 }
 
-/// Warnings in 40 clusters, and then the critical incident 100 in the last one.
+/// Warnings in 40 clusters, and then the critical problem 100 in the last one.
 fn warnings_and_a_critical_alert() -> Vec<Pending> {
     let warning = |at: u32| (at, at.into(), MessageKind::Opened, Severity::Warning);
     let critical = (40, 100, MessageKind::Opened, Severity::Critical);
@@ -355,7 +355,7 @@ async fn critical_alert_overtakes_warnings_after_an_outage() {
             let attempts = run(&messages, NumberChat, Arc::default(), duration, fails).await;
             let place = delivered(&attempts).iter().position(|it| *it == 100);
             // Only the request that finds the receiver working again can be a warning.
-            let is_limited = matches!(fault, Fault::RateLimited(_));
+            let is_limited = matches!(fault, Misbehaviour::RateLimited(_));
             let is_first = place == Some(0) || (place == Some(1) && !is_limited);
             assert!(is_first, "{fault:?} for {seconds} s: {place:?}");
         }
@@ -365,7 +365,7 @@ async fn critical_alert_overtakes_warnings_after_an_outage() {
 #[tokio::test(start_paused = true)]
 async fn poisoned_critical_alert_does_not_block_warnings() {
     let messages = warnings_and_a_critical_alert();
-    let fails = |incident, _| (incident == 100).then_some(Fault::Unavailable);
+    let fails = |problem, _| (problem == 100).then_some(Misbehaviour::Unavailable);
     let attempts = run(&messages, NumberChat, Arc::default(), DEADLINE * 8, fails).await;
     assert_eq!(delivered(&attempts), Vec::from_iter(1..=40));
 }
@@ -422,7 +422,7 @@ async fn hanging_program_is_tried_again_before_its_timeout() {
     let messages = [(1, 1, MessageKind::Opened, Severity::Critical)];
     for seconds in [1, 11, 35, 59, 61, 200] {
         let outage = Duration::from_secs(seconds);
-        let fails = |_, at| (at < outage).then_some(Fault::Hangs);
+        let fails = |_, at| (at < outage).then_some(Misbehaviour::Hangs);
         let (chat, duration) = (LoggingChat::default(), outage + DEADLINE);
         let attempts = run(&messages, chat, Arc::default(), duration, fails).await;
         assert_eq!(delivered(&attempts), [1], "{seconds} s");
@@ -435,8 +435,8 @@ async fn slow_program_that_holds_a_lock_still_delivers() {
     let is_first = |at| at < Duration::from_secs(1);
     let fails = |_, at| {
         is_first(at)
-            .then_some(Fault::Slow)
-            .or(Some(Fault::Unavailable))
+            .then_some(Misbehaviour::Slow)
+            .or(Some(Misbehaviour::Unavailable))
     };
     let (chat, health) = (LoggingChat::default(), Arc::default());
     let attempts = run(&messages, chat, Arc::clone(&health), DEADLINE * 8, fails).await;
@@ -446,7 +446,7 @@ async fn slow_program_that_holds_a_lock_still_delivers() {
 #[tokio::test(start_paused = true)]
 async fn receiver_that_refuses_everything_stays_failing() {
     let (messages, health) = (warnings_and_a_critical_alert(), Arc::default());
-    let refuses = |_, _| Some(Fault::Refuses);
+    let refuses = |_, _| Some(Misbehaviour::Refuses);
     let (last, duration) = (&messages[39..], DEADLINE * 8);
     let attempts = run(last, NumberChat, Arc::clone(&health), duration, refuses).await;
     assert_eq!(attempts.len(), 6);
@@ -476,9 +476,9 @@ impl Chat for RepeatingChat {
 async fn failed_repeat_is_retried_before_the_receiver_counts_as_failing() {
     let open = [(1, 1, MessageKind::Opened, Severity::Critical)];
     for (fault, expected) in [
-        (Fault::Unavailable, [0, 60, 70, 130]),
-        (Fault::Hangs, [0, 60, 80, 140]),
-        (Fault::RateLimited(25), [0, 60, 85, 145]),
+        (Misbehaviour::Unavailable, [0, 60, 70, 130]),
+        (Misbehaviour::Hangs, [0, 60, 80, 140]),
+        (Misbehaviour::RateLimited(25), [0, 60, 85, 145]),
     ] {
         let (health, duration) = (Arc::default(), DEADLINE * 10);
         let fails = |_, at: Duration| (at.as_secs() == 60).then_some(fault);

@@ -233,7 +233,7 @@ fn assert_laws_hold(paths: impl IntoIterator<Item = PathBuf>) {
         let (mut lines, mut checked) = (Vec::new(), 0);
         let mut since_ms: BTreeMap<Element, u64> = BTreeMap::new();
         replay_and_inspect(&mut file.as_slice(), &mut |now, outcome, keeper| {
-            let (Outcome::Incidents(_) | Outcome::End { .. }, Some((view, declared))) =
+            let (Outcome::Problems(_) | Outcome::End { .. }, Some((view, declared))) =
                 (outcome, keeper)
             else {
                 return;

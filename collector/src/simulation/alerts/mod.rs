@@ -17,7 +17,7 @@ use super::seeds;
 
 /// The time from a report, or from the receiver's return, to the alert.
 const ALERT_WITHIN_MS: u64 = 15_000;
-/// An incident closes after 30 s of calm.
+/// A problem closes after 30 s of calm.
 const RESOLVED_WITHIN_MS: u64 = 30_000 + ALERT_WITHIN_MS;
 
 /// The latest time for the first message: that of the first collector run which lasts long enough.

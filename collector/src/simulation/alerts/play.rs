@@ -30,7 +30,7 @@ impl Received {
         Self {
             at_ms,
             thread: body["thread"].to_string(),
-            is_about_quorum: body["incident"]["rule"] == RULE.name,
+            is_about_quorum: body["problem"]["rule"] == RULE.name,
             is_end: body["kind"] == "over" || body["kind"] == "joined",
             is_recorded: body["recorded"] == true,
             summary: body["summary"].to_string(),

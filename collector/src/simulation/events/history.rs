@@ -1,8 +1,8 @@
-//! All incidents seen across collector restarts, compared with what really happened to the cables.
+//! All problems seen across collector restarts, compared with what really happened to the cables.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use alerts::incident::{Fault, FaultId};
+use alerts::problem::{FindingRecord, RecordId};
 use facts::network::bond::MiiStatus;
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
@@ -19,7 +19,7 @@ use crate::simulation::collector::node_name;
 
 /// The number of bonds per node. Each has two ports.
 pub(super) const BONDS: usize = 2;
-/// How long a problem must be gone before its incident closes.
+/// How long a problem must be gone before its problem closes.
 const CALM_MS: u64 = 30_000;
 const RETURN_MS: i64 = 600_000;
 /// The most that the collector's view may lag behind a connected node, because of missed heartbeats
@@ -74,10 +74,10 @@ impl Cables {
 #[derive(Debug, Default)]
 pub(super) struct History {
     seed: u64,
-    numbers: BTreeMap<FaultId, Key>,
-    /// The last incident of each subject, and when it closed.
-    last: BTreeMap<Key, (FaultId, Option<i64>)>,
-    /// For each bond, the time since which it has had a port down with no incident and no pending
+    numbers: BTreeMap<RecordId, Key>,
+    /// The last problem of each subject, and when it closed.
+    last: BTreeMap<Key, (RecordId, Option<i64>)>,
+    /// For each bond, the time since which it has had a port down with no problem and no pending
     /// write.
     unreported_since_ms: BTreeMap<Element, u64>,
 }
@@ -90,42 +90,42 @@ impl History {
         }
     }
 
-    /// The total number of incidents seen.
-    pub(super) fn incidents(&self) -> usize {
+    /// The total number of problems seen.
+    pub(super) fn problems(&self) -> usize {
         self.numbers.len()
     }
 
-    /// Records that the stored incidents cannot be seen.
+    /// Records that the stored problems cannot be seen.
     pub(super) fn blind(&mut self) {
         self.unreported_since_ms.clear();
     }
 
     pub(super) fn look(&mut self, view: &ClusterView, cables: &Cables, now_ms: u64) {
         let mut open = BTreeSet::new();
-        for incident in view.incidents.open() {
-            let key = (incident.rule, incident.subject.clone());
+        for problem in view.problems.open() {
+            let key = (problem.rule, problem.subject.clone());
             assert!(
                 open.insert(key),
-                "seed {}: two are open: {incident:?}",
+                "seed {}: two are open: {problem:?}",
                 self.seed
             );
         }
-        for incident in view.incidents.open().chain(view.incidents.closed()) {
-            self.meet(incident, cables);
+        for problem in view.problems.open().chain(view.problems.closed()) {
+            self.meet(problem, cables);
         }
         self.check_reported(view, now_ms);
     }
 
-    fn meet(&mut self, incident: &Fault, cables: &Cables) {
-        let (seed, number) = (self.seed, incident.id);
-        let key = (incident.rule, incident.subject.clone());
+    fn meet(&mut self, problem: &FindingRecord, cables: &Cables) {
+        let (seed, number) = (self.seed, problem.id);
+        let key = (problem.rule, problem.subject.clone());
         let before = self.numbers.entry(number).or_insert_with(|| key.clone());
         assert_eq!(
             *before, key,
             "seed {seed}: the number {number} was given twice"
         );
         if let Some((last, over)) = self.last.get(&key) {
-            let is_late = over.is_some_and(|over| incident.opened_unix_ms - over >= RETURN_MS);
+            let is_late = over.is_some_and(|over| problem.opened_unix_ms - over >= RETURN_MS);
             assert!(
                 *last == number || is_late || *last > number,
                 "seed {seed}: {key:?} was {last}, over at {over:?}, and is {number}"
@@ -134,30 +134,30 @@ impl History {
                 return;
             }
         }
-        let seen = (number, incident.closed_unix_ms);
+        let seen = (number, problem.closed_unix_ms);
         let before = self.last.insert(key, seen);
-        if let Some(over) = incident.closed_unix_ms
+        if let Some(over) = problem.closed_unix_ms
             && before != Some(seen)
         {
-            self.check_over(incident, (over - START_UNIX_MS).cast_unsigned(), cables);
+            self.check_over(problem, (over - START_UNIX_MS).cast_unsigned(), cables);
         }
     }
 
-    /// Checks that the incident did not close while the cable was still pulled.
-    fn check_over(&self, incident: &Fault, over_ms: u64, cables: &Cables) {
-        if incident.rule != RULE {
+    /// Checks that the problem did not close while the cable was still pulled.
+    fn check_over(&self, problem: &FindingRecord, over_ms: u64, cables: &Cables) {
+        if problem.rule != RULE {
             return;
         }
         let calm_ms = over_ms.saturating_sub(CALM_MS);
-        let down_ms = cables.longest_pull_ms(&incident.subject, calm_ms, over_ms);
+        let down_ms = cables.longest_pull_ms(&problem.subject, calm_ms, over_ms);
         assert!(
             down_ms <= MAX_LAG_MS,
-            "seed {}: over at {over_ms}, and down for {down_ms} ms just before: {incident:?}",
+            "seed {}: over at {over_ms}, and down for {down_ms} ms just before: {problem:?}",
             self.seed
         );
     }
 
-    /// Checks that every visible fault has an incident, once the rules have run and no ledger write
+    /// Checks that every visible fault has a problem, once the rules have run and no ledger write
     /// is pending.
     fn check_reported(&mut self, view: &ClusterView, now_ms: u64) {
         let open = open_bonds(view);
@@ -175,18 +175,18 @@ impl History {
                 .or_insert(now_ms);
             assert!(
                 now_ms - since_ms <= Delay::CONFIRM.ms() + URGENT_RULE_INTERVAL_MS + 1_000,
-                "seed {}: {thing:?} is shown as degraded since {since_ms}, and no incident is open at {now_ms}",
+                "seed {}: {thing:?} is shown as degraded since {since_ms}, and no problem is open at {now_ms}",
                 self.seed
             );
         }
     }
 }
 
-/// The bonds with an open incident.
+/// The bonds with an open problem.
 pub(super) fn open_bonds(view: &ClusterView) -> BTreeSet<Element> {
-    let open = view.incidents.open();
-    let open = open.filter(|incident| incident.rule == RULE);
-    open.map(|incident| incident.subject.clone()).collect()
+    let open = view.problems.open();
+    let open = open.filter(|problem| problem.rule == RULE);
+    open.map(|problem| problem.subject.clone()).collect()
 }
 
 /// The bonds of connected nodes that the collector shows with a port down.

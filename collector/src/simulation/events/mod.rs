@@ -1,4 +1,4 @@
-//! Checks that no event, incident or maintenance is lost while agents, collector, connections and store
+//! Checks that no event, problem or maintenance is lost while agents, collector, connections and store
 //! fail. [`run`] has the final checks; [`history`] and the agents check their invariants on the way.
 //!
 //! `QUORATE_SEEDS=1 QUORATE_SEED=N cargo test -p quorate-collector --lib invariants_hold` reruns one
@@ -20,7 +20,7 @@ fn invariants_hold_under_faults() {
         all.events += counts.events;
         all.streams += counts.streams;
         all.restarts += counts.restarts;
-        all.incidents += counts.incidents;
+        all.problems += counts.problems;
         all.maintenances += counts.maintenances;
     }
 
@@ -28,13 +28,13 @@ fn invariants_hold_under_faults() {
         events,
         streams,
         restarts,
-        incidents,
+        problems,
         maintenances,
     } = all;
     // The checks mean nothing if nothing happened.
-    assert!(events > 0 && streams > 0 && restarts > 0 && incidents > 0 && maintenances > 0);
+    assert!(events > 0 && streams > 0 && restarts > 0 && problems > 0 && maintenances > 0);
     println!(
-        "{} seeds: {events} events, {streams} streams, {restarts} restarts of agents and collectors, {incidents} incidents, \
+        "{} seeds: {events} events, {streams} streams, {restarts} restarts of agents and collectors, {problems} problems, \
          {maintenances} maintenances",
         seeds.end - seeds.start
     );

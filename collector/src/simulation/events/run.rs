@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use alerts::incident::Incidents;
+use alerts::problem::Problems;
 use facts::name::IfaceName;
 use facts::network::lldp::Neighbour;
 use facts::report::read_error::ReadError;
@@ -30,7 +30,7 @@ const STEP_MS: u64 = 50;
 const LIFE_MS: u64 = 120_000;
 /// The longest time allowed for recovery.
 const REST_MS: u64 = 300_000;
-/// The step and the limit of the wait for incidents to stop changing. A flapping one takes ten minutes
+/// The step and the limit of the wait for problems to stop changing. A flapping one takes ten minutes
 /// to close.
 const CALM_STEP_MS: u64 = 500;
 const CALM_MS: u64 = 700_000;
@@ -43,7 +43,7 @@ pub(super) struct Counts {
     pub(super) events: usize,
     pub(super) streams: u64,
     pub(super) restarts: u64,
-    pub(super) incidents: usize,
+    pub(super) problems: usize,
     pub(super) maintenances: usize,
 }
 
@@ -98,14 +98,14 @@ impl Run {
         self.come_to_rest();
 
         self.check_events();
-        self.check_incidents();
+        self.check_problems();
         let kept = self.simulation.collector.ledger.snapshot_now(&cluster_id());
         let agents = &self.simulation.agents;
         Counts {
             events: agents.iter().map(|agent| agent.events.len()).sum(),
             streams: agents.iter().map(|agent| agent.streams).sum(),
             restarts: self.restarts,
-            incidents: self.history.incidents(),
+            problems: self.history.problems(),
             maintenances: self
                 .asking
                 .check(self.seed, &kept.unwrap().kept.maintenances),
@@ -215,7 +215,7 @@ impl Run {
             return self.history.blind();
         };
         self.check_ages(&view);
-        // While the ledger fails, the view includes incidents that a crash can lose.
+        // While the ledger fails, the view includes problems that a crash can lose.
         match view.are_alerts_kept {
             true => self.history.look(&view, &self.cables, now_ms + step_ms),
             false => self.history.blind(),
@@ -244,7 +244,7 @@ impl Run {
             self.step(STEP_MS);
         }
         let end_ms = self.simulation.now_ms() + CALM_MS;
-        while let Some(why) = self.missing_data().or_else(|| self.unsettled_incidents()) {
+        while let Some(why) = self.missing_data().or_else(|| self.unsettled_problems()) {
             assert!(
                 self.simulation.now_ms() < end_ms,
                 "seed {}: {why}",
@@ -280,8 +280,8 @@ impl Run {
         None
     }
 
-    /// Describes incidents that are open although fixed, or not stored yet.
-    fn unsettled_incidents(&self) -> Option<String> {
+    /// Describes problems that are open although fixed, or not stored yet.
+    fn unsettled_problems(&self) -> Option<String> {
         let view = self.view()?;
         if view.steps_waiting > 0 {
             return Some(format!("{} steps wait for the ledger", view.steps_waiting));
@@ -316,19 +316,19 @@ impl Run {
         }
     }
 
-    /// Checks that replaying the ledger gives the same incidents as the running collector and the
+    /// Checks that replaying the ledger gives the same problems as the running collector and the
     /// store.
-    fn check_incidents(&self) {
+    fn check_problems(&self) {
         let ledger = &self.simulation.collector.ledger;
-        let mut replayed = Incidents::default();
+        let mut replayed = Problems::default();
         for step in ledger.all_steps(&cluster_id()) {
             replayed.apply(&step);
         }
         let kept = ledger.snapshot_now(&cluster_id()).unwrap().kept;
-        assert_eq!(replayed, *kept.incidents, "seed {}", self.seed);
+        assert_eq!(replayed, *kept.problems, "seed {}", self.seed);
         assert_eq!(
             replayed,
-            *self.view().unwrap().incidents,
+            *self.view().unwrap().problems,
             "seed {}",
             self.seed
         );

@@ -1,7 +1,7 @@
 //! Scenario tests of whole clusters.
 //!
 //! A story (`collector/testdata/scenarios/NAME/story.txt`) is a site, a line `---`, and a script of
-//! events. `expect.txt` holds every update of every incident and every message. The simulated site
+//! events. `expect.txt` holds every update of every problem and every message. The simulated site
 //! knows nothing about rules or predictions, so a story can also compare a `what-if` with what then
 //! happens. docs/development/testing.md describes the language.
 
@@ -107,7 +107,7 @@ impl Story {
                     "{notifications} messages:\n{text}"
                 );
             }
-            ["incidents"] => self.list_incidents(),
+            ["problems"] => self.list_problems(),
             ["why"] => self.transcript.write_unseen(),
             ["collector", "restarts"] => self.restart_collector(),
             ["check", node] => self.check(node)?,
@@ -183,14 +183,14 @@ impl Story {
     }
 
     /// Writes down what `quorate why --problems` gets.
-    fn list_incidents(&mut self) {
+    fn list_problems(&mut self) {
         let collector = &self.simulation.collector;
         let (view, now) = collector.ask(async |keeper| {
             keeper.refresh().await;
             (keeper.view(), keeper.now())
         });
-        for incident in crate::api::incidents::incidents(&view, true, now) {
-            self.transcript.write_incident(&incident);
+        for problem in crate::api::problems::problems(&view, true, now) {
+            self.transcript.write_problem(&problem);
         }
     }
 

@@ -1,4 +1,4 @@
-//! Checks the first screen during a story, after each step of an incident and each message.
+//! Checks the first screen during a story, after each step of a problem and each message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -45,9 +45,9 @@ impl Screen {
     }
 
     /// Returns the problems that are found now.
-    fn problems(&self) -> Vec<&v1::Incident> {
+    fn problems(&self) -> Vec<&v1::Problem> {
         let mut problems = Summary::new(&self.status, &[]).problems;
-        problems.retain(|incident| incident.is_found);
+        problems.retain(|problem| problem.is_found);
         problems
     }
 
@@ -65,7 +65,7 @@ impl Screen {
 
     fn hurt_guests(&self) -> BTreeSet<(u32, &str)> {
         let problems = self.problems().into_iter();
-        let guests = problems.flat_map(|incident| &incident.guests);
+        let guests = problems.flat_map(|problem| &problem.guests);
         guests.map(|guest| (guest.id, guest.name())).collect()
     }
 
@@ -90,16 +90,16 @@ impl Screen {
     pub(super) fn check(&self) -> Result<()> {
         let marked = Vec::from_iter(self.marks().into_values().flatten());
 
-        for incident in self.problems() {
-            // One incident can be about several nodes, of which some have recovered.
-            let is_of_node = incident
+        for problem in self.problems() {
+            // One problem can be about several nodes, of which some have recovered.
+            let is_of_node = problem
                 .subject
                 .as_ref()
                 .and_then(v1::Subject::node)
                 .is_some();
-            if is_of_node && Symbol::of_incident(incident) > Symbol::Plain {
-                let is_marked = marked.iter().any(|node| incident.concerns_node(node));
-                ensure!(is_marked, "no node is marked for: {}", incident.headline);
+            if is_of_node && Symbol::of_problem(problem) > Symbol::Plain {
+                let is_marked = marked.iter().any(|node| problem.concerns_node(node));
+                ensure!(is_marked, "no node is marked for: {}", problem.headline);
             }
         }
 
@@ -138,7 +138,7 @@ impl Screen {
         let html = frame.render(&ClusterPage {
             context,
             status: &self.status,
-            collector_incidents: &[],
+            collector_problems: &[],
             take_downs: &[],
             risks: None,
             maintenances: &[],

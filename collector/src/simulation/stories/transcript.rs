@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use alerts::alert::format_duration;
-use alerts::incident::{Fault, IncidentStep, IncidentTransition, Incidents, Number, Place, Role};
+use alerts::problem::{
+    FindingRecord, Number, Place, ProblemStep, ProblemTransition, Problems, Role,
+};
 use alerts::unseen::{self, StoredChange};
 use judge::finding::Severity;
 use prost::Message as _;
@@ -24,8 +26,8 @@ pub(super) struct Transcript {
     pub(super) notifications: usize,
     /// The time from which the transcript counts.
     begin_ms: u64,
-    incidents: Incidents,
-    /// The rule and subject of the fault that opened each incident, unless it stayed at info.
+    problems: Problems,
+    /// The rule and subject of the fault that opened each problem, unless it stayed at info.
     roots: BTreeMap<Number, String>,
     changes: Vec<StoredChange>,
 }
@@ -36,7 +38,7 @@ impl Transcript {
             text: String::new(),
             notifications: 0,
             begin_ms,
-            incidents: Incidents::default(),
+            problems: Problems::default(),
             roots: BTreeMap::new(),
             changes: Vec::new(),
         }
@@ -80,21 +82,21 @@ impl Transcript {
         }
     }
 
-    pub(super) fn write_incident(&mut self, incident: &v1::Incident) {
-        let state = match incident.closed_unix_ms {
+    pub(super) fn write_problem(&mut self, problem: &v1::Problem) {
+        let state = match problem.closed_unix_ms {
             Some(_) => format!(
                 "lasted {}",
-                format_duration(incident.lasted_ms.cast_signed())
+                format_duration(problem.lasted_ms.cast_signed())
             ),
             None => "open".to_owned(),
         };
-        let mut text = format!("        #{} {state}: {}", incident.number, incident.text());
+        let mut text = format!("        #{} {state}: {}", problem.number, problem.text());
 
-        let notes = [Some(incident.cost.join("; ")), incident.why_not_found()];
+        let notes = [Some(problem.cost.join("; ")), problem.why_not_found()];
         for note in notes.into_iter().flatten().filter(|note| !note.is_empty()) {
             write!(text, "{INDENT}({note})").unwrap();
         }
-        for effect in incident.effects() {
+        for effect in problem.effects() {
             let state = if effect.is_over { "over: " } else { "" };
             write!(text, "{INDENT}- {state}{}", effect.text()).unwrap();
         }
@@ -104,9 +106,9 @@ impl Transcript {
     fn write_decision(&mut self, at_ms: u64, decision: &Decision) {
         for transition in &decision.transitions {
             if let Some(line) = self.describe(transition) {
-                self.write_at(at_ms, &format!("#{} {line}", transition.place.incident));
+                self.write_at(at_ms, &format!("#{} {line}", transition.place.problem));
             }
-            self.incidents.apply(transition);
+            self.problems.apply(transition);
         }
         for step in &decision.maintenances {
             self.write_at(
@@ -123,18 +125,18 @@ impl Transcript {
             }
         }
 
-        for fault in self.incidents.open() {
+        for fault in self.problems.open() {
             if fault.place.role == Role::First && fault.said.severity > Severity::Info {
-                let number = fault.place.incident;
+                let number = fault.place.problem;
                 self.roots.entry(number).or_insert_with(|| label(fault));
             }
         }
     }
 
     /// Returns the line for one step, unless the step is no news.
-    fn describe(&self, transition: &IncidentTransition) -> Option<String> {
+    fn describe(&self, transition: &ProblemTransition) -> Option<String> {
         let role = role(transition.place);
-        if let IncidentStep::Opened {
+        if let ProblemStep::Opened {
             rule,
             subject,
             said,
@@ -144,35 +146,35 @@ impl Transcript {
             return Some(format!("{role}: {severity} {rule} {subject}{INDENT}{text}"));
         }
 
-        let before = self.incidents.get(transition.fault)?;
+        let before = self.problems.get(transition.record)?;
         let what = label(before);
         Some(match &transition.step {
-            IncidentStep::Opened { .. } => return None,
-            IncidentStep::Changed { said } => {
+            ProblemStep::Opened { .. } => return None,
+            ProblemStep::Changed { said } => {
                 if before.said.severity == said.severity && before.said.text == said.text {
                     return None;
                 }
                 let (severity, text) = (said.severity, said.text.attributed());
                 format!("changed: {severity} {what}{INDENT}{text}")
             }
-            IncidentStep::CameBack { said } => {
+            ProblemStep::CameBack { said } => {
                 let (severity, text) = (said.severity, said.text.attributed());
                 format!("came back: {severity} {what}{INDENT}{text}")
             }
-            IncidentStep::Moved => format!("{role}, from #{}: {what}", before.place.incident),
-            IncidentStep::Reset { node } => format!("reset of {node}: {what}"),
-            IncidentStep::Closed { .. } => format!("over: {what}"),
-            IncidentStep::Told { node, words, .. } => format!("tells of {node}: {words}"),
+            ProblemStep::Moved => format!("{role}, from #{}: {what}", before.place.problem),
+            ProblemStep::Reset { node } => format!("reset of {node}: {what}"),
+            ProblemStep::Closed { .. } => format!("over: {what}"),
+            ProblemStep::Told { node, words, .. } => format!("tells of {node}: {words}"),
         })
     }
 
-    /// Adds the summary: the incidents, the number of messages, and the incidents still open.
+    /// Adds the summary: the problems, the number of messages, and the problems still open.
     pub(super) fn finish(mut self) -> String {
         let roots = self.roots.iter();
         let roots = Vec::from_iter(roots.map(|(number, what)| format!("#{number} {what}")));
-        let all = self.incidents.all().into_iter();
-        let open = all.filter(|incident| incident.is_open());
-        let open = Vec::from_iter(open.map(|incident| format!("#{}", incident.number)));
+        let all = self.problems.all().into_iter();
+        let open = all.filter(|problem| problem.is_open());
+        let open = Vec::from_iter(open.map(|problem| format!("#{}", problem.number)));
 
         self.write(&format!("\ntold: {}", list(&roots, "; ")));
         self.write(&format!("messages: {}", self.notifications));
@@ -181,7 +183,7 @@ impl Transcript {
     }
 }
 
-fn label(fault: &Fault) -> String {
+fn label(fault: &FindingRecord) -> String {
     format!("{} {}", fault.rule, fault.subject)
 }
 

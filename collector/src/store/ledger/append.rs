@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alerts::incident::FIRST_PROVISIONAL;
+use alerts::problem::FIRST_PROVISIONAL;
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use rusqlite::params;
@@ -50,13 +50,13 @@ pub(super) fn append(
     super::alerts::apply(sql, cluster, &decision.alerts)?;
     maintenances::apply(sql, cluster, &decision.maintenances)?;
 
-    let (mut last_incident, mut last_fault) = (head.last_incident, head.last_fault);
+    let (mut last_problem, mut last_fault) = (head.last_problem, head.last_fault);
     for step in &decision.transitions {
-        if step.place.incident < FIRST_PROVISIONAL {
-            last_incident = last_incident.max(step.place.incident);
+        if step.place.problem < FIRST_PROVISIONAL {
+            last_problem = last_problem.max(step.place.problem);
         }
-        if step.fault < FIRST_PROVISIONAL {
-            last_fault = last_fault.max(step.fault);
+        if step.record < FIRST_PROVISIONAL {
+            last_fault = last_fault.max(step.record);
         }
     }
     sql.execute(
@@ -67,7 +67,7 @@ pub(super) fn append(
             number(revision.0),
             number(epoch),
             number(last_place),
-            number(last_incident),
+            number(last_problem),
             number(last_fault)
         ],
     )?;

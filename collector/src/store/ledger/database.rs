@@ -43,9 +43,9 @@ const RETAIN_EVERY: Duration = Duration::from_hours(1);
 /// The interval of the size check. It is short because the file can grow a lot in an hour.
 const SIZE_EVERY: Duration = Duration::from_secs(10);
 
-/// Skips `numbers` incident numbers in a restored file, so that they are not assigned twice. An
-/// incident can have many faults, so it skips more of their ids.
-pub fn skip_incident_numbers(path: &Path, numbers: u64) -> Result<(), LedgerError> {
+/// Skips `numbers` problem numbers in a restored file, so that they are not assigned twice. A
+/// problem can have many faults, so it skips more of their ids.
+pub fn skip_problem_numbers(path: &Path, numbers: u64) -> Result<(), LedgerError> {
     let connection = schema::open(path)?;
     connection
         .execute(

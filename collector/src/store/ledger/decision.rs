@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use alerts::alert::{self, Alerts};
-use alerts::incident::{IncidentDetails, IncidentStep, IncidentTransition, Incidents};
+use alerts::problem::{ProblemDetails, ProblemStep, ProblemTransition, Problems};
 use facts::name::NodeName;
 use judge::maintenance::{self, Maintenances};
 use serde::{Deserialize, Serialize};
@@ -69,19 +69,19 @@ pub struct TakenEvent {
     pub body: Vec<u8>,
 }
 
-/// One atomic ledger entry: a batch of events and of changes to incidents, maintenances and alerts.
+/// One atomic ledger entry: a batch of events and of changes to problems, maintenances and alerts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
     pub id: DecisionId,
     pub events: Vec<TakenEvent>,
-    pub transitions: Vec<IncidentTransition>,
+    pub transitions: Vec<ProblemTransition>,
     pub maintenances: Vec<maintenance::MaintenanceTransition>,
-    /// The alert changes that result from the incident and maintenance changes in this batch.
+    /// The alert changes that result from the problem and maintenance changes in this batch.
     pub alerts: Vec<alert::AlertTransition>,
 }
 
 impl Decision {
-    /// Whether the batch contains changes to incidents, maintenances or alerts, and not only events.
+    /// Whether the batch contains changes to problems, maintenances or alerts, and not only events.
     pub fn has_steps(&self) -> bool {
         !(self.transitions.is_empty() && self.maintenances.is_empty() && self.alerts.is_empty())
     }
@@ -103,20 +103,20 @@ pub struct KeptEvent {
     pub event: TakenEvent,
 }
 
-/// A stored change to an incident, and its position.
+/// A stored change to a problem, and its position.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptStep {
-    /// The position among the cluster's incident changes. Starts at 1; events are counted
+    /// The position among the cluster's problem changes. Starts at 1; events are counted
     /// separately.
     pub place: u64,
-    pub step: IncidentTransition,
+    pub step: ProblemTransition,
     /// The change that opened the same fault.
-    pub opening: IncidentTransition,
+    pub opening: ProblemTransition,
 }
 
 impl KeptStep {
     /// The details that the fault opened with.
-    pub fn opening_details(&self) -> Option<&IncidentDetails> {
+    pub fn opening_details(&self) -> Option<&ProblemDetails> {
         self.opening.step.details()
     }
 
@@ -125,7 +125,7 @@ impl KeptStep {
         [&self.opening.step, &self.step.step]
             .into_iter()
             .any(|step| match step {
-                IncidentStep::Told { node: own, .. } | IncidentStep::Reset { node: own } => {
+                ProblemStep::Told { node: own, .. } | ProblemStep::Reset { node: own } => {
                     own == node
                 }
                 step => step.details().is_some_and(|said| said.nodes.contains(node)),
@@ -154,9 +154,9 @@ pub struct LedgerState {
     pub spools: BTreeMap<(NodeName, SpoolId), SpoolRow>,
     /// The ledger position of the last event.
     pub last_place: u64,
-    /// The cluster's incidents. They, the maintenances and the alerts are in an `Arc` because readers
+    /// The cluster's problems. They, the maintenances and the alerts are in an `Arc` because readers
     /// share them.
-    pub incidents: Arc<Incidents>,
+    pub problems: Arc<Problems>,
     pub maintenances: Arc<Maintenances>,
     pub alerts: Arc<Alerts>,
 }
@@ -177,12 +177,12 @@ impl LedgerState {
             .map(|((_, spool), row)| (*spool, *row))
     }
 
-    /// Applies the batch's changes to incidents, maintenances and alerts.
+    /// Applies the batch's changes to problems, maintenances and alerts.
     pub fn apply(&mut self, decision: &Decision) {
         if !decision.transitions.is_empty() {
-            let incidents = Arc::make_mut(&mut self.incidents);
+            let problems = Arc::make_mut(&mut self.problems);
             for step in &decision.transitions {
-                incidents.apply(step);
+                problems.apply(step);
             }
         }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use alerts::incident::{Fault, FaultId, IncidentTransition, Incidents, MAX_RETURNING};
+use alerts::problem::{FindingRecord, MAX_RETURNING, ProblemTransition, Problems, RecordId};
 use rusqlite::params;
 
 use super::unreadable::UnreadableRows;
@@ -14,7 +14,7 @@ const OPEN: &str = "closed_unix_ms IS NULL";
 /// Returns the open faults and the latest closed ones, in the order of their last change.
 ///
 /// An unreadable one is left out. If it still exists, it is found again and gets a new number.
-pub(super) fn read(sql: &dyn Sql, cluster: &str) -> SqlResult<Vec<Fault>> {
+pub(super) fn read(sql: &dyn Sql, cluster: &str) -> SqlResult<Vec<FindingRecord>> {
     let closed = format!("NOT {OPEN} ORDER BY place DESC LIMIT {MAX_RETURNING}");
     let mut rows = read_rows(sql, cluster, &closed)?;
     rows.reverse();
@@ -27,7 +27,7 @@ fn read_rows(
     sql: &dyn Sql,
     cluster: &str,
     condition: &str,
-) -> SqlResult<Vec<(FaultId, Option<Fault>)>> {
+) -> SqlResult<Vec<(RecordId, Option<FindingRecord>)>> {
     let select = format!("SELECT id, body FROM fault WHERE cluster = ?1 AND {condition}");
     let mut unreadable = UnreadableRows::new(cluster, "fault");
 
@@ -40,7 +40,7 @@ fn read_rows(
 }
 
 /// Adds the steps to the history, and writes the faults that they change.
-pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[IncidentTransition]) -> SqlResult<()> {
+pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[ProblemTransition]) -> SqlResult<()> {
     let Some(first) = steps.first() else {
         return Ok(());
     };
@@ -54,29 +54,29 @@ pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[IncidentTransition]) 
     }
     for step in steps.iter().filter(|step| step.step.reopens()) {
         let select = "SELECT body FROM fault WHERE cluster = ?1 AND id = ?2";
-        let row = sql.first_row(select, params![cluster, number(step.fault)])?;
-        stored.extend(row.and_then(|row| Some((step.fault, row.json(0).ok()?))));
+        let row = sql.first_row(select, params![cluster, number(step.record)])?;
+        stored.extend(row.and_then(|row| Some((step.record, row.json(0).ok()?))));
     }
 
     let last = "SELECT MAX(place) FROM transition WHERE cluster = ?1";
     let mut place = sql.count(last, params![cluster])?;
-    let mut incidents = Incidents::default().with_faults(stored.values().cloned());
+    let mut problems = Problems::default().with_records(stored.values().cloned());
     for step in steps {
         place += 1;
         sql.execute(
             "INSERT INTO transition VALUES (?1, ?2, ?3, ?4)",
-            params![cluster, number(place), number(step.fault), to_json(step)?],
+            params![cluster, number(place), number(step.record), to_json(step)?],
         )?;
 
-        incidents.apply(step);
-        if let Some(fault) = incidents.get(step.fault) {
+        problems.apply(step);
+        if let Some(fault) = problems.get(step.record) {
             save(sql, cluster, fault, place)?;
             stored.insert(fault.id, fault.clone());
         }
     }
 
     // The end of a cause also changes its effects.
-    for fault in incidents.open() {
+    for fault in problems.open() {
         if stored.get(&fault.id) != Some(fault) {
             save(sql, cluster, fault, place)?;
         }
@@ -85,12 +85,12 @@ pub(super) fn apply(sql: &dyn Sql, cluster: &str, steps: &[IncidentTransition]) 
 }
 
 /// Lets retention delete a fault that no step will ever close.
-fn close_unreadable(sql: &dyn Sql, cluster: &str, id: FaultId, unix_ms: i64) -> SqlResult<()> {
+fn close_unreadable(sql: &dyn Sql, cluster: &str, id: RecordId, unix_ms: i64) -> SqlResult<()> {
     let close = "UPDATE fault SET closed_unix_ms = ?3 WHERE cluster = ?1 AND id = ?2";
     sql.execute(close, params![cluster, number(id), unix_ms])
 }
 
-fn save(sql: &dyn Sql, cluster: &str, fault: &Fault, place: u64) -> SqlResult<()> {
+fn save(sql: &dyn Sql, cluster: &str, fault: &FindingRecord, place: u64) -> SqlResult<()> {
     sql.execute(
         "INSERT INTO fault VALUES (?1, ?2, ?3, ?4, ?5)
          ON CONFLICT (cluster, id) DO UPDATE SET place = ?3, closed_unix_ms = ?4, body = ?5",

@@ -1,4 +1,4 @@
-//! History queries: the positions of the newest events, and the changes to incidents.
+//! History queries: the positions of the newest events, and the changes to problems.
 //!
 //! Rows are read in pages, so memory use stays close to the size of the result.
 
@@ -13,7 +13,7 @@ use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number};
 
 const EVENTS: &str = "SELECT place, kept_unix_ms, node FROM event";
 
-/// The SQL query that selects each incident change together with the change that opened its
+/// The SQL query that selects each problem change together with the change that opened its
 /// fault.
 const STEPS: &str = "
     SELECT step.place, step.body,
@@ -22,7 +22,7 @@ const STEPS: &str = "
             ORDER BY opening.place LIMIT 1)
     FROM transition AS step";
 
-/// Returns one page of incident changes after the ledger position `after`, oldest first.
+/// Returns one page of problem changes after the ledger position `after`, oldest first.
 pub(super) fn steps(sql: &dyn Sql, cluster: &str, mut after: u64) -> SqlResult<Vec<KeptStep>> {
     let select =
         format!("{STEPS} WHERE cluster = ?1 AND place > ?2 ORDER BY place LIMIT {MAX_STEPS_READ}");
@@ -44,7 +44,7 @@ pub(super) fn steps(sql: &dyn Sql, cluster: &str, mut after: u64) -> SqlResult<V
     Ok(steps)
 }
 
-/// Returns the ledger positions of the newest events and incident changes that match the query.
+/// Returns the ledger positions of the newest events and problem changes that match the query.
 pub(super) fn newest(sql: &dyn Sql, wanted: &NewestWanted) -> SqlResult<Newest> {
     let (cluster, node) = (wanted.cluster.as_str(), wanted.node.as_ref());
     Ok(Newest {

@@ -47,9 +47,9 @@ pub const MAX_RECORDS_READ: usize = 500;
 /// The most events that one read returns.
 pub const MAX_EVENTS_READ: usize = 500;
 
-/// The most incident changes that one read returns.
+/// The most problem changes that one read returns.
 pub const MAX_STEPS_READ: usize = 500;
-/// The most events, and the most incident changes, that [`Ledger::newest`] returns.
+/// The most events, and the most problem changes, that [`Ledger::newest`] returns.
 pub const MAX_NEWEST: usize = 10_000;
 
 /// The advice for a ledger that is lost.
@@ -145,20 +145,20 @@ pub struct EventsWanted {
     pub limit: usize,
 }
 
-/// A query for the newest events and incident changes.
+/// A query for the newest events and problem changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewestWanted {
     pub cluster: ClusterId,
-    /// Only events from this node, and changes to incidents that affect it.
+    /// Only events from this node, and changes to problems that affect it.
     pub node: Option<NodeName>,
     /// Excludes entries stored before this time, by the collector's wall clock.
     pub since_unix_ms: Option<i64>,
-    /// How many events and how many incident changes to return, at most [`MAX_NEWEST`] each. `None`
+    /// How many events and how many problem changes to return, at most [`MAX_NEWEST`] each. `None`
     /// returns only the oldest match.
     pub last: Option<usize>,
 }
 
-/// The ledger position and the storage time of an event or incident change.
+/// The ledger position and the storage time of an event or problem change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryMark {
     pub place: u64,
@@ -183,7 +183,7 @@ impl NewestWanted {
     }
 }
 
-/// The ledger positions of the newest events and incident changes, newest first.
+/// The ledger positions of the newest events and problem changes, newest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Newest {
     pub events: Vec<HistoryMark>,
@@ -223,10 +223,10 @@ pub trait Ledger: Send + Sync + 'static {
     /// Returns the matching events in ledger order, at most [`MAX_EVENTS_READ`].
     async fn events(&self, wanted: &EventsWanted) -> Result<Vec<KeptEvent>, LedgerError>;
 
-    /// Returns the incident changes after position `after`, oldest first, at most
+    /// Returns the problem changes after position `after`, oldest first, at most
     /// [`MAX_STEPS_READ`].
     async fn steps(&self, cluster: &ClusterId, after: u64) -> Result<Vec<KeptStep>, LedgerError>;
 
-    /// Returns the positions of the newest events and incident changes.
+    /// Returns the positions of the newest events and problem changes.
     async fn newest(&self, wanted: &NewestWanted) -> Result<Newest, LedgerError>;
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alerts::incident::Incidents;
+use alerts::problem::Problems;
 use facts::name::NodeName;
 use rusqlite::params;
 
@@ -18,7 +18,7 @@ pub(super) struct Head {
     pub(super) revision: Revision,
     pub(super) epoch: u64,
     pub(super) last_place: u64,
-    pub(super) last_incident: u64,
+    pub(super) last_problem: u64,
     pub(super) last_fault: u64,
 }
 
@@ -44,7 +44,7 @@ fn parse_head(rows: &[SqlRow]) -> SqlResult<Head> {
         revision: Revision(row.count(0)?),
         epoch: row.count(1)?,
         last_place: row.count(2)?,
-        last_incident: row.count(3)?,
+        last_problem: row.count(3)?,
         last_fault: row.count(4)?,
     })
 }
@@ -77,11 +77,11 @@ pub(super) fn records(
 /// Reads a cluster's present state. It needs no history.
 pub(super) fn snapshot(sql: &dyn Sql, cluster: &str) -> SqlResult<Snapshot> {
     let head = head(sql, cluster)?;
-    let incidents = Incidents::after(head.last_incident, head.last_fault);
+    let problems = Problems::after(head.last_problem, head.last_fault);
     let kept = LedgerState {
         spools: spools(sql, cluster)?,
         last_place: head.last_place,
-        incidents: Arc::new(incidents.with_faults(faults::read(sql, cluster)?)),
+        problems: Arc::new(problems.with_records(faults::read(sql, cluster)?)),
         maintenances: Arc::new(maintenances::read(sql, cluster)?),
         alerts: Arc::new(super::alerts::read(sql, cluster)?),
     };

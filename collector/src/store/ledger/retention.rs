@@ -25,7 +25,7 @@ const MAX_CLOCK_ADVANCE_MS: i64 = 86_400_000;
 pub struct Retention {
     pub max_age: Duration,
     pub max_events: u64,
-    /// The size limit for all clusters together. Incident changes count towards it, but only events
+    /// The size limit for all clusters together. Problem changes count towards it, but only events
     /// are deleted to meet it.
     pub max_bytes: u64,
 }

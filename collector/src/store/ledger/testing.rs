@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use alerts::incident::IncidentTransition;
+use alerts::problem::ProblemTransition;
 use facts::name::identity::ClusterId;
 
 use super::decision::{Decision, DecisionId, KeptEvent, KeptStep, LedgerRecord, Revision};
@@ -43,7 +43,7 @@ struct Cluster {
 }
 
 /// The state that survives a simulated power cut: the snapshot, and how many records, events and
-/// incident changes are on disk.
+/// problem changes are on disk.
 #[derive(Debug, Clone, Default)]
 struct Synced {
     records: usize,
@@ -150,8 +150,8 @@ impl Memory {
         Ok(events.take(limit).cloned().collect())
     }
 
-    /// Returns all incident changes of a cluster in order, so that a test can replay them itself.
-    pub fn all_steps(&self, cluster: &ClusterId) -> Vec<IncidentTransition> {
+    /// Returns all problem changes of a cluster in order, so that a test can replay them itself.
+    pub fn all_steps(&self, cluster: &ClusterId) -> Vec<ProblemTransition> {
         let store = self.lock();
         let steps = store.clusters.get(cluster).into_iter();
         steps
@@ -317,7 +317,10 @@ impl Cluster {
         }
         head.kept.apply(decision);
         for step in &decision.transitions {
-            let opening = self.steps.iter().find(|kept| kept.step.fault == step.fault);
+            let opening = self
+                .steps
+                .iter()
+                .find(|kept| kept.step.record == step.record);
             self.steps.push(KeptStep {
                 place: self.steps.len() as u64 + 1,
                 step: step.clone(),

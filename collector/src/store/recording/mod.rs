@@ -26,7 +26,7 @@ pub const RECORDINGS: &str = "recordings";
 pub(crate) const FORMAT: u64 = 1;
 /// The longest segment. A recording begins one or two segments before its occasion.
 pub(crate) const SEGMENT_MS: u64 = 600_000;
-/// For how long inputs are saved after an incident has changed.
+/// For how long inputs are saved after a problem has changed.
 pub(crate) const AFTERMATH_MS: u64 = 300_000;
 /// The size limit of an export, before compression.
 pub(crate) const MAX_EXPORT_BYTES: u64 = 256 << 20;
@@ -40,14 +40,14 @@ const DAY_MS: i64 = 86_400_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Occasion {
     Check,
-    /// An incident or a maintenance has changed.
+    /// A problem or a maintenance has changed.
     Change,
     Export,
 }
 
 impl Occasion {
     /// The day's writes after which this is no longer saved. So a script that polls neither wears
-    /// out an SD card nor displaces an incident.
+    /// out an SD card nor displaces a problem.
     fn daily_bytes(self) -> u64 {
         match self {
             Self::Check => 8 << 20,

@@ -86,7 +86,7 @@ async fn recordings_expire() {
 }
 
 #[tokio::test]
-async fn checks_leave_room_for_incidents() {
+async fn checks_leave_room_for_problems() {
     let dir = tempfile::tempdir().unwrap();
     let store = Recordings::open(dir.path().into());
     assert!(store.accepts(Occasion::Check, NOON));

@@ -9,18 +9,18 @@ use super::progress::due_rollout_message;
 use super::unsent::give_up_overdue;
 use super::weekly::due_weekly_message;
 use super::{AlertStep, AlertTransition, Alerts, PendingMessage};
-use crate::incident::FaultId;
+use crate::problem::RecordId;
 
 /// Returns the next changes to the alert state. Applying them can make more changes due, so call
 /// this until it returns none.
 pub fn decide(alerts: &Alerts, policy: &Policy, input: &AlertInput<'_>) -> Vec<AlertTransition> {
-    let muted = alerts.muted_faults(input.incidents, input.findings, input.unix_ms);
+    let muted = alerts.muted_records(input.problems, input.findings, input.unix_ms);
     decide_with_muted(&muted, alerts, policy, input)
 }
 
-/// Like [`decide`], but the caller says which faults are muted.
+/// Like [`decide`], but the caller says which findings are muted.
 pub fn decide_with_muted(
-    muted: &BTreeSet<FaultId>,
+    muted: &BTreeSet<RecordId>,
     alerts: &Alerts,
     policy: &Policy,
     input: &AlertInput<'_>,
@@ -31,7 +31,7 @@ pub fn decide_with_muted(
     }
 
     let mut steps = Vec::new();
-    let mut messages = incident_messages(muted, alerts, policy, input);
+    let mut messages = problem_messages(muted, alerts, policy, input);
     if alerts.week.is_some() {
         messages.extend(due_weekly_message(alerts, policy, input));
     } else if policy.weekly.is_some() {
@@ -39,7 +39,7 @@ pub fn decide_with_muted(
     }
     messages.extend(due_rollout_message(alerts, policy, input));
 
-    steps.extend(give_up_overdue(alerts, input.incidents, input.unix_ms));
+    steps.extend(give_up_overdue(alerts, input.problems, input.unix_ms));
     for (message, id) in messages.into_iter().zip(alerts.next_message()..) {
         steps.push(AlertStep::Pending(Box::new(PendingMessage {
             id,
@@ -54,14 +54,14 @@ pub fn decide_with_muted(
         .collect()
 }
 
-/// Returns the new messages about incidents, for all receivers. They have no ids yet.
-fn incident_messages(
-    muted: &BTreeSet<FaultId>,
+/// Returns the new messages about problems, for all receivers. They have no ids yet.
+fn problem_messages(
+    muted: &BTreeSet<RecordId>,
     alerts: &Alerts,
     policy: &Policy,
     input: &AlertInput<'_>,
 ) -> Vec<PendingMessage> {
-    let groups = input.incidents.groups(input.findings);
+    let groups = input.problems.groups(input.findings);
     let page = &policy.page;
 
     let mut messages = Vec::new();

@@ -25,7 +25,7 @@ impl Message {
             return;
         }
 
-        // The incident itself is missing while the ledger cannot be written.
+        // The problem itself is missing while the ledger cannot be written.
         let found = input.findings.iter().find(|found| {
             found.rule.name == self.rule
                 && sanitize_line(&found.subject.to_string()) == self.subject
@@ -34,8 +34,8 @@ impl Message {
             return self.add_age_if_outdated(input.unix_ms);
         };
 
-        match input.incidents.get(self.fault) {
-            Some(fault) if fault.is_open() => self.update_from_fault(fault, input),
+        match input.problems.get(self.record) {
+            Some(record) if record.is_open() => self.update_from_record(record, input),
             _ => {
                 self.text = sanitize_text(&found.text);
                 self.remedy.clone_from(&found.remedy);
@@ -52,7 +52,7 @@ impl Message {
         }
     }
 
-    /// Marks a message whose incident ended before it could be sent.
+    /// Marks a message whose problem ended before it could be sent.
     pub fn mark_as_over(&mut self) {
         self.mark_as_past("already over");
         self.remedy.clear();
@@ -63,7 +63,7 @@ impl Message {
     fn mark_as_past(&mut self, label: &str) {
         self.text = self.text.labelled(label);
 
-        // The details of urgent incidents predict resets, which have happened or not by now.
+        // The details of urgent problems predict resets, which have happened or not by now.
         if !self.alarms.is_empty() {
             self.text.clauses.clear();
             self.others.clear();

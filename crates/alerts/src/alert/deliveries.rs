@@ -1,18 +1,18 @@
-//! The delivery history of each fault.
+//! The delivery history of each finding.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
 use super::{MessageKind, PendingMessage};
-use crate::incident::FaultId;
+use crate::problem::RecordId;
 
-/// The number of faults whose deliveries are remembered. The newest are kept.
+/// The number of findings whose deliveries are remembered. The newest are kept.
 const MAX_FAULTS: usize = 500;
-/// The maximum number of deliveries stored per fault. The first and the newest are kept.
+/// The maximum number of deliveries stored per finding. The first and the newest are kept.
 const MAX_MESSAGES: usize = 50;
 
-/// The final result of one message about an incident to one receiver.
+/// The final result of one message about a problem to one receiver.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertDelivery {
     pub receiver: String,
@@ -23,15 +23,15 @@ pub struct AlertDelivery {
     pub failure: Option<String>,
 }
 
-/// The deliveries of each fault, oldest first.
+/// The deliveries of each finding, oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Deliveries(pub(super) BTreeMap<FaultId, Vec<AlertDelivery>>);
+pub(super) struct Deliveries(pub(super) BTreeMap<RecordId, Vec<AlertDelivery>>);
 
 impl Deliveries {
-    /// Appends the delivery to the history of each fault that the message is about.
+    /// Appends the delivery to the history of each finding that the message is about.
     pub(super) fn add(&mut self, pending: &PendingMessage, delivery: &AlertDelivery) {
-        for fault in &pending.members {
-            let all = self.0.entry(*fault).or_default();
+        for record in &pending.members {
+            let all = self.0.entry(*record).or_default();
             if all.len() >= MAX_MESSAGES {
                 all.remove(1);
             }
@@ -43,7 +43,7 @@ impl Deliveries {
         }
     }
 
-    pub(super) fn for_fault(&self, fault: FaultId) -> &[AlertDelivery] {
-        self.0.get(&fault).map_or(&[], Vec::as_slice)
+    pub(super) fn for_record(&self, record: RecordId) -> &[AlertDelivery] {
+        self.0.get(&record).map_or(&[], Vec::as_slice)
     }
 }

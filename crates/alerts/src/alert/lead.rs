@@ -1,4 +1,4 @@
-//! Selects the *lead* of each fault group (a cause and its effects): the fault that an alert about
+//! Selects the *lead* of each finding group (a cause and its effects): the finding that an alert about
 //! the group is mainly about.
 //!
 //! Any member that is not caused by planned maintenance can trigger the message, so a mild cause
@@ -7,19 +7,19 @@
 use std::collections::BTreeSet;
 
 use super::policy::Route;
-use crate::incident::wait::has_outlasted_delay;
-use crate::incident::{Fault, FaultGroup, FaultId, Incidents, Number};
+use crate::problem::wait::has_outlasted_delay;
+use crate::problem::{FindingRecord, Number, Problems, RecordGroup, RecordId};
 use judge::finding::Finding;
 use judge::rule::Urgency;
 
-/// The fault that a receiver's message about one fault group is mainly about.
+/// The finding that a receiver's message about one finding group is mainly about.
 pub(super) struct Lead<'a> {
-    pub(super) fault: &'a Fault,
+    pub(super) record: &'a FindingRecord,
     pub(super) route: &'a Route,
-    /// The root cause of the group. `None` if `fault` is itself the root cause.
-    pub(super) cause: Option<&'a Fault>,
-    /// The group's unmuted faults with `Urgency::AtOnce`. Can include `fault`.
-    pub(super) alarms: Vec<&'a Fault>,
+    /// The root cause of the group. `None` if `record` is itself the root cause.
+    pub(super) cause: Option<&'a FindingRecord>,
+    /// The group's unmuted findings with `Urgency::AtOnce`. Can include `record`.
+    pub(super) alarms: Vec<&'a FindingRecord>,
     /// The start of the newest other effect that hurts guests and has outlasted its delay.
     pub(super) harm_since_unix_ms: Option<i64>,
 }
@@ -27,10 +27,10 @@ pub(super) struct Lead<'a> {
 /// Selects the lead of each group for one receiver, given its routes and the mutes.
 pub(super) struct LeadSelector<'a> {
     pub(super) routes: &'a [&'a Route],
-    pub(super) muted: &'a BTreeSet<FaultId>,
-    /// The faults that the receiver was alerted about, in message threads that are still open.
-    pub(super) in_threads: BTreeSet<FaultId>,
-    pub(super) incidents: &'a Incidents,
+    pub(super) muted: &'a BTreeSet<RecordId>,
+    /// The findings that the receiver was alerted about, in message threads that are still open.
+    pub(super) in_threads: BTreeSet<RecordId>,
+    pub(super) problems: &'a Problems,
     pub(super) findings: &'a [Finding],
     /// The name and the id of the cluster.
     pub(super) cluster: [&'a str; 2],
@@ -38,44 +38,44 @@ pub(super) struct LeadSelector<'a> {
 }
 
 impl<'a> LeadSelector<'a> {
-    pub(super) fn select(&self, groups: &[FaultGroup<'a>]) -> Vec<Lead<'a>> {
+    pub(super) fn select(&self, groups: &[RecordGroup<'a>]) -> Vec<Lead<'a>> {
         groups
             .iter()
             .filter_map(|group| self.lead_of(group))
             .collect()
     }
 
-    /// Returns the incidents whose cluster-wide faults are all muted or match no route.
+    /// Returns the problems whose cluster-wide findings are all muted or match no route.
     pub(super) fn suppressed_cluster_wide(&self) -> BTreeSet<Number> {
         let (mut all, mut routed) = (BTreeSet::new(), BTreeSet::new());
-        for fault in self.incidents.open() {
-            if !fault.is_cluster_wide() {
+        for record in self.problems.open() {
+            if !record.is_cluster_wide() {
                 continue;
             }
-            all.insert(fault.place.incident);
+            all.insert(record.place.problem);
 
-            if self.route_for(fault).is_some() && !self.muted.contains(&fault.id) {
-                routed.insert(fault.place.incident);
+            if self.route_for(record).is_some() && !self.muted.contains(&record.id) {
+                routed.insert(record.place.problem);
             }
         }
         all.difference(&routed).copied().collect()
     }
 
-    /// Returns the group's worst fault that is unmuted, routed and due, or `None` if no fault needs
+    /// Returns the group's worst finding that is unmuted, routed and due, or `None` if no finding needs
     /// a message.
-    fn lead_of(&self, group: &FaultGroup<'a>) -> Option<Lead<'a>> {
+    fn lead_of(&self, group: &RecordGroup<'a>) -> Option<Lead<'a>> {
         let cause = group.cause;
         let mut unmuted = Vec::from_iter(group.members());
-        unmuted.retain(|fault| !self.muted.contains(&fault.id));
+        unmuted.retain(|record| !self.muted.contains(&record.id));
 
         let mut due = unmuted.clone();
-        due.retain(|fault| self.route_for(fault).is_some() && self.is_due(fault));
+        due.retain(|record| self.route_for(record).is_some() && self.is_due(record));
         if due.is_empty() {
             return None;
         }
 
         // If a message is sent anyway, it can be about a cause that is too recent to trigger one.
-        if unmuted.iter().any(|fault| fault.id == cause.id)
+        if unmuted.iter().any(|record| record.id == cause.id)
             && self.route_for(cause).is_some()
             && self.is_still_found(cause)
             && cause.rule.urgency > Urgency::WeakPoint
@@ -83,35 +83,36 @@ impl<'a> LeadSelector<'a> {
             due.push(cause);
         }
 
-        let fault = group.worst_of(due.into_iter())?;
-        unmuted.retain(|other| other.rule.urgency == Urgency::AtOnce && self.is_news(other, fault));
+        let record = group.worst_of(due.into_iter())?;
+        unmuted
+            .retain(|other| other.rule.urgency == Urgency::AtOnce && self.is_news(other, record));
         Some(Lead {
-            fault,
-            route: self.route_for(fault)?,
-            cause: (fault.id != cause.id).then_some(cause),
+            record,
+            route: self.route_for(record)?,
+            cause: (record.id != cause.id).then_some(cause),
             alarms: unmuted,
-            harm_since_unix_ms: self.newest_harm_unix_ms(group, fault),
+            harm_since_unix_ms: self.newest_harm_unix_ms(group, record),
         })
     }
 
-    /// Whether a fault adds to what the lead says. An effect does not if it is milder, or if it only
+    /// Whether a finding adds to what the lead says. An effect does not if it is milder, or if it only
     /// confirms the harm to the lead's guests. What befalls the cluster itself is more than that harm.
-    fn is_news(&self, fault: &Fault, lead: &Fault) -> bool {
-        if fault.id == lead.id || fault.place.under.is_none() {
+    fn is_news(&self, record: &FindingRecord, lead: &FindingRecord) -> bool {
+        if record.id == lead.id || record.place.under.is_none() {
             return true;
         }
-        if fault.said.severity < lead.said.severity {
+        if record.said.severity < lead.said.severity {
             return false;
         }
 
-        let hurt = &fault.text(self.findings).hurt;
+        let hurt = &record.text(self.findings).hurt;
         let told = &lead.text(self.findings).hurt;
-        fault.can_follow_from_lost_nodes()
+        record.can_follow_from_lost_nodes()
             || hurt.is_empty()
             || hurt.iter().any(|guest| !told.contains(guest))
     }
 
-    fn newest_harm_unix_ms(&self, group: &FaultGroup<'a>, lead: &Fault) -> Option<i64> {
+    fn newest_harm_unix_ms(&self, group: &RecordGroup<'a>, lead: &FindingRecord) -> Option<i64> {
         let mut newest: Option<i64> = None;
         for effect in &group.effects {
             let hurts_guests = !effect.text(self.findings).hurt.is_empty();
@@ -122,21 +123,21 @@ impl<'a> LeadSelector<'a> {
         newest
     }
 
-    /// Whether the fault already has a message thread, or has lasted long enough to start one.
-    fn is_due(&self, fault: &Fault) -> bool {
-        let found = fault.finding(self.findings);
-        self.in_threads.contains(&fault.id)
-            || (has_outlasted_delay(fault, found, self.unix_ms) && self.is_still_found(fault))
+    /// Whether the finding already has a message thread, or has lasted long enough to start one.
+    fn is_due(&self, record: &FindingRecord) -> bool {
+        let found = record.finding(self.findings);
+        self.in_threads.contains(&record.id)
+            || (has_outlasted_delay(record, found, self.unix_ms) && self.is_still_found(record))
     }
 
-    /// Whether a rule still finds the fault. It stays open for a while after its problem has
+    /// Whether a rule still finds the finding. It stays open for a while after its problem has
     /// disappeared, and must not trigger an alert then.
-    fn is_still_found(&self, fault: &Fault) -> bool {
-        fault.is_history() || fault.finding(self.findings).is_some()
+    fn is_still_found(&self, record: &FindingRecord) -> bool {
+        record.is_history() || record.finding(self.findings).is_some()
     }
 
-    fn route_for(&self, fault: &Fault) -> Option<&'a Route> {
+    fn route_for(&self, record: &FindingRecord) -> Option<&'a Route> {
         let mut routes = self.routes.iter().copied();
-        routes.find(|route| route.matches(fault, self.cluster, self.unix_ms))
+        routes.find(|route| route.matches(record, self.cluster, self.unix_ms))
     }
 }

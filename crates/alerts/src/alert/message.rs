@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::incident::{Fault, FaultId, Number};
+use crate::problem::{FindingRecord, Number, RecordId};
 use facts::name::list::{group_by_words, listed};
 use facts::text::is_unprintable;
 use health::words::exact_time;
@@ -15,36 +15,36 @@ use judge::rule::RuleId;
 
 /// The maximum number of evidence lines in one message.
 pub const MAX_EVIDENCE: usize = 3;
-/// The maximum number of other faults that a message lists. The rest are only counted.
+/// The maximum number of other findings that a message lists. The rest are only counted.
 pub const MAX_OTHERS: usize = 5;
 
 /// The reason for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MessageKind {
-    /// The first message about the incident.
+    /// The first message about the problem.
     Opened,
-    /// The incident is still open, and its text has changed.
+    /// The problem is still open, and its text has changed.
     Changed,
-    /// The incident has become worse.
+    /// The problem has become worse.
     Worse,
     /// Another problem was added to those that this message thread covers.
     More,
-    /// The incident was over and has come back.
+    /// The problem was over and has come back.
     Again,
-    /// The incident is still open after a long time.
+    /// The problem is still open after a long time.
     Reminder,
-    /// The incident is over.
+    /// The problem is over.
     Over,
-    /// The thread ends without good news: the incident has become part of another one, or its element
+    /// The thread ends without good news: the problem has become part of another one, or its element
     /// is degraded in another way.
     Joined,
-    /// The incident is over, but nobody is to be notified. Only for services that show open
-    /// incidents.
+    /// The problem is over, but nobody is to be notified. Only for services that show open
+    /// problems.
     Closed,
-    /// The weekly summary, which belongs to no single incident.
+    /// The weekly summary, which belongs to no single problem.
     Weekly,
-    /// The progress of a rollout, which has a thread but no incident.
+    /// The progress of a rollout, which has a thread but no problem.
     Progress,
 }
 
@@ -79,14 +79,16 @@ pub struct Message {
     pub cluster: String,
     /// The cluster's id. Names need not be unique.
     pub cluster_id: String,
-    /// 0 if the message is about no incident: the weekly one, or a fault of the collector itself.
-    pub incident: Number,
-    /// The fault that the headline is about, or 0.
-    pub fault: FaultId,
+    /// 0 if the message is about no problem: the weekly one, or a finding of the collector itself.
+    #[serde(alias = "incident")]
+    pub problem: Number,
+    /// The finding that the headline is about, or 0.
+    #[serde(alias = "fault")]
+    pub record: RecordId,
     pub severity: Severity,
     pub rule: String,
     pub subject: String,
-    /// The description of the incident, as also shown in the terminal and the web UI.
+    /// The description of the problem, as also shown in the terminal and the web UI.
     pub text: Text,
     pub began_unix_ms: i64,
     /// The time of the state that this message describes.
@@ -98,23 +100,24 @@ pub struct Message {
     /// The settings that changed just before.
     #[serde(default)]
     pub changes: Vec<String>,
-    /// The urgent faults in this message. A new one can notify the receiver again.
+    /// The urgent findings in this message. A new one can notify the receiver again.
     pub alarms: BTreeSet<Alarm>,
     /// The root cause, if the message is mainly about one of its effects.
-    pub cause: Option<FaultId>,
-    /// One sentence for each other fault in this message: at most [`MAX_OTHERS`], then a count
+    pub cause: Option<RecordId>,
+    /// One sentence for each other finding in this message: at most [`MAX_OTHERS`], then a count
     /// of the rest.
     pub others: Vec<String>,
     /// The steps that fix the problem.
     pub remedy: Vec<String>,
-    /// The URL of the incident's page. Empty if no pages are configured.
+    /// The URL of the problem's page. Empty if no pages are configured.
     pub link: String,
 }
 
-/// A fault with `Urgency::AtOnce`, as a message listed it.
+/// A finding with `Urgency::AtOnce`, as a message listed it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Alarm {
-    pub fault: FaultId,
+    #[serde(alias = "fault")]
+    pub record: RecordId,
     #[serde(deserialize_with = "judge::rule::deserialize")]
     pub rule: RuleId,
     /// Whether it predicted a reset.
@@ -122,11 +125,11 @@ pub struct Alarm {
 }
 
 impl Alarm {
-    pub(super) fn of(fault: &Fault) -> Self {
+    pub(super) fn of(record: &FindingRecord) -> Self {
         Self {
-            fault: fault.id,
-            rule: fault.rule,
-            is_countdown: fault.said.prediction.is_some(),
+            record: record.id,
+            rule: record.rule,
+            is_countdown: record.said.prediction.is_some(),
         }
     }
 }
@@ -136,7 +139,7 @@ impl Alarm {
 pub struct MessageLine {
     pub label: &'static str,
     pub words: String,
-    /// Whether `words` is the URL of the incident's page.
+    /// Whether `words` is the URL of the problem's page.
     pub is_link: bool,
 }
 
@@ -218,8 +221,8 @@ impl Message {
         let time_label = if self.kind.is_end() { "began" } else { "since" };
         lines.push(MessageLine::new("quorum", self.quorum.clone()));
         lines.push(MessageLine::new(time_label, exact_time(self.began_unix_ms)));
-        if self.incident != 0 {
-            lines.push(MessageLine::new("problem", format!("#{}", self.incident)));
+        if self.problem != 0 {
+            lines.push(MessageLine::new("problem", format!("#{}", self.problem)));
         }
         lines.push(MessageLine {
             label: MessageLine::LINK_LABEL,

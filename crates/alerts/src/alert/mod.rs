@@ -1,8 +1,8 @@
-//! Alerts about incidents: one thread per incident, never lost and never repeated.
+//! Alerts about problems: one thread per problem, never lost and never repeated.
 //!
 //! [`Alerts`] holds the pending messages, each receiver's message threads and the mutes. Only
 //! [`AlertTransition`]s change it, and it is stored as [`AlertRecord`]s.
-//! [`decide()`] computes the next transitions from the incidents and the operator's [`Policy`]. It
+//! [`decide()`] computes the next transitions from the problems and the operator's [`Policy`]. It
 //! is stateless and compares what each receiver should know with what it was sent. A route whose
 //! hours begin, a mute that ends and a new receiver therefore need no special case.
 
@@ -29,7 +29,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::incident::{FaultId, Number, RETURN_MS};
+use crate::problem::{Number, RETURN_MS, RecordId};
 use deliveries::Deliveries;
 use health::state::{Harm, HurtGuest};
 use judge::finding::Severity;
@@ -50,7 +50,7 @@ pub use record::AlertRecord;
 pub const MAX_PENDING: usize = 1_000;
 /// The limit of alarms that a thread remembers.
 const MAX_ALARMS: usize = 500;
-/// How long an ended message thread is kept. It exceeds both the time in which an incident can
+/// How long an ended message thread is kept. It exceeds both the time in which a problem can
 /// reopen and the delay of its final message.
 const FORGOTTEN_AFTER_MS: i64 = 2 * RETURN_MS;
 /// The age at which an undelivered message is dropped as too old to be useful.
@@ -116,12 +116,12 @@ pub enum AlertStep {
 pub struct PendingMessage {
     pub id: MessageId,
     pub to: BTreeSet<String>,
-    /// The fault that started the message thread. It identifies the thread.
-    pub head: FaultId,
-    /// The leading faults of all that the thread covers.
-    pub members: BTreeSet<FaultId>,
-    /// The grouping key: incidents with the same key share a thread. Empty if the route does not
-    /// group incidents.
+    /// The finding that started the message thread. It identifies the thread.
+    pub head: RecordId,
+    /// The leading findings of all that the thread covers.
+    pub members: BTreeSet<RecordId>,
+    /// The grouping key: problems with the same key share a thread. Empty if the route does not
+    /// group problems.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub group: String,
     /// Whether the thread ends without a notification.
@@ -130,12 +130,12 @@ pub struct PendingMessage {
     pub message: Message,
 }
 
-/// The state of a message thread: the messages about one incident that one receiver got.
+/// The state of a message thread: the messages about one problem that one receiver got.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Thread {
-    pub members: BTreeSet<FaultId>,
+    pub members: BTreeSet<RecordId>,
     /// The members at the last notification. Edits have added the others.
-    pub notified: BTreeSet<FaultId>,
+    pub notified: BTreeSet<RecordId>,
     /// The newest alarms that were listed since the thread last opened.
     pub alarms: BTreeSet<Alarm>,
     /// The guests that notifications have named since the thread last opened.
@@ -160,7 +160,7 @@ pub struct Thread {
 pub struct Alerts {
     last_message: MessageId,
     pending: BTreeMap<MessageId, Arc<PendingMessage>>,
-    threads: BTreeMap<(String, FaultId), Thread>,
+    threads: BTreeMap<(String, RecordId), Thread>,
     deliveries: Deliveries,
     mutes: BTreeMap<Number, Mute>,
     /// The alerts since the last weekly summary. `None` if the summary has never been enabled.
@@ -181,8 +181,8 @@ impl Thread {
 }
 
 impl PendingMessage {
-    /// Creates a message that is about no incident. It gets its id later.
-    fn without_faults(to: BTreeSet<String>, head: FaultId, message: Message) -> Self {
+    /// Creates a message that is about no problem. It gets its id later.
+    fn without_records(to: BTreeSet<String>, head: RecordId, message: Message) -> Self {
         Self {
             id: 0,
             to,
@@ -209,7 +209,7 @@ impl PendingMessage {
 }
 
 /// Builds the globally unique id of a thread.
-pub fn thread(cluster_id: &str, head: FaultId) -> String {
+pub fn thread(cluster_id: &str, head: RecordId) -> String {
     let letters = cluster_id.chars().filter(char::is_ascii_alphanumeric);
     format!("{}-{head}", letters.collect::<String>())
 }
@@ -266,23 +266,23 @@ impl Alerts {
             .any(|(_, later)| later.head == pending.head && later.to.contains(receiver))
     }
 
-    /// The deliveries about a fault, oldest first.
-    pub fn deliveries(&self, fault: FaultId) -> &[AlertDelivery] {
-        self.deliveries.for_fault(fault)
+    /// The deliveries about a finding, oldest first.
+    pub fn deliveries(&self, record: RecordId) -> &[AlertDelivery] {
+        self.deliveries.for_record(record)
     }
 
-    /// Returns the receiver's message thread that was started by the fault `head`.
-    pub fn thread(&self, receiver: &str, head: FaultId) -> Option<&Thread> {
+    /// Returns the receiver's message thread that was started by the finding `head`.
+    pub fn thread(&self, receiver: &str, head: RecordId) -> Option<&Thread> {
         self.threads.get(&(receiver.to_owned(), head))
     }
 
-    /// Returns a receiver's message threads, each with the fault that started it.
+    /// Returns a receiver's message threads, each with the finding that started it.
     pub fn threads_of<'a>(
         &'a self,
         receiver: &'a str,
-    ) -> impl Iterator<Item = (FaultId, &'a Thread)> {
-        let first = (receiver.to_owned(), FaultId::MIN);
-        let last = (receiver.to_owned(), FaultId::MAX);
+    ) -> impl Iterator<Item = (RecordId, &'a Thread)> {
+        let first = (receiver.to_owned(), RecordId::MIN);
+        let last = (receiver.to_owned(), RecordId::MAX);
         self.threads
             .range(first..=last)
             .map(|((_, head), thread)| (*head, thread))
@@ -306,7 +306,7 @@ impl Alerts {
             }
             AlertStep::Muted(mute) => {
                 self.mutes.retain(|_, old| !old.is_replaced_by(mute));
-                self.mutes.insert(mute.incident, Mute::clone(mute));
+                self.mutes.insert(mute.problem, Mute::clone(mute));
             }
             AlertStep::Unmuted(numbers) => self.mutes.retain(|number, _| !numbers.contains(number)),
             AlertStep::WeekBegins => self.begin_week(at),
@@ -343,7 +343,7 @@ impl Alerts {
         self.forget_ended_threads(at);
     }
 
-    /// Drops the threads that ended so long ago that their incidents cannot come back.
+    /// Drops the threads that ended so long ago that their problems cannot come back.
     fn forget_ended_threads(&mut self, at: i64) {
         let heads = self.pending.values().map(|pending| pending.head);
         let undelivered = LazyCell::new(|| heads.collect::<BTreeSet<_>>());
@@ -355,7 +355,7 @@ impl Alerts {
         });
     }
 
-    /// Starts the period of the next weekly summary. Incidents in open threads count as already
+    /// Starts the period of the next weekly summary. Problems in open threads count as already
     /// reported.
     fn begin_week(&mut self, at: i64) {
         let open = self.threads.values().filter(|thread| !thread.is_over);

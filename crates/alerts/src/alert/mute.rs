@@ -1,7 +1,7 @@
-//! Mutes: a person knows of an incident, and wants no messages about it for a time. Verdicts can
+//! Mutes: a person knows of a problem, and wants no messages about it for a time. Verdicts can
 //! accept it too.
 //!
-//! A mute remembers faults by rule and subject, so it follows them into another incident, and when they
+//! A mute remembers findings by rule and subject, so it follows them into another problem, and when they
 //! return under a new number. It also remembers how bad they were, and does not hold while they are worse.
 
 use std::collections::BTreeSet;
@@ -9,9 +9,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{AlertStep, Alerts};
-use crate::incident::{
-    Fault, FaultId, Incident, IncidentDetails, IncidentStep, IncidentTransition, Incidents, Number,
-    Place,
+use crate::problem::{
+    FindingRecord, Number, Place, Problem, ProblemDetails, ProblemStep, ProblemTransition,
+    Problems, RecordId,
 };
 use facts::name::NodeName;
 use health::element::Element;
@@ -24,21 +24,23 @@ const MAX_MUTE_MS: i64 = 366 * 86_400_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mute {
-    /// The number and the headline that the incident had when it was muted.
-    pub incident: Number,
+    /// The number and the headline that the problem had when it was muted.
+    #[serde(alias = "incident")]
+    pub problem: Number,
     pub headline: String,
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
-    /// Whether verdicts accept its faults too.
+    /// Whether verdicts accept its findings too.
     #[serde(default)]
     pub accepts: bool,
-    faults: Vec<FaultExtent>,
+    #[serde(alias = "faults")]
+    records: Vec<RecordExtent>,
 }
 
-/// How bad a fault is, by its stored details and its current finding together.
+/// How bad a finding is, by its stored details and its current finding together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct FaultExtent {
+struct RecordExtent {
     #[serde(deserialize_with = "judge::rule::deserialize")]
     rule: RuleId,
     subject: Element,
@@ -51,37 +53,37 @@ struct FaultExtent {
     since_unix_ms: i64,
 }
 
-impl FaultExtent {
-    /// Measures a fault by the worse of its stored details and its current finding.
-    fn of(fault: &Fault, findings: &[Finding]) -> Self {
+impl RecordExtent {
+    /// Measures a finding by the worse of its stored details and its current finding.
+    fn of(record: &FindingRecord, findings: &[Finding]) -> Self {
         let mut extent = Self {
-            rule: fault.rule,
-            subject: fault.subject.clone(),
-            severity: fault.said.severity,
-            nodes: fault.said.nodes.clone(),
+            rule: record.rule,
+            subject: record.subject.clone(),
+            severity: record.said.severity,
+            nodes: record.said.nodes.clone(),
             hurt: BTreeSet::new(),
             symptoms: BTreeSet::new(),
             values: Vec::new(),
-            since_unix_ms: fault.since_unix_ms(),
+            since_unix_ms: record.since_unix_ms(),
         };
 
-        if let Some(found) = fault.finding(findings) {
+        if let Some(found) = record.finding(findings) {
             extent.severity = extent.severity.max(found.severity);
             extent.nodes.extend(found.nodes.iter().cloned());
             extent.symptoms.clone_from(&found.shows_at);
             extent.values.clone_from(&found.values);
         }
 
-        let (stored, current) = (&fault.said.text, fault.text(findings));
+        let (stored, current) = (&record.said.text, record.text(findings));
         for hurt in stored.hurt.iter().chain(&current.hurt) {
             extent.hurt.insert((hurt.guest.id, hurt.harm));
         }
         extent
     }
 
-    /// A fault that comes back after its repair is news, while a weak point is the same as before.
-    fn is_occurrence_of(&self, fault: &Fault) -> bool {
-        self.since_unix_ms == fault.since_unix_ms() || fault.rule.urgency == Urgency::WeakPoint
+    /// A finding that comes back after its repair is news, while a weak point is the same as before.
+    fn is_occurrence_of(&self, record: &FindingRecord) -> bool {
+        self.since_unix_ms == record.since_unix_ms() || record.rule.urgency == Urgency::WeakPoint
     }
 
     /// Whether the guest suffers at least this much. The worst harm sorts first.
@@ -91,41 +93,42 @@ impl FaultExtent {
     }
 }
 
-/// Whether the fault says that a watchdog is about to reset a node.
-fn predicts_reset(fault: &Fault, findings: &[Finding]) -> bool {
-    let found = fault.finding(findings);
-    fault.rule == judge::rule::faults::HA_WATCHDOG_EXPIRING
-        || fault.said.prediction.is_some()
+/// Whether the finding says that a watchdog is about to reset a node.
+fn predicts_reset(record: &FindingRecord, findings: &[Finding]) -> bool {
+    let found = record.finding(findings);
+    record.rule == judge::rule::faults::HA_WATCHDOG_EXPIRING
+        || record.said.prediction.is_some()
         || found.is_some_and(|found| found.prediction.is_some())
 }
 
 impl Mute {
-    fn extent_of(&self, rule: RuleId, subject: &Element) -> Option<&FaultExtent> {
-        let mut faults = self.faults.iter();
-        faults.find(|known| known.rule == rule && known.subject == *subject)
+    fn extent_of(&self, rule: RuleId, subject: &Element) -> Option<&RecordExtent> {
+        let mut records = self.records.iter();
+        records.find(|known| known.rule == rule && known.subject == *subject)
     }
 
-    fn has_fault(&self, fault: &Fault) -> bool {
-        self.extent_of(fault.rule, &fault.subject).is_some()
+    fn has_record(&self, record: &FindingRecord) -> bool {
+        self.extent_of(record.rule, &record.subject).is_some()
     }
 
-    /// Whether a newer mute has the same number or exactly the same faults.
+    /// Whether a newer mute has the same number or exactly the same findings.
     pub fn is_replaced_by(&self, newer: &Self) -> bool {
-        let mut faults = newer.faults.iter();
-        let includes_all = faults.all(|fault| self.extent_of(fault.rule, &fault.subject).is_some());
-        self.incident == newer.incident || (includes_all && self.faults.len() == newer.faults.len())
+        let mut records = newer.records.iter();
+        let includes_all =
+            records.all(|record| self.extent_of(record.rule, &record.subject).is_some());
+        self.problem == newer.problem || (includes_all && self.records.len() == newer.records.len())
     }
 
-    /// Whether this fault of the incident is no worse news than what was muted.
-    fn covers(&self, fault: &Fault, incident: &Incident<'_>, findings: &[Finding]) -> bool {
-        if predicts_reset(fault, findings) {
+    /// Whether this finding of the problem is no worse news than what was muted.
+    fn covers(&self, record: &FindingRecord, problem: &Problem<'_>, findings: &[Finding]) -> bool {
+        if predicts_reset(record, findings) {
             return false;
         }
 
-        let now = FaultExtent::of(fault, findings);
+        let now = RecordExtent::of(record, findings);
         for (guest, harm) in &now.hurt {
             if !self
-                .faults
+                .records
                 .iter()
                 .any(|known| known.harms_at_least(*guest, *harm))
             {
@@ -133,12 +136,12 @@ impl Mute {
             }
         }
 
-        let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
-            return self.covers_new_fault(fault, &now, incident);
+        let Some(known) = self.extent_of(record.rule, &record.subject) else {
+            return self.covers_new_record(record, &now, problem);
         };
 
-        // A fault that is about to close has no finding, and so no values to compare.
-        if fault.finding(findings).is_some() && now.values != known.values {
+        // A finding that is about to close has no finding, and so no values to compare.
+        if record.finding(findings).is_some() && now.values != known.values {
             return false;
         }
         now.severity <= known.severity
@@ -146,26 +149,31 @@ impl Mute {
             && now.symptoms.is_subset(&known.symptoms)
     }
 
-    /// Whether verdicts accept this fault.
-    fn accepts(&self, fault: &Fault, incident: &Incident<'_>, findings: &[Finding]) -> bool {
-        let Some(known) = self.extent_of(fault.rule, &fault.subject) else {
+    /// Whether verdicts accept this finding.
+    fn accepts(&self, record: &FindingRecord, problem: &Problem<'_>, findings: &[Finding]) -> bool {
+        let Some(known) = self.extent_of(record.rule, &record.subject) else {
             return false;
         };
-        self.accepts && known.is_occurrence_of(fault) && self.covers(fault, incident, findings)
+        self.accepts && known.is_occurrence_of(record) && self.covers(record, problem, findings)
     }
 
-    /// Whether a fault that came later is only a mild effect or cause of a muted one.
-    fn covers_new_fault(&self, fault: &Fault, now: &FaultExtent, incident: &Incident<'_>) -> bool {
-        if fault.rule.urgency == Urgency::AtOnce {
+    /// Whether a finding that came later is only a mild effect or cause of a muted one.
+    fn covers_new_record(
+        &self,
+        record: &FindingRecord,
+        now: &RecordExtent,
+        problem: &Problem<'_>,
+    ) -> bool {
+        if record.rule.urgency == Urgency::AtOnce {
             return false;
         }
 
-        let root = incident.root_of(fault);
-        for other in incident.open_faults() {
+        let root = problem.root_of(record);
+        for other in problem.open_records() {
             if let Some(known) = self.extent_of(other.rule, &other.subject)
-                && incident.root_of(other).id == root.id
+                && problem.root_of(other).id == root.id
                 && now.severity <= known.severity
-                && fault.rule.urgency <= known.rule.urgency
+                && record.rule.urgency <= known.rule.urgency
                 && ((other.id == root.id && !root.is_plan()) || now.nodes.is_subset(&known.nodes))
             {
                 return true;
@@ -182,107 +190,110 @@ impl Alerts {
         all.filter(move |mute| now_unix_ms < mute.until_unix_ms)
     }
 
-    /// Returns the mute that holds for an incident. If muted incidents have merged, it is the one that
+    /// Returns the mute that holds for a problem. If muted problems have merged, it is the one that
     /// ends first.
     pub fn mute_of(
         &self,
-        incident: &Incident<'_>,
+        problem: &Problem<'_>,
         findings: &[Finding],
         now_unix_ms: i64,
     ) -> Option<&Mute> {
         let mut related = Vec::from_iter(self.mutes(now_unix_ms));
-        related.retain(|mute| incident.open_faults().any(|fault| mute.has_fault(fault)));
+        related.retain(|mute| problem.open_records().any(|record| mute.has_record(record)));
 
-        // Every open fault needs a mute that covers it.
+        // Every open finding needs a mute that covers it.
         let mut needed = Vec::new();
-        for fault in incident.open_faults() {
+        for record in problem.open_records() {
             let longest = related
                 .iter()
-                .filter(|mute| mute.covers(fault, incident, findings))
+                .filter(|mute| mute.covers(record, problem, findings))
                 .max_by_key(|mute| mute.until_unix_ms)?;
             needed.push(*longest);
         }
         needed.into_iter().min_by_key(|mute| mute.until_unix_ms)
     }
 
-    /// Returns the mutes that a person means by an incident's number, whether they hold or not.
-    pub fn mutes_about(
-        &self,
-        number: Number,
-        incidents: &Incidents,
-        now_unix_ms: i64,
-    ) -> Vec<&Mute> {
-        if let Some(exact) = self.mutes(now_unix_ms).find(|mute| mute.incident == number) {
+    /// Returns the mutes that a person means by a problem's number, whether they hold or not.
+    pub fn mutes_about(&self, number: Number, problems: &Problems, now_unix_ms: i64) -> Vec<&Mute> {
+        if let Some(exact) = self.mutes(now_unix_ms).find(|mute| mute.problem == number) {
             return vec![exact];
         }
 
-        let Some(incident) = incidents.incident(number) else {
+        let Some(problem) = problems.problem(number) else {
             return Vec::new();
         };
-        // An old number does not stand for the larger incident that it has merged into.
-        if incident.number != number {
+        // An old number does not stand for the larger problem that it has merged into.
+        if problem.number != number {
             return Vec::new();
         }
 
         let mut mutes = Vec::from_iter(self.mutes(now_unix_ms));
-        mutes.retain(|mute| incident.faults.iter().any(|fault| mute.has_fault(fault)));
+        mutes.retain(|mute| problem.records.iter().any(|record| mute.has_record(record)));
         mutes
     }
 
-    /// Returns the mutes that verdicts depend on, with only the faults that have lasted since.
-    pub fn acceptances(&self, incidents: &Incidents, now_unix_ms: i64) -> Vec<Mute> {
+    /// Returns the mutes that verdicts depend on, with only the findings that have lasted since.
+    pub fn acceptances(&self, problems: &Problems, now_unix_ms: i64) -> Vec<Mute> {
         let mut mutes =
             Vec::from_iter(self.mutes(now_unix_ms).filter(|mute| mute.accepts).cloned());
         for mute in &mut mutes {
-            mute.faults.retain(|known| {
-                let fault = incidents.about(known.rule, &known.subject);
-                fault.is_some_and(|fault| fault.is_open() && known.is_occurrence_of(fault))
+            mute.records.retain(|known| {
+                let record = problems.about(known.rule, &known.subject);
+                record.is_some_and(|record| record.is_open() && known.is_occurrence_of(record))
             });
         }
         mutes
     }
 
-    /// Restores [`Self::acceptances`] in a replay, and opens those of their faults that it has not seen.
-    pub fn restore_acceptances(&mut self, mutes: Vec<Mute>, incidents: &mut Incidents) {
+    /// Restores [`Self::acceptances`] in a replay, and opens those of their findings that it has not seen.
+    pub fn restore_acceptances(&mut self, mutes: Vec<Mute>, problems: &mut Problems) {
         self.mutes.retain(|_, mute| !mute.accepts);
         for mut mute in mutes {
-            for known in &mut mute.faults {
-                if let Some(fault) = incidents.about(known.rule, &known.subject)
-                    && fault.is_open()
+            for known in &mut mute.records {
+                if let Some(record) = problems.about(known.rule, &known.subject)
+                    && record.is_open()
                 {
-                    known.since_unix_ms = fault.since_unix_ms();
+                    known.since_unix_ms = record.since_unix_ms();
                     continue;
                 }
 
-                let fault = incidents.faults().map(|fault| fault.id).max().unwrap_or(0) + 1;
-                let step = IncidentStep::Opened {
+                let record = problems
+                    .records()
+                    .map(|record| record.id)
+                    .max()
+                    .unwrap_or(0)
+                    + 1;
+                let step = ProblemStep::Opened {
                     rule: known.rule,
                     subject: known.subject.clone(),
-                    said: IncidentDetails::new(known.severity, mute.headline.as_str()),
+                    said: ProblemDetails::new(known.severity, mute.headline.as_str()),
                 };
-                incidents.apply(&IncidentTransition {
-                    fault,
-                    place: Place::first(mute.incident),
+                problems.apply(&ProblemTransition {
+                    record,
+                    place: Place::first(mute.problem),
                     at_unix_ms: known.since_unix_ms,
                     step,
                 });
             }
-            self.mutes.insert(mute.incident, mute);
+            self.mutes.insert(mute.problem, mute);
         }
     }
 
-    /// Gives each finding the number of its incident, and the acceptance that holds for it.
-    pub fn annotate(&self, findings: &mut [Finding], incidents: &Incidents, now_unix_ms: i64) {
+    /// Gives each finding the number of its problem, and the acceptance that holds for it.
+    pub fn annotate(&self, findings: &mut [Finding], problems: &Problems, now_unix_ms: i64) {
         for finding in findings {
-            let fault = incidents.about(finding.rule, &finding.subject);
-            let Some(fault) = fault.filter(|fault| fault.is_open()) else {
+            let record = problems.about(finding.rule, &finding.subject);
+            let Some(record) = record.filter(|record| record.is_open()) else {
                 continue;
             };
-            finding.incident = Some(fault.place.incident);
+            finding.problem = Some(record.place.problem);
 
-            for mute in self.mutes(now_unix_ms).filter(|mute| mute.has_fault(fault)) {
-                if let Some(incident) = incidents.incident(fault.place.incident)
-                    && mute.accepts(fault, &incident, std::slice::from_ref(finding))
+            for mute in self
+                .mutes(now_unix_ms)
+                .filter(|mute| mute.has_record(record))
+            {
+                if let Some(problem) = problems.problem(record.place.problem)
+                    && mute.accepts(record, &problem, std::slice::from_ref(finding))
                 {
                     finding.acceptance = Some(Acceptance {
                         by: mute.by.clone(),
@@ -294,21 +305,21 @@ impl Alerts {
         }
     }
 
-    /// Returns the open faults of all muted incidents.
-    pub(super) fn muted_faults(
+    /// Returns the open findings of all muted problems.
+    pub(super) fn muted_records(
         &self,
-        incidents: &Incidents,
+        problems: &Problems,
         findings: &[Finding],
         now_unix_ms: i64,
-    ) -> BTreeSet<FaultId> {
+    ) -> BTreeSet<RecordId> {
         let mut muted = BTreeSet::new();
         if self.mutes.is_empty() {
             return muted;
         }
 
-        for incident in incidents.all() {
-            if self.mute_of(&incident, findings, now_unix_ms).is_some() {
-                muted.extend(incident.open_faults().map(|fault| fault.id));
+        for problem in problems.all() {
+            if self.mute_of(&problem, findings, now_unix_ms).is_some() {
+                muted.extend(problem.open_records().map(|record| record.id));
             }
         }
         muted
@@ -320,13 +331,17 @@ impl Alerts {
 #[serde(rename_all = "snake_case")]
 pub enum MuteRequest {
     Begin(NewMute),
-    End { incident: Number },
+    End {
+        #[serde(alias = "incident")]
+        problem: Number,
+    },
 }
 
 /// The part of a [`Mute`] that a person chooses.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewMute {
-    pub incident: Number,
+    #[serde(alias = "incident")]
+    pub problem: Number,
     pub until_unix_ms: i64,
     pub by: String,
     pub reason: String,
@@ -338,10 +353,10 @@ pub struct NewMute {
 pub enum MuteRefusal {
     #[error("cannot mute until {}: the end must be in the future, at most 366 days away", health::words::exact_time(*.0))]
     BadEnd(i64),
-    #[error("{MAX_MUTES} incidents are muted already: end some with `quorate mute NUMBER --end`")]
+    #[error("{MAX_MUTES} problems are muted already: end some with `quorate mute NUMBER --end`")]
     TooMany,
     #[error("there is no open problem #{0}: `quorate status` lists them")]
-    NoIncident(Number),
+    NoProblem(Number),
     #[error(
         "#{old} is now part of #{current}: see `quorate status {current}` before you mute that"
     )]
@@ -359,22 +374,22 @@ impl MuteRequest {
     pub fn step(
         &self,
         alerts: &Alerts,
-        incidents: &Incidents,
+        problems: &Problems,
         findings: &[Finding],
         now_unix_ms: i64,
     ) -> Result<AlertStep, MuteRefusal> {
         match self {
             Self::Begin(new) => {
-                let incident = NewMute::target(incidents, new.incident)?;
-                new.step(alerts, &incident, findings, now_unix_ms)
+                let problem = NewMute::target(problems, new.problem)?;
+                new.step(alerts, &problem, findings, now_unix_ms)
             }
-            Self::End { incident } => {
-                let mutes = alerts.mutes_about(*incident, incidents, now_unix_ms);
+            Self::End { problem } => {
+                let mutes = alerts.mutes_about(*problem, problems, now_unix_ms);
                 if mutes.is_empty() {
-                    return Err(MuteRefusal::NotMuted(*incident));
+                    return Err(MuteRefusal::NotMuted(*problem));
                 }
                 Ok(AlertStep::Unmuted(
-                    mutes.iter().map(|mute| mute.incident).collect(),
+                    mutes.iter().map(|mute| mute.problem).collect(),
                 ))
             }
         }
@@ -382,25 +397,25 @@ impl MuteRequest {
 }
 
 impl NewMute {
-    /// Returns the open incident with exactly this number.
-    pub fn target(incidents: &Incidents, number: Number) -> Result<Incident<'_>, MuteRefusal> {
-        let incident = incidents.incident(number).filter(Incident::is_open);
-        let incident = incident.ok_or(MuteRefusal::NoIncident(number))?;
-        if incident.number != number {
+    /// Returns the open problem with exactly this number.
+    pub fn target(problems: &Problems, number: Number) -> Result<Problem<'_>, MuteRefusal> {
+        let problem = problems.problem(number).filter(Problem::is_open);
+        let problem = problem.ok_or(MuteRefusal::NoProblem(number))?;
+        if problem.number != number {
             return Err(MuteRefusal::Merged {
                 old: number,
-                current: incident.number,
+                current: problem.number,
             });
         }
-        Ok(incident)
+        Ok(problem)
     }
 
-    /// Builds the step that mutes the incident's open faults as they are now, or refuses the
+    /// Builds the step that mutes the problem's open findings as they are now, or refuses the
     /// request.
     fn step(
         &self,
         alerts: &Alerts,
-        incident: &Incident<'_>,
+        problem: &Problem<'_>,
         findings: &[Finding],
         now_unix_ms: i64,
     ) -> Result<AlertStep, MuteRefusal> {
@@ -408,24 +423,24 @@ impl NewMute {
             return Err(MuteRefusal::BadEnd(self.until_unix_ms));
         }
 
-        if self.accepts && incident.open_faults().all(|fault| !fault.rule.acceptable) {
-            return Err(MuteRefusal::NotAcceptable(self.incident));
+        if self.accepts && problem.open_records().all(|record| !record.rule.acceptable) {
+            return Err(MuteRefusal::NotAcceptable(self.problem));
         }
 
         let mut mute = Mute {
-            incident: incident.number,
-            headline: incident.line_of(incident.lead).text(findings).title(),
+            problem: problem.number,
+            headline: problem.line_of(problem.lead).text(findings).title(),
             until_unix_ms: self.until_unix_ms,
             by: self.by.clone(),
             reason: self.reason.clone(),
             accepts: self.accepts,
-            faults: Vec::new(),
+            records: Vec::new(),
         };
-        for fault in incident.open_faults() {
-            if predicts_reset(fault, findings) {
-                return Err(MuteRefusal::ResetPending(self.incident));
+        for record in problem.open_records() {
+            if predicts_reset(record, findings) {
+                return Err(MuteRefusal::ResetPending(self.problem));
             }
-            mute.faults.push(FaultExtent::of(fault, findings));
+            mute.records.push(RecordExtent::of(record, findings));
         }
 
         let others = alerts

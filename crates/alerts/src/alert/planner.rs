@@ -1,5 +1,5 @@
 //! Plans the next messages for one receiver, by comparing what it should know with what it was
-//! already sent. Each incident has one thread, which a route can share among several.
+//! already sent. Each problem has one thread, which a route can share among several.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,9 +8,9 @@ use super::lead::{Lead, LeadSelector};
 use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
 use super::{Alerts, MAX_PENDING, PendingMessage, Thread};
-use crate::incident::wait::CAUSE_SETTLES_MS;
-use crate::incident::{
-    Fault, FaultGroup, FaultId, Incidents, Number, OUTLIVES_MS, RETURN_MS, is_recent,
+use crate::problem::wait::CAUSE_SETTLES_MS;
+use crate::problem::{
+    FindingRecord, Number, OUTLIVES_MS, Problems, RETURN_MS, RecordGroup, RecordId, is_recent,
 };
 use health::element::Element;
 use health::state::Harm;
@@ -19,21 +19,21 @@ use judge::finding::{Finding, Severity};
 use judge::maintenance::rollout::Rollout;
 use judge::rule::InMaintenance;
 
-/// How long a fault that has reopened before must stay closed until it is announced as resolved. A
-/// fault that comes and goes every few minutes thus causes one message, not many.
+/// How long a finding that has reopened before must stay closed until it is announced as resolved. A
+/// finding that comes and goes every few minutes thus causes one message, not many.
 const RESOLVE_DELAY_MS: i64 = 300_000;
 /// The minimum interval between two edits of a message.
 const CHANGES_EVERY_MS: i64 = 30_000;
-/// During a cluster-wide fault, news that is not worse notifies at most once in this time.
+/// During a cluster-wide finding, news that is not worse notifies at most once in this time.
 const CLUSTER_WIDE_QUIET_MS: i64 = 1_800_000;
-/// Replaces it for critical faults that have nothing to do with the cluster-wide one. When power
+/// Replaces it for critical findings that have nothing to do with the cluster-wide one. When power
 /// returns, several of them can thus share a message.
 const UNRELATED_QUIET_MS: i64 = 60_000;
 
 /// The cluster state from which alert messages are computed.
 #[derive(Debug, Clone, Copy)]
 pub struct AlertInput<'a> {
-    pub incidents: &'a Incidents,
+    pub problems: &'a Problems,
     /// The current findings, which supply evidence and remedies.
     pub findings: &'a [Finding],
     pub cluster_name: &'a str,
@@ -47,8 +47,8 @@ pub struct AlertInput<'a> {
 
 /// A message to be added to one receiver's message thread.
 pub(super) struct Update {
-    pub(super) head: FaultId,
-    pub(super) members: BTreeSet<FaultId>,
+    pub(super) head: RecordId,
+    pub(super) members: BTreeSet<RecordId>,
     pub(super) group: String,
     pub(super) ends_quietly: bool,
     pub(super) message: Message,
@@ -72,8 +72,8 @@ pub(super) fn plan_updates(
     routes: &[&Route],
     input: &AlertInput<'_>,
     page: &str,
-    groups: &[FaultGroup<'_>],
-    muted: &BTreeSet<FaultId>,
+    groups: &[RecordGroup<'_>],
+    muted: &BTreeSet<RecordId>,
 ) -> Vec<Update> {
     let mut pending = Vec::from_iter(alerts.pending());
     pending.retain(|queued| queued.to.contains(receiver));
@@ -90,9 +90,9 @@ pub(super) fn plan_updates(
         if thread.last.kind == MessageKind::Progress {
             continue;
         }
-        let thread = ThreadView::new(head, thread, input.incidents);
+        let thread = ThreadView::new(head, thread, input.problems);
         if !thread.sent.is_over {
-            in_threads.extend(thread.members.iter().map(|fault| fault.id));
+            in_threads.extend(thread.members.iter().map(|record| record.id));
         }
         threads.insert(head, thread);
     }
@@ -101,7 +101,7 @@ pub(super) fn plan_updates(
         routes,
         muted,
         in_threads,
-        incidents: input.incidents,
+        problems: input.problems,
         findings: input.findings,
         cluster: [input.cluster_name, input.cluster_id],
         unix_ms: input.unix_ms,
@@ -126,25 +126,26 @@ fn is_critical_notification(message: &Message) -> bool {
     message.severity == Severity::Critical && message.kind != MessageKind::Changed
 }
 
-/// A thread, with the faults that it is still about.
+/// A thread, with the findings that it is still about.
 struct ThreadView<'a> {
-    head: FaultId,
+    head: RecordId,
     sent: &'a Thread,
-    /// The fault in the headline of the last message.
-    last: Option<&'a Fault>,
-    members: Vec<&'a Fault>,
+    /// The finding in the headline of the last message.
+    last: Option<&'a FindingRecord>,
+    members: Vec<&'a FindingRecord>,
 }
 
 impl<'a> ThreadView<'a> {
-    fn new(head: FaultId, sent: &'a Thread, incidents: &'a Incidents) -> Self {
-        let last = incidents.get(sent.last.fault);
-        let mut members = Vec::from_iter(sent.members.iter().filter_map(|id| incidents.get(*id)));
+    fn new(head: RecordId, sent: &'a Thread, problems: &'a Problems) -> Self {
+        let last = problems.get(sent.last.record);
+        let mut members = Vec::from_iter(sent.members.iter().filter_map(|id| problems.get(*id)));
 
-        // A fault that has left the incident gets a thread of its own.
+        // A finding that has left the problem gets a thread of its own.
         if let Some(last) = last
             && sent.group.is_empty()
         {
-            members.retain(|fault| fault.id == head || fault.place.incident == last.place.incident);
+            members
+                .retain(|record| record.id == head || record.place.problem == last.place.problem);
         }
         Self {
             head,
@@ -154,33 +155,35 @@ impl<'a> ThreadView<'a> {
         }
     }
 
-    /// Whether the thread is open and has a fault of this incident.
-    fn is_open_for(&self, incident: Number) -> bool {
+    /// Whether the thread is open and has a finding of this problem.
+    fn is_open_for(&self, problem: Number) -> bool {
         let mut members = self.members.iter();
-        !self.sent.is_over && members.any(|fault| fault.place.incident == incident)
+        !self.sent.is_over && members.any(|record| record.place.problem == problem)
     }
 
     fn has_lead(&self, lead: &Lead<'_>) -> bool {
-        self.sent.members.contains(&lead.fault.id)
+        self.sent.members.contains(&lead.record.id)
     }
 
     /// Whether the lead is new here, and is the cause of what was sent so far.
     fn is_explained_by(&self, lead: &Lead<'_>) -> bool {
         let mut members = self.members.iter();
-        !self.has_lead(lead) && members.any(|fault| fault.place.under == Some(lead.fault.id))
+        !self.has_lead(lead) && members.any(|record| record.place.under == Some(lead.record.id))
     }
 }
 
 /// Returns the lead that a message about all of these is mainly about.
 fn top_lead<'a, 'b>(leads: impl IntoIterator<Item = &'b Lead<'a>>) -> Option<&'b Lead<'a>> {
-    leads.into_iter().max_by_key(|lead| lead.fault.precedence())
+    leads
+        .into_iter()
+        .max_by_key(|lead| lead.record.precedence())
 }
 
 /// Decides the messages of one receiver.
 struct Planner<'a> {
-    muted: &'a BTreeSet<FaultId>,
-    threads: BTreeMap<FaultId, ThreadView<'a>>,
-    /// The incidents whose cluster-wide faults this receiver does not get.
+    muted: &'a BTreeSet<RecordId>,
+    threads: BTreeMap<RecordId, ThreadView<'a>>,
+    /// The problems whose cluster-wide findings this receiver does not get.
     suppressed_cluster_wide: BTreeSet<Number>,
     input: &'a AlertInput<'a>,
     composer: Composer<'a>,
@@ -221,24 +224,24 @@ impl Planner<'_> {
         updates
     }
 
-    /// Assigns each incident's leads to a thread. The key is the fault that started the thread.
-    fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<FaultId, ThreadTarget<'a>> {
-        let mut by_incident: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
+    /// Assigns each problem's leads to a thread. The key is the finding that started the thread.
+    fn assign_threads<'a>(&self, leads: &'a [Lead<'a>]) -> BTreeMap<RecordId, ThreadTarget<'a>> {
+        let mut by_problem: BTreeMap<Number, Vec<&Lead<'_>>> = BTreeMap::new();
         for lead in leads {
-            let incident = lead.fault.place.incident;
-            by_incident.entry(incident).or_default().push(lead);
+            let problem = lead.record.place.problem;
+            by_problem.entry(problem).or_default().push(lead);
         }
 
-        let mut targets: BTreeMap<FaultId, ThreadTarget<'_>> = BTreeMap::new();
-        for (incident, leads) in by_incident {
+        let mut targets: BTreeMap<RecordId, ThreadTarget<'_>> = BTreeMap::new();
+        for (problem, leads) in by_problem {
             let Some(top) = top_lead(leads.iter().copied()) else {
                 continue;
             };
-            let group = top.route.group_key(top.fault);
+            let group = top.route.group_key(top.record);
             let head = self
-                .existing_thread_for(incident, &leads, &group)
+                .existing_thread_for(problem, &leads, &group)
                 .or_else(|| self.planned_thread_of_group(&group, &targets))
-                .unwrap_or(top.fault.id);
+                .unwrap_or(top.record.id);
 
             let target = targets.entry(head).or_default();
             target.leads.extend(leads);
@@ -247,12 +250,12 @@ impl Planner<'_> {
         targets
     }
 
-    /// Returns the thread of this group that is about to be opened for another incident.
+    /// Returns the thread of this group that is about to be opened for another problem.
     fn planned_thread_of_group(
         &self,
         group: &str,
-        targets: &BTreeMap<FaultId, ThreadTarget<'_>>,
-    ) -> Option<FaultId> {
+        targets: &BTreeMap<RecordId, ThreadTarget<'_>>,
+    ) -> Option<RecordId> {
         if group.is_empty() {
             return None;
         }
@@ -265,18 +268,18 @@ impl Planner<'_> {
         None
     }
 
-    /// Returns the existing thread that an incident belongs in: its open one, else its last ended
+    /// Returns the existing thread that a problem belongs in: its open one, else its last ended
     /// one, else the open one of its group.
     fn existing_thread_for(
         &self,
-        incident: Number,
+        problem: Number,
         leads: &[&Lead<'_>],
         group: &str,
-    ) -> Option<FaultId> {
+    ) -> Option<RecordId> {
         if let Some(open) = self
             .threads
             .values()
-            .find(|thread| thread.is_open_for(incident))
+            .find(|thread| thread.is_open_for(problem))
         {
             return Some(open.head);
         }
@@ -297,12 +300,12 @@ impl Planner<'_> {
     }
 
     /// Builds the first message of a new thread.
-    fn open_thread(&self, head: FaultId, target: &ThreadTarget<'_>, top: &Lead<'_>) -> Update {
+    fn open_thread(&self, head: RecordId, target: &ThreadTarget<'_>, top: &Lead<'_>) -> Update {
         Update {
             head,
-            members: target.leads.iter().map(|lead| lead.fault.id).collect(),
+            members: target.leads.iter().map(|lead| lead.record.id).collect(),
             group: target.group.clone(),
-            ends_quietly: !top.route.sends_resolved || top.fault.is_history(),
+            ends_quietly: !top.route.sends_resolved || top.record.is_history(),
             message: self
                 .composer
                 .message(MessageKind::Opened, top, &target.leads),
@@ -316,11 +319,11 @@ impl Planner<'_> {
         leads: &[&Lead<'_>],
         top: &Lead<'_>,
     ) -> Update {
-        // The end of a cluster-wide fault was announced, so its return is news again.
+        // The end of a cluster-wide finding was announced, so its return is news again.
         let mut update = self.build_update(MessageKind::Again, thread, top, leads);
-        for fault in &thread.members {
-            if fault.is_cluster_wide() && !fault.is_open() {
-                update.members.remove(&fault.id);
+        for record in &thread.members {
+            if record.is_cluster_wide() && !record.is_open() {
+                update.members.remove(&record.id);
             }
         }
         update
@@ -338,7 +341,7 @@ impl Planner<'_> {
 
         let worse = leads.iter().filter(|lead| self.is_worse_news(lead, thread));
         if let Some(news) = top_lead(worse.copied()) {
-            let is_milder = news.fault.said.severity < top.fault.said.severity;
+            let is_milder = news.record.said.severity < top.record.said.severity;
             let headline = if is_milder { top } else { news };
             return Some(self.build_update(MessageKind::Worse, thread, headline, leads));
         }
@@ -387,7 +390,7 @@ impl Planner<'_> {
     }
 
     /// Whether the lead is more severe than what the thread has reported, brings a new urgent
-    /// fault, or hurts more guests.
+    /// finding, or hurts more guests.
     fn is_worse_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
         let mut alarms = lead.alarms.iter();
         if alarms.any(|alarm| self.is_new_alarm(alarm, thread)) {
@@ -397,31 +400,31 @@ impl Planner<'_> {
             return true;
         }
 
-        let severity = lead.fault.said.severity;
+        let severity = lead.record.said.severity;
         if thread.has_lead(lead) {
             return severity > thread.sent.severity;
         }
         severity > thread.sent.last.severity
-            || (lead.fault.is_cluster_wide() && !thread.is_explained_by(lead))
-            || self.is_later_and_wider(lead.fault, thread.sent)
+            || (lead.record.is_cluster_wide() && !thread.is_explained_by(lead))
+            || self.is_later_and_wider(lead.record, thread.sent)
     }
 
-    /// Whether a critical fault began long after those already reported, and affects further nodes.
+    /// Whether a critical finding began long after those already reported, and affects further nodes.
     /// It is then a new problem, even if it would explain the earlier one.
-    fn is_later_and_wider(&self, fault: &Fault, sent: &Thread) -> bool {
-        let (incident, notified_ms) = (fault.place.incident, sent.notified_unix_ms);
+    fn is_later_and_wider(&self, record: &FindingRecord, sent: &Thread) -> bool {
+        let (problem, notified_ms) = (record.place.problem, sent.notified_unix_ms);
 
         // A start in the future dates from before the clock was set back.
-        let since_ms = fault.since_unix_ms();
+        let since_ms = record.since_unix_ms();
         let is_later = notified_ms < since_ms && since_ms <= self.input.unix_ms;
-        if !is_later || fault.said.severity != Severity::Critical || fault.is_attached() {
+        if !is_later || record.said.severity != Severity::Critical || record.is_attached() {
             return false;
         }
 
-        let mut further = fault.said.nodes.clone();
+        let mut further = record.said.nodes.clone();
         let mut last_start_ms = None;
-        for earlier in self.input.incidents.faults() {
-            if earlier.is_part_of(incident) && earlier.since_unix_ms() <= notified_ms {
+        for earlier in self.input.problems.records() {
+            if earlier.is_part_of(problem) && earlier.since_unix_ms() <= notified_ms {
                 if earlier.subject == Element::Cluster {
                     return false;
                 }
@@ -430,7 +433,7 @@ impl Planner<'_> {
             }
         }
 
-        // A reminder, or a message that an old fault got worse, does not make that fault recent.
+        // A reminder, or a message that an old finding got worse, does not make that finding recent.
         let last_start_ms = last_start_ms.unwrap_or(notified_ms);
         last_start_ms.saturating_add_unsigned(CAUSE_SETTLES_MS) < since_ms && !further.is_empty()
     }
@@ -445,62 +448,62 @@ impl Planner<'_> {
             return false;
         }
 
-        let mut guests = lead.fault.text(self.input.findings).hurt.iter();
+        let mut guests = lead.record.text(self.input.findings).hurt.iter();
         guests.any(|hurt| hurt.harm != Harm::MayBeOffline && !sent.has_told_of(hurt))
     }
 
-    /// Whether an urgent fault tells the receiver more than those that were already sent.
-    fn is_new_alarm(&self, fault: &Fault, thread: &ThreadView<'_>) -> bool {
-        if self.is_in_other_thread(fault, thread) {
+    /// Whether an urgent finding tells the receiver more than those that were already sent.
+    fn is_new_alarm(&self, record: &FindingRecord, thread: &ThreadView<'_>) -> bool {
+        if self.is_in_other_thread(record, thread) {
             return false;
         }
 
         let last = &thread.sent.last.alarms;
-        let is_listed = last.iter().any(|alarm| alarm.fault == fault.id);
-        let is_cluster_wide = self.has_cluster_wide_fault(fault.place.incident);
-        let is_of_node = matches!(fault.subject, Element::Node(_));
+        let is_listed = last.iter().any(|alarm| alarm.record == record.id);
+        let is_cluster_wide = self.has_cluster_wide_record(record.place.problem);
+        let is_of_node = matches!(record.subject, Element::Node(_));
 
         // Whichever rule predicts it, only the first reset is news.
-        if is_of_node && Alarm::of(fault).is_countdown && (is_cluster_wide || !is_listed) {
+        if is_of_node && Alarm::of(record).is_countdown && (is_cluster_wide || !is_listed) {
             return !self
-                .has_similar_alarm(fault, thread, is_cluster_wide, |alarm| alarm.is_countdown);
+                .has_similar_alarm(record, thread, is_cluster_wide, |alarm| alarm.is_countdown);
         }
 
         // The cause of an alarm that was already sent is no news, unless it is a loss of quorum.
-        let is_cause_or_bystander = fault.place.under.is_none()
+        let is_cause_or_bystander = record.place.under.is_none()
             && !last.is_empty()
-            && fault.rule.maintenance != InMaintenance::NeverExpected;
+            && record.rule.maintenance != InMaintenance::NeverExpected;
         if is_listed || is_cause_or_bystander {
             return false;
         }
         // Guests that are known to be cut off need no second call from another of their paths.
-        if matches!(fault.subject, Element::Need(..) | Element::Iface(..)) {
-            let hurt = &fault.text(self.input.findings).hurt;
+        if matches!(record.subject, Element::Need(..) | Element::Iface(..)) {
+            let hurt = &record.text(self.input.findings).hurt;
             let is_told = hurt.iter().all(|guest| thread.sent.has_told_of(guest));
-            return fault.said.severity >= thread.sent.severity && (hurt.is_empty() || !is_told);
+            return record.said.severity >= thread.sent.severity && (hurt.is_empty() || !is_told);
         }
         if !is_of_node {
             return true;
         }
-        !self.has_similar_alarm(fault, thread, is_cluster_wide, |alarm| {
-            alarm.rule == fault.rule
+        !self.has_similar_alarm(record, thread, is_cluster_wide, |alarm| {
+            alarm.rule == record.rule
         })
     }
 
-    /// Whether an open thread other than `thread` is about the fault.
-    fn is_in_other_thread(&self, fault: &Fault, thread: &ThreadView<'_>) -> bool {
+    /// Whether an open thread other than `thread` is about the finding.
+    fn is_in_other_thread(&self, record: &FindingRecord, thread: &ThreadView<'_>) -> bool {
         self.threads.values().any(|other| {
             other.head != thread.head
                 && !other.sent.is_over
-                && other.sent.members.contains(&fault.id)
+                && other.sent.members.contains(&record.id)
         })
     }
 
     /// Whether the thread had such an alarm about the same event. One event can affect several nodes
-    /// within seconds, and a cluster-wide fault for much longer.
+    /// within seconds, and a cluster-wide finding for much longer.
     fn has_similar_alarm(
         &self,
-        fault: &Fault,
+        record: &FindingRecord,
         thread: &ThreadView<'_>,
         is_cluster_wide: bool,
         is_similar: impl Fn(&Alarm) -> bool,
@@ -512,75 +515,75 @@ impl Planner<'_> {
         };
 
         for alarm in thread.sent.alarms.iter().filter(|alarm| is_similar(alarm)) {
-            let Some(sent) = self.input.incidents.get(alarm.fault) else {
+            let Some(sent) = self.input.problems.get(alarm.record) else {
                 continue;
             };
-            if !fault.is_attached() && fault.is_same_or_counterpart(sent) {
+            if !record.is_attached() && record.is_same_or_counterpart(sent) {
                 return true;
             }
 
-            let apart_ms = fault.since_unix_ms().abs_diff(sent.since_unix_ms());
-            if apart_ms < window_ms.unsigned_abs() && (is_cluster_wide || sent.id != fault.id) {
+            let apart_ms = record.since_unix_ms().abs_diff(sent.since_unix_ms());
+            if apart_ms < window_ms.unsigned_abs() && (is_cluster_wide || sent.id != record.id) {
                 return true;
             }
         }
         false
     }
 
-    /// Whether the incident has an open critical fault of the whole cluster.
-    fn has_cluster_wide_fault(&self, incident: Number) -> bool {
-        let mut open = self.input.incidents.open();
-        open.any(|fault| fault.place.incident == incident && fault.is_cluster_wide())
+    /// Whether the problem has an open critical finding of the whole cluster.
+    fn has_cluster_wide_record(&self, problem: Number) -> bool {
+        let mut open = self.input.problems.open();
+        open.any(|record| record.place.problem == problem && record.is_cluster_wide())
     }
 
-    /// Whether a critical lead is in its incident only because it began during a cluster-wide fault,
+    /// Whether a critical lead is in its problem only because it began during a cluster-wide finding,
     /// and nobody was notified of it.
     fn is_unrelated_news(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
-        let (fault, root) = (lead.fault, lead.cause.unwrap_or(lead.fault));
+        let (record, root) = (lead.record, lead.cause.unwrap_or(lead.record));
         let (input, sent) = (self.input, thread.sent);
 
         let is_unrelated = root.is_attached() && !root.can_follow_from_lost_nodes();
         if !is_unrelated
-            || fault.said.severity != Severity::Critical
-            || fault.finding(input.findings).is_none()
+            || record.said.severity != Severity::Critical
+            || record.finding(input.findings).is_none()
             || is_recent(sent.notified_unix_ms, UNRELATED_QUIET_MS, input.unix_ms)
         {
             return false;
         }
 
-        // It can have had a thread of its own before the cluster-wide fault took it in.
+        // It can have had a thread of its own before the cluster-wide finding took it in.
         let was_sent = self.threads.values().any(|other| {
-            other.sent.notified.contains(&fault.id)
-                && other.sent.notified_unix_ms >= fault.since_unix_ms()
+            other.sent.notified.contains(&record.id)
+                && other.sent.notified_unix_ms >= record.since_unix_ms()
         });
         let mut notified = sent
             .notified
             .iter()
-            .filter_map(|id| input.incidents.get(*id));
-        !was_sent && !notified.any(|known| known.shares_line_with(fault))
+            .filter_map(|id| input.problems.get(*id));
+        !was_sent && !notified.any(|known| known.shares_line_with(record))
     }
 
-    /// Whether a lead that is not worse must still notify: its incident is new in a shared thread, or
-    /// a cluster-wide fault has long kept it quiet, or the receiver does not get that fault.
+    /// Whether a lead that is not worse must still notify: its problem is new in a shared thread, or
+    /// a cluster-wide finding has long kept it quiet, or the receiver does not get that finding.
     fn needs_notification(&self, lead: &Lead<'_>, thread: &ThreadView<'_>) -> bool {
-        let (fault, sent) = (lead.fault, thread.sent);
-        if sent.notified.contains(&fault.id) {
+        let (record, sent) = (lead.record, thread.sent);
+        if sent.notified.contains(&record.id) {
             return false;
         }
 
         let notified = sent.notified.iter();
-        let mut notified = notified.filter_map(|id| self.input.incidents.get(*id));
-        let incident = fault.place.incident;
-        if !sent.group.is_empty() && !notified.clone().any(|known| known.is_part_of(incident)) {
+        let mut notified = notified.filter_map(|id| self.input.problems.get(*id));
+        let problem = record.place.problem;
+        if !sent.group.is_empty() && !notified.clone().any(|known| known.is_part_of(problem)) {
             return true;
         }
 
-        let root = lead.cause.unwrap_or(fault);
-        if !root.is_attached() || fault.finding(self.input.findings).is_none() {
+        let root = lead.cause.unwrap_or(record);
+        if !root.is_attached() || record.finding(self.input.findings).is_none() {
             return false;
         }
-        if self.suppressed_cluster_wide.contains(&incident)
-            && !notified.any(|known| known.id == root.id || known.is_same_or_counterpart(fault))
+        if self.suppressed_cluster_wide.contains(&problem)
+            && !notified.any(|known| known.id == root.id || known.is_same_or_counterpart(record))
         {
             return true;
         }
@@ -592,94 +595,97 @@ impl Planner<'_> {
     }
 
     /// Whether the thread waits for `top`, which has vanished too and is likely to close after `last`.
-    fn waits_for_lead_to_close(&self, top: &Lead<'_>, last: &Fault) -> bool {
+    fn waits_for_lead_to_close(&self, top: &Lead<'_>, last: &FindingRecord) -> bool {
         let closed_ms = last.closed_unix_ms.unwrap_or_default();
-        top.fault.finding(self.input.findings).is_none()
-            && !top.fault.was_effect
+        top.record.finding(self.input.findings).is_none()
+            && !top.record.was_effect
             && last.place.under.is_none()
             && is_recent(closed_ms, OUTLIVES_MS.cast_signed(), self.input.unix_ms)
     }
 
-    /// Whether the closing of `last`, the previous headline fault, gets a RESOLVED message although
+    /// Whether the closing of `last`, the previous headline finding, gets a RESOLVED message although
     /// `top` is still open.
     fn is_end_worth_announcing(
         &self,
-        last: &Fault,
+        last: &FindingRecord,
         top: &Lead<'_>,
         thread: &ThreadView<'_>,
     ) -> bool {
-        let is_milder = top.fault.rank() < last.rank();
-        if self.has_cluster_wide_fault(top.fault.place.incident) {
+        let is_milder = top.record.rank() < last.rank();
+        if self.has_cluster_wide_record(top.record.place.problem) {
             return last.is_cluster_wide() && is_milder;
         }
-        if last.is_same_or_counterpart(top.fault) || thread.is_explained_by(top) {
+        if last.is_same_or_counterpart(top.record) || thread.is_explained_by(top) {
             return false;
         }
 
-        // A loss of quorum can also take over the thread of a fault that outlasts it.
+        // A loss of quorum can also take over the thread of a finding that outlasts it.
         let is_own_news = thread.sent.last.cause.is_some()
             || last.rule.maintenance == InMaintenance::NeverExpected
-            || last.subject == top.fault.subject;
-        let is_unknown = top.cause.is_none() && !thread.sent.notified.contains(&top.fault.id);
+            || last.subject == top.record.subject;
+        let is_unknown = top.cause.is_none() && !thread.sent.notified.contains(&top.record.id);
         last.is_cluster_wide() || is_unknown || (is_own_news && is_milder)
     }
 
-    /// Ends a thread that no lead needs: its faults are over, or are now part of another incident.
+    /// Ends a thread that no lead needs: its findings are over, or are now part of another problem.
     fn end_thread(&self, thread: &ThreadView<'_>, leads: &[Lead<'_>]) -> Option<Update> {
         let mut open = thread.members.clone();
-        open.retain(|fault| fault.is_open());
+        open.retain(|record| record.is_open());
         let Some(first) = open.first() else {
             return self.resolve_thread(thread);
         };
 
-        if open.iter().all(|fault| self.muted.contains(&fault.id)) {
+        if open.iter().all(|record| self.muted.contains(&record.id)) {
             // Worse news that came through the mute must also be resolved.
             let last = thread.last.filter(|last| !last.is_open())?;
-            if open.iter().any(|fault| fault.is_same_or_counterpart(last)) {
+            if open
+                .iter()
+                .any(|record| record.is_same_or_counterpart(last))
+            {
                 return None;
             }
             return self.resolve_thread(thread);
         }
 
-        // Without its ledger, a collector sends a fault again. Both alerts must be resolved.
+        // Without its ledger, a collector sends a finding again. Both alerts must be resolved.
         let is_duplicate = self.threads.values().any(|other| {
             other.head != thread.head
-                && other.is_open_for(first.place.incident)
-                && other.sent.last.fault == thread.sent.last.fault
+                && other.is_open_for(first.place.problem)
+                && other.sent.last.record == thread.sent.last.record
         });
         if is_duplicate {
             return None;
         }
 
-        // Other faults are only muted, or outside the hours of their route.
-        for fault in &open {
-            let incident = fault.place.incident;
+        // Other findings are only muted, or outside the hours of their route.
+        for record in &open {
+            let problem = record.place.problem;
             let has_lead = leads
                 .iter()
-                .any(|lead| lead.fault.place.incident == incident);
-            if fault.place.under.is_none() && !has_lead {
+                .any(|lead| lead.record.place.problem == problem);
+            if record.place.under.is_none() && !has_lead {
                 return None;
             }
         }
 
-        let incident = self.input.incidents.incident(first.place.incident)?;
-        let text = incident
+        let problem = self.input.problems.problem(first.place.problem)?;
+        let text = problem
             .cause
             .said
             .text
-            .under(format!("part of #{}", incident.number));
+            .under(format!("part of #{}", problem.number));
         let message = self
             .composer
             .closing_message(MessageKind::Joined, &text, thread.sent);
         Some(self.append_to_thread(thread, &[], message))
     }
 
-    /// Announces the end of a thread, unless one of its faults is likely to come back once more.
+    /// Announces the end of a thread, unless one of its findings is likely to come back once more.
     fn resolve_thread(&self, thread: &ThreadView<'_>) -> Option<Update> {
         let now = self.input.unix_ms;
-        let is_held_back = thread.members.iter().any(|fault| {
-            fault.returns_within(RETURN_MS, now) > 0
-                && fault
+        let is_held_back = thread.members.iter().any(|record| {
+            record.returns_within(RETURN_MS, now) > 0
+                && record
                     .closed_unix_ms
                     .is_some_and(|closed_ms| is_recent(closed_ms, RESOLVE_DELAY_MS, now))
         });
@@ -704,14 +710,14 @@ impl Planner<'_> {
         if !thread.sent.is_over
             && thread
                 .last
-                .is_some_and(|last| last.is_same_or_counterpart(top.fault))
+                .is_some_and(|last| last.is_same_or_counterpart(top.record))
         {
             message.began_unix_ms = thread.sent.last.began_unix_ms;
         }
         self.append_to_thread(thread, leads, message)
     }
 
-    /// Adds a message and its leads to a thread. Drops the faults that can no longer reopen.
+    /// Adds a message and its leads to a thread. Drops the findings that can no longer reopen.
     fn append_to_thread(
         &self,
         thread: &ThreadView<'_>,
@@ -719,11 +725,11 @@ impl Planner<'_> {
         message: Message,
     ) -> Update {
         let now = self.input.unix_ms;
-        let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.fault.id));
-        for fault in &thread.members {
-            let closed_ms = fault.closed_unix_ms.unwrap_or(now);
-            if fault.id == thread.head || now < closed_ms.saturating_add(RETURN_MS) {
-                members.insert(fault.id);
+        let mut members = BTreeSet::from_iter(leads.iter().map(|lead| lead.record.id));
+        for record in &thread.members {
+            let closed_ms = record.closed_unix_ms.unwrap_or(now);
+            if record.id == thread.head || now < closed_ms.saturating_add(RETURN_MS) {
+                members.insert(record.id);
             }
         }
 

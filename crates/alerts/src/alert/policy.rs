@@ -7,7 +7,7 @@ use jiff::civil::Weekday;
 use jiff::tz::TimeZone;
 use serde::Deserialize;
 
-use crate::incident::Fault;
+use crate::problem::FindingRecord;
 use facts::name::NodeName;
 use health::element::pattern::Pattern;
 use judge::finding::Severity;
@@ -23,7 +23,7 @@ pub struct Policy {
     pub weekly: Option<TimeZone>,
 }
 
-/// Selects the incidents that go to a set of receivers. An empty filter matches everything.
+/// Selects the problems that go to a set of receivers. An empty filter matches everything.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Route {
     pub to: BTreeSet<String>,
@@ -36,19 +36,20 @@ pub struct Route {
     /// The times at which the route applies. `None` means always.
     pub times: Option<Times>,
     pub grouping: Grouping,
-    /// The interval of reminders about an open incident. `None` disables them.
+    /// The interval of reminders about an open problem. `None` disables them.
     pub repeat_ms: Option<i64>,
-    /// Whether to send a message when an incident is resolved.
+    /// Whether to send a message when a problem is resolved.
     pub sends_resolved: bool,
 }
 
-/// Selects which incidents share a message.
+/// Selects which problems share a message.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Grouping {
-    /// No grouping: one thread per incident.
+    /// No grouping: one thread per problem.
     #[default]
-    Incident,
+    #[serde(alias = "incident")]
+    Problem,
     Rule,
     Node,
     Cluster,
@@ -91,10 +92,10 @@ impl Times {
 }
 
 impl Route {
-    /// Whether the route matches this fault of this cluster at `unix_ms`.
-    pub fn matches(&self, fault: &Fault, cluster: [&str; 2], unix_ms: i64) -> bool {
-        let nodes: Vec<&str> = fault.said.nodes.iter().map(NodeName::as_str).collect();
-        self.matches_rule_and_time(fault.rule.name, fault.said.severity, unix_ms)
+    /// Whether the route matches this finding of this cluster at `unix_ms`.
+    pub fn matches(&self, record: &FindingRecord, cluster: [&str; 2], unix_ms: i64) -> bool {
+        let nodes: Vec<&str> = record.said.nodes.iter().map(NodeName::as_str).collect();
+        self.matches_rule_and_time(record.rule.name, record.said.severity, unix_ms)
             && filter_matches(&self.nodes, &nodes)
             && filter_matches(&self.clusters, &cluster)
     }
@@ -109,14 +110,14 @@ impl Route {
                 .is_none_or(|times| times.contains(unix_ms))
     }
 
-    /// Returns the key by which this route groups the fault with others. Empty if it does not
+    /// Returns the key by which this route groups the finding with others. Empty if it does not
     /// group.
-    pub fn group_key(&self, fault: &Fault) -> String {
+    pub fn group_key(&self, record: &FindingRecord) -> String {
         match self.grouping {
-            Grouping::Incident => String::new(),
-            Grouping::Rule => format!("rule {}", fault.rule),
+            Grouping::Problem => String::new(),
+            Grouping::Rule => format!("rule {}", record.rule),
             Grouping::Cluster => "cluster".to_owned(),
-            Grouping::Node => match fault.said.nodes.first() {
+            Grouping::Node => match record.said.nodes.first() {
                 Some(node) => format!("node {node}"),
                 None => String::new(),
             },

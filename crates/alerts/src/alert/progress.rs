@@ -2,10 +2,10 @@
 
 use super::message::{Message, MessageKind, sanitize_text};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
-use crate::incident::{FaultId, is_recent};
+use crate::problem::{RecordId, is_recent};
 
-/// A rollout's thread has its id above this one, which no fault reaches.
-const FIRST_THREAD: FaultId = 1 << 60;
+/// A rollout's thread has its id above this one, which no finding reaches.
+const FIRST_THREAD: RecordId = 1 << 60;
 /// Older news is not sent to a receiver that was added since.
 const NEWS_MS: i64 = 3_600_000;
 
@@ -37,5 +37,5 @@ pub(super) fn due_rollout_message(
     if !policy.page.is_empty() {
         message.link = format!("{}/maintenance?cluster={}", policy.page, input.cluster_id);
     }
-    Some(PendingMessage::without_faults(to, head, message))
+    Some(PendingMessage::without_records(to, head, message))
 }

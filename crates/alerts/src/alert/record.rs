@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::weekly::Week;
 use super::{AlertDelivery, Alerts, MessageId, Mute, PendingMessage, Thread};
-use crate::incident::FaultId;
+use crate::problem::RecordId;
 
 /// One part of a cluster's present alert state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,11 +20,12 @@ pub enum AlertRecord {
     Message(Arc<PendingMessage>),
     Thread {
         receiver: String,
-        head: FaultId,
+        head: RecordId,
         thread: Thread,
     },
     Deliveries {
-        fault: FaultId,
+        #[serde(alias = "fault")]
+        record: RecordId,
         deliveries: Vec<AlertDelivery>,
     },
     Mute(Mute),
@@ -38,8 +39,8 @@ impl AlertRecord {
             Self::Counters { .. } => "counters".to_owned(),
             Self::Message(pending) => format!("message {}", pending.id),
             Self::Thread { receiver, head, .. } => format!("thread {head} {receiver}"),
-            Self::Deliveries { fault, .. } => format!("deliveries {fault}"),
-            Self::Mute(mute) => format!("mute {}", mute.incident),
+            Self::Deliveries { record, .. } => format!("deliveries {record}"),
+            Self::Mute(mute) => format!("mute {}", mute.problem),
             Self::Week(_) => "week".to_owned(),
         }
     }
@@ -71,11 +72,11 @@ impl Alerts {
                 } => {
                     alerts.threads.insert((receiver, head), thread);
                 }
-                AlertRecord::Deliveries { fault, deliveries } => {
-                    alerts.deliveries.0.insert(fault, deliveries);
+                AlertRecord::Deliveries { record, deliveries } => {
+                    alerts.deliveries.0.insert(record, deliveries);
                 }
                 AlertRecord::Mute(mute) => {
-                    alerts.mutes.insert(mute.incident, mute);
+                    alerts.mutes.insert(mute.problem, mute);
                 }
                 AlertRecord::Week(week) => alerts.week = Some(week),
             }
@@ -100,14 +101,14 @@ impl Alerts {
                 thread,
             });
         }
-        for (fault, deliveries) in self.deliveries.0 {
-            records.push(AlertRecord::Deliveries { fault, deliveries });
+        for (record, deliveries) in self.deliveries.0 {
+            records.push(AlertRecord::Deliveries { record, deliveries });
         }
         records
     }
 
     /// Forgets what the receivers were sent in a thread. If its problem is open, they are told again.
-    pub fn forget_thread(&mut self, head: FaultId) {
+    pub fn forget_thread(&mut self, head: RecordId) {
         self.threads.retain(|(_, thread), _| *thread != head);
     }
 }

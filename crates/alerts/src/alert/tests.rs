@@ -1,4 +1,4 @@
-//! Tests the messages for incidents that open, change, hide each other, close and come back.
+//! Tests the messages for problems that open, change, hide each other, close and come back.
 
 mod clock;
 mod grouping;
@@ -14,7 +14,7 @@ use jiff::civil::Weekday;
 use jiff::tz::{Offset, TimeZone};
 
 use super::*;
-use crate::incident::{self, CloseReason, IncidentDetails, Incidents, Place, Role};
+use crate::problem::{self, CloseReason, Place, ProblemDetails, Problems, Role};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
 use health::world::votes::{self, PartitionVotes};
@@ -45,7 +45,7 @@ fn route(to: &[&str]) -> Route {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     }
@@ -58,13 +58,13 @@ fn patterns(texts: &[&str]) -> Vec<health::element::pattern::Pattern> {
     patterns.collect()
 }
 
-/// A cluster with hand-made incidents, and the resulting alerts.
+/// A cluster with hand-made problems, and the resulting alerts.
 struct AlertHarness {
-    incidents: Incidents,
+    problems: Problems,
     alerts: Alerts,
     policy: Policy,
     now: i64,
-    /// The sent messages as (receiver, kind, fault).
+    /// The sent messages as (receiver, kind, finding).
     received: Vec<(String, MessageKind, Number)>,
     delivers: bool,
     newly_pending: Vec<PendingMessage>,
@@ -75,7 +75,7 @@ impl AlertHarness {
     fn new(routes: Vec<Route>) -> Self {
         let receivers = routes.iter().flat_map(|route| route.to.clone()).collect();
         Self {
-            incidents: Incidents::default(),
+            problems: Problems::default(),
             alerts: Alerts::default(),
             policy: Policy {
                 receivers,
@@ -95,38 +95,38 @@ impl AlertHarness {
         Self::new(vec![route(&["chat"])])
     }
 
-    fn step(&mut self, number: Number, step: incident::IncidentStep) {
-        // Backdate a new incident so that it is already due.
+    fn step(&mut self, number: Number, step: problem::ProblemStep) {
+        // Backdate a new problem so that it is already due.
         let is_begin = matches!(
             step,
-            incident::IncidentStep::Opened { .. } | incident::IncidentStep::CameBack { .. }
+            problem::ProblemStep::Opened { .. } | problem::ProblemStep::CameBack { .. }
         );
         self.step_at(self.now - if is_begin { MIN } else { 0 }, number, step);
     }
 
-    /// Applies a step. A new fault opens the incident whose number is its id.
-    fn step_at(&mut self, at_unix_ms: i64, fault: FaultId, step: incident::IncidentStep) {
-        let known = self.incidents.get(fault).filter(|known| known.is_open());
-        self.incidents.apply(&incident::IncidentTransition {
-            fault,
-            place: known.map_or(Place::first(fault), |known| known.place),
+    /// Applies a step. A new finding opens the problem whose number is its id.
+    fn step_at(&mut self, at_unix_ms: i64, record: RecordId, step: problem::ProblemStep) {
+        let known = self.problems.get(record).filter(|known| known.is_open());
+        self.problems.apply(&problem::ProblemTransition {
+            record,
+            place: known.map_or(Place::first(record), |known| known.place),
             at_unix_ms,
             step,
         });
     }
 
-    fn moves(&mut self, fault: FaultId, place: Place) {
-        self.incidents.apply(&incident::IncidentTransition {
-            fault,
+    fn moves(&mut self, record: RecordId, place: Place) {
+        self.problems.apply(&problem::ProblemTransition {
+            record,
             place,
             at_unix_ms: self.now,
-            step: incident::IncidentStep::Moved,
+            step: problem::ProblemStep::Moved,
         });
     }
 
-    /// Builds one finding for each open incident.
+    /// Builds one finding for each open problem.
     fn findings(&self) -> Vec<Finding> {
-        let of = |open: &incident::Fault| {
+        let of = |open: &problem::FindingRecord| {
             let details = &open.said;
             let found = Finding::new(details.severity, open.subject.clone(), details.text.clone());
             let found = Finding {
@@ -139,7 +139,7 @@ impl AlertHarness {
                 found
             }
         };
-        self.incidents.open().map(of).collect()
+        self.problems.open().map(of).collect()
     }
 
     fn opens(&mut self, number: Number, rule: &str, subject: Element, severity: Severity) {
@@ -148,7 +148,7 @@ impl AlertHarness {
         let rule = judge::rule::named(rule).unwrap();
         self.step(
             number,
-            incident::IncidentStep::Opened {
+            problem::ProblemStep::Opened {
                 rule,
                 subject,
                 said: details,
@@ -162,13 +162,13 @@ impl AlertHarness {
 
     fn closes(&mut self, number: Number) {
         let why = CloseReason::NotFoundAnyMore;
-        let since = self.incidents.get(number).map(|open| open.since_unix_ms());
-        let impact = incident::Impact {
+        let since = self.problems.get(number).map(|open| open.since_unix_ms());
+        let impact = problem::Impact {
             lasted_ms: self.now - since.unwrap_or(self.now),
-            ..incident::Impact::default()
+            ..problem::Impact::default()
         };
-        let effects = Vec::from_iter(self.incidents.under(number).map(|effect| effect.id));
-        self.step(number, incident::IncidentStep::Closed { why, impact });
+        let effects = Vec::from_iter(self.problems.under(number).map(|effect| effect.id));
+        self.step(number, problem::ProblemStep::Closed { why, impact });
         for effect in effects {
             self.moves(effect, Place::first(effect));
         }
@@ -176,12 +176,12 @@ impl AlertHarness {
 
     fn comes_back(&mut self, number: Number) {
         let details = new_details(Severity::Warning, "it is there again");
-        self.step(number, incident::IncidentStep::CameBack { said: details });
+        self.step(number, problem::ProblemStep::CameBack { said: details });
     }
 
     fn under(&mut self, number: Number, cause: Number) {
         let place = Place {
-            incident: cause,
+            problem: cause,
             role: Role::Attached,
             under: Some(cause),
         };
@@ -189,27 +189,27 @@ impl AlertHarness {
     }
 
     fn request(&mut self, request: &MuteRequest) -> Result<(), MuteRefusal> {
-        let step = request.step(&self.alerts, &self.incidents, &self.findings(), self.now)?;
+        let step = request.step(&self.alerts, &self.problems, &self.findings(), self.now)?;
         self.apply(step);
         Ok(())
     }
 
-    fn mute(&mut self, incident: Number, for_ms: i64) -> Result<(), MuteRefusal> {
-        self.mute_with(&self.findings(), incident, for_ms)
+    fn mute(&mut self, problem: Number, for_ms: i64) -> Result<(), MuteRefusal> {
+        self.mute_with(&self.findings(), problem, for_ms)
     }
 
     fn mute_with(
         &mut self,
         findings: &[Finding],
-        incident: Number,
+        problem: Number,
         for_ms: i64,
     ) -> Result<(), MuteRefusal> {
         let request = MuteRequest::Begin(NewMute {
-            incident,
+            problem,
             until_unix_ms: self.now + for_ms,
             ..NewMute::default()
         });
-        self.apply(request.step(&self.alerts, &self.incidents, findings, self.now)?);
+        self.apply(request.step(&self.alerts, &self.problems, findings, self.now)?);
         Ok(())
     }
 
@@ -236,7 +236,7 @@ impl AlertHarness {
             assert!(round < 4, "there is always more to say");
             let input = AlertInput {
                 rollout: self.rollout.as_ref(),
-                incidents: &self.incidents,
+                problems: &self.problems,
                 findings,
                 cluster_name: "pve",
                 cluster_id: "0b9d3a52-6a36",
@@ -261,7 +261,7 @@ impl AlertHarness {
         for receiver in &pending.to {
             let message = &pending.message;
             self.received
-                .push((receiver.clone(), message.kind, message.fault));
+                .push((receiver.clone(), message.kind, message.record));
             if self.delivers {
                 self.apply(AlertStep::Delivered {
                     id: pending.id,
@@ -284,10 +284,10 @@ impl AlertHarness {
     }
 }
 
-fn new_details(severity: Severity, sentence: &str) -> IncidentDetails {
-    IncidentDetails {
+fn new_details(severity: Severity, sentence: &str) -> ProblemDetails {
+    ProblemDetails {
         rests_on: BTreeSet::from([(node("pve-09"), facts::report::Family::Bonds)]),
-        ..IncidentDetails::new(severity, sentence)
+        ..ProblemDetails::new(severity, sentence)
     }
 }
 
@@ -323,7 +323,7 @@ fn return_of_quorum_is_sent_while_a_node_stays_down() {
 }
 
 #[test]
-fn deliveries_outlive_the_incident() {
+fn deliveries_outlive_the_problem() {
     let mut harness = AlertHarness::new(vec![route(&["chat", "phone"])]);
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -343,7 +343,7 @@ fn deliveries_outlive_the_incident() {
 }
 
 #[test]
-fn resolved_message_is_delayed_for_a_reopened_incident() {
+fn resolved_message_is_delayed_for_a_reopened_problem() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -429,10 +429,10 @@ fn routes_filter_by_severity_rule_node_and_cluster() {
         clusters: patterns(clusters),
         ..route(&[])
     };
-    let mut incidents = AlertHarness::one();
-    incidents.degrades(1, "pve-03");
-    let incident = incidents.incidents.get(1).unwrap();
-    let fits = |route: &Route| route.matches(incident, ["pve", "0b9d"], BEGIN);
+    let mut problems = AlertHarness::one();
+    problems.degrades(1, "pve-03");
+    let problem = problems.problems.get(1).unwrap();
+    let fits = |route: &Route| route.matches(problem, ["pve", "0b9d"], BEGIN);
     assert!(fits(&of(&["bond-*"], &["pve-0[1-4]"], &["pve"])));
     assert!(fits(&of(&[], &[], &["0b9d"])));
     assert!(!fits(&of(&["link-*"], &[], &[])));
@@ -466,7 +466,7 @@ fn overnight_time_range_uses_its_time_zone_and_start_day() {
 }
 
 #[test]
-fn grouped_incidents_share_a_message() {
+fn grouped_problems_share_a_message() {
     let together = Route {
         grouping: Grouping::Cluster,
         ..route(&["chat"])
@@ -496,7 +496,7 @@ fn grouped_incidents_share_a_message() {
 }
 
 #[test]
-fn incident_about_late_events_closes_without_notification() {
+fn problem_about_late_events_closes_without_notification() {
     let mut harness = AlertHarness::one();
     let rule = "late-history";
     harness.opens(1, rule, Element::Cluster, Severity::Critical);
@@ -506,7 +506,7 @@ fn incident_about_late_events_closes_without_notification() {
 }
 
 #[test]
-fn adding_a_receiver_sends_open_incidents_only_to_it() {
+fn adding_a_receiver_sends_open_problems_only_to_it() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0);
@@ -528,7 +528,7 @@ fn superseded_updates_are_skipped_in_pending_messages() {
     harness.after(0);
     for sentence in ["one", "two"] {
         let details = new_details(Severity::Warning, sentence);
-        harness.step(1, incident::IncidentStep::Changed { said: details });
+        harness.step(1, problem::ProblemStep::Changed { said: details });
         harness.after(MIN);
     }
     harness.closes(1);
@@ -579,7 +579,7 @@ fn delayed_message_drops_an_old_countdown() {
     let after = |ms, findings: &[Finding]| {
         let mut message = decided.clone();
         message.refresh(&AlertInput {
-            incidents: &harness.incidents,
+            problems: &harness.problems,
             findings,
             cluster_name: "pve",
             cluster_id: "",
@@ -625,7 +625,7 @@ fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(Strin
             let is_open = received.get(&(receiver.clone(), pending.head)).copied();
             let kind = pending.message.kind;
             let fits = match kind {
-                // An incident that ended long ago is sent as new.
+                // A problem that ended long ago is sent as new.
                 MessageKind::Opened => is_open != Some(true),
                 MessageKind::Again => is_open == Some(false),
                 _ => is_open == Some(true),
@@ -641,7 +641,7 @@ fn check_order(harness: &AlertHarness, seed: u64, received: &mut BTreeMap<(Strin
 }
 
 #[test]
-fn messages_stay_in_order_under_random_incident_changes() {
+fn messages_stay_in_order_under_random_problem_changes() {
     let seeds: u64 = std::env::var_os("QUORATE_LONG").map_or(40, |_| 400);
     for seed in 1..=seeds {
         let mut dice = Dice(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1);
@@ -671,12 +671,12 @@ fn messages_stay_in_order_under_random_incident_changes() {
 }
 
 impl AlertHarness {
-    /// Applies a random change to a random incident.
+    /// Applies a random change to a random problem.
     fn draws(&mut self, dice: &mut Dice, numbers: &mut Number) {
         let some = 1 + dice.below((*numbers).max(1));
         let is_open = |number| {
-            let known = self.incidents.get(number);
-            known.map(incident::Fault::is_open)
+            let known = self.problems.get(number);
+            known.map(problem::FindingRecord::is_open)
         };
         match (dice.below(7), is_open(some)) {
             (0 | 1, _) if *numbers < 12 => {
@@ -688,8 +688,8 @@ impl AlertHarness {
             }
             (2, Some(true)) => self.closes(some),
             (2 | 3, Some(false)) => {
-                let closed = self.incidents.get(some).unwrap().closed_unix_ms.unwrap();
-                if self.now < closed + crate::incident::RETURN_MS {
+                let closed = self.problems.get(some).unwrap().closed_unix_ms.unwrap();
+                if self.now < closed + crate::problem::RETURN_MS {
                     self.comes_back(some);
                 }
             }
@@ -697,14 +697,14 @@ impl AlertHarness {
                 let severity = [Severity::Warning, Severity::Critical]
                     [usize::try_from(dice.below(2)).unwrap()];
                 let details = new_details(severity, &format!("sentence {}", dice.below(3)));
-                self.step(some, incident::IncidentStep::Changed { said: details });
+                self.step(some, problem::ProblemStep::Changed { said: details });
             }
             (5, Some(true)) => {
                 let cause = 1 + dice.below(*numbers);
-                let is_root = self.incidents.get(cause).is_some_and(|cause| {
+                let is_root = self.problems.get(cause).is_some_and(|cause| {
                     cause.is_open() && cause.place.under.is_none() && cause.id != some
                 });
-                if is_root && self.incidents.under(some).count() == 0 {
+                if is_root && self.problems.under(some).count() == 0 {
                     self.under(some, cause);
                 }
             }
@@ -733,7 +733,7 @@ fn weekly_message_is_sent_even_without_alerts() {
     harness
         .after(DAY)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
-    let opened = incident::IncidentStep::Opened {
+    let opened = problem::ProblemStep::Opened {
         rule: judge::rule::faults::BOND_DEGRADED,
         subject: bond("pve-02"),
         said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
@@ -765,7 +765,7 @@ fn weekly_message_is_sent_even_without_alerts() {
 }
 
 #[test]
-fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
+fn pending_alert_of_an_open_critical_problem_survives_a_clock_jump() {
     let mut harness = AlertHarness::one();
     harness.delivers = false;
     harness.degrades(1, "pve-01");
@@ -773,7 +773,7 @@ fn pending_alert_of_an_open_critical_incident_survives_a_clock_jump() {
     harness.opens(2, "bond-degraded", bond("pve-02"), Severity::Critical);
     harness.after(MIN);
     let later = harness.now + 2 * GIVEN_UP_AFTER_MS;
-    let given_up = unsent::give_up_overdue(&harness.alerts, &harness.incidents, later);
+    let given_up = unsent::give_up_overdue(&harness.alerts, &harness.problems, later);
     assert_eq!((harness.alerts.pending().count(), given_up.count()), (2, 1));
 }
 

@@ -1,20 +1,20 @@
 //! The alerts that have not been sent yet.
 
 use super::{AlertStep, Alerts, GIVEN_UP_AFTER_MS, PendingMessage};
-use crate::incident::Incidents;
+use crate::problem::Problems;
 use judge::finding::Severity;
 
 /// Returns a step that gives up each message that has been pending for too long, even if its
-/// receiver no longer exists. A message about an open critical incident is kept, because its age may
+/// receiver no longer exists. A message about an open critical problem is kept, because its age may
 /// come from a jump of the clock.
 pub(super) fn give_up_overdue(
     alerts: &Alerts,
-    incidents: &Incidents,
+    problems: &Problems,
     now: i64,
 ) -> impl Iterator<Item = AlertStep> {
     let overdue = alerts.pending().filter(move |pending| {
         now > pending.message.at_unix_ms.saturating_add(GIVEN_UP_AFTER_MS)
-            && !is_about_open_critical(pending, incidents)
+            && !is_about_open_critical(pending, problems)
     });
 
     overdue.flat_map(|pending| {
@@ -26,11 +26,11 @@ pub(super) fn give_up_overdue(
     })
 }
 
-fn is_about_open_critical(pending: &PendingMessage, incidents: &Incidents) -> bool {
+fn is_about_open_critical(pending: &PendingMessage, problems: &Problems) -> bool {
     pending
         .members
         .iter()
         .chain([&pending.head])
-        .filter_map(|id| incidents.get(*id))
-        .any(|fault| fault.is_open() && fault.said.severity == Severity::Critical)
+        .filter_map(|id| problems.get(*id))
+        .any(|record| record.is_open() && record.said.severity == Severity::Critical)
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
-use crate::incident::{FaultId, Incident};
+use crate::problem::{Problem, RecordId};
 use judge::finding::text::Text;
 
 /// The hour on Monday at which the message is sent, in the collector's local time.
@@ -24,10 +24,10 @@ const MAX_LINES: usize = 12;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Week {
     pub(super) since_unix_ms: i64,
-    /// The message threads of this week, each identified by the fault that started it.
-    pub(super) heads: BTreeSet<FaultId>,
-    /// The faults that these threads, or those still open from before, were about.
-    pub(super) alerted: BTreeSet<FaultId>,
+    /// The message threads of this week, each identified by the finding that started it.
+    pub(super) heads: BTreeSet<RecordId>,
+    /// The findings that these threads, or those still open from before, were about.
+    pub(super) alerted: BTreeSet<RecordId>,
 }
 
 /// The weekly message, if it is due.
@@ -46,7 +46,7 @@ pub(super) fn due_weekly_message(
         return None;
     }
 
-    Some(PendingMessage::without_faults(
+    Some(PendingMessage::without_records(
         to,
         0,
         weekly_message(week, &policy.page, input),
@@ -67,32 +67,32 @@ fn weekly_due_unix_ms(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
 }
 
 /// Builds the weekly summary: counts in the headline, then upkeep, new weak points and short
-/// faults.
+/// findings.
 fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     let mut still_open = 0;
     let mut weak_points = Vec::new();
-    let mut short_faults = Vec::new();
-    for incident in input.incidents.all() {
-        if incident.is_weak_point() {
-            let is_new = incident.opened_unix_ms() >= week.since_unix_ms;
+    let mut short_problems = Vec::new();
+    for problem in input.problems.all() {
+        if problem.is_weak_point() {
+            let is_new = problem.opened_unix_ms() >= week.since_unix_ms;
             // Upkeep has its own lines. A container can choose the text of a kernel error.
             let left_out = [
                 judge::rule::faults::COLLECTOR_UPKEEP,
                 judge::rule::faults::KERNEL_ERRORS,
             ];
-            if incident.is_open() && is_new && !left_out.contains(&incident.lead.rule) {
-                weak_points.push(format!("advice: {}", cause_sentence(&incident)));
+            if problem.is_open() && is_new && !left_out.contains(&problem.lead.rule) {
+                weak_points.push(format!("advice: {}", cause_sentence(&problem)));
             }
-        } else if incident.is_open() {
+        } else if problem.is_open() {
             still_open += 1;
-        } else if ended_without_alert(&incident, week) {
-            short_faults.push(describe_short_fault(&incident));
+        } else if ended_without_alert(&problem, week) {
+            short_problems.push(describe_short_problem(&problem));
         }
     }
 
     let days = input.unix_ms.saturating_sub(week.since_unix_ms) / DAY_MS;
-    let text = summary_text(days, week.heads.len(), short_faults.len(), still_open);
-    let lines = [upkeep_reminders(input), weak_points, short_faults].concat();
+    let text = summary_text(days, week.heads.len(), short_problems.len(), still_open);
+    let lines = [upkeep_reminders(input), weak_points, short_problems].concat();
 
     let mut message = Message::about_cluster(MessageKind::Weekly, "weekly", text, input);
     message.began_unix_ms = week.since_unix_ms;
@@ -106,13 +106,13 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
     message
 }
 
-/// Whether the incident closed in this week, and no alert was about it.
-fn ended_without_alert(incident: &Incident<'_>, week: &Week) -> bool {
-    let was_alerted = incident
-        .faults
+/// Whether the problem closed in this week, and no alert was about it.
+fn ended_without_alert(problem: &Problem<'_>, week: &Week) -> bool {
+    let was_alerted = problem
+        .records
         .iter()
-        .any(|fault| week.alerted.contains(&fault.id));
-    !was_alerted && incident.closed_unix_ms() >= Some(week.since_unix_ms)
+        .any(|record| week.alerted.contains(&record.id));
+    !was_alerted && problem.closed_unix_ms() >= Some(week.since_unix_ms)
 }
 
 /// Returns the work on the collector that is due. It is repeated each week until it is done.
@@ -128,14 +128,14 @@ fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
 
 /// Builds the summary's text: `all was well for 7 days`, or
 /// `7 days: 2 alerts, 1 short problem that ended by itself`.
-fn summary_text(days: i64, alerts: usize, short_faults: usize, open: usize) -> Text {
+fn summary_text(days: i64, alerts: usize, short_problems: usize, open: usize) -> Text {
     let mut parts = Vec::new();
     match alerts {
         0 => {}
         1 => parts.push("1 alert".to_owned()),
         many => parts.push(format!("{many} alerts")),
     }
-    match short_faults {
+    match short_problems {
         0 => {}
         1 => parts.push("1 short problem that ended by itself".to_owned()),
         many => parts.push(format!("{many} short problems that ended by themselves")),
@@ -150,17 +150,17 @@ fn summary_text(days: i64, alerts: usize, short_faults: usize, open: usize) -> T
     Text::new(format!("{days} days"), parts.join(", "))
 }
 
-/// Describes a fault that ended without an alert:
+/// Describes a finding that ended without an alert:
 /// `ended by itself: eth1 of pve-03 has no link (3 times)`.
-fn describe_short_fault(incident: &Incident<'_>) -> String {
-    let times = match incident.periods().len() {
+fn describe_short_problem(problem: &Problem<'_>) -> String {
+    let times = match problem.periods().len() {
         0 | 1 => String::new(),
         times => format!(" ({times} times)"),
     };
-    format!("ended by itself: {}{times}", cause_sentence(incident))
+    format!("ended by itself: {}{times}", cause_sentence(problem))
 }
 
-/// Describes the incident's root cause in one sentence.
-fn cause_sentence(incident: &Incident<'_>) -> String {
-    incident.line_of(incident.cause).text(&[]).attributed()
+/// Describes the problem's root cause in one sentence.
+fn cause_sentence(problem: &Problem<'_>) -> String {
+    problem.line_of(problem.cause).text(&[]).attributed()
 }

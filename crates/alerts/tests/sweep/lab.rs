@@ -8,7 +8,7 @@ use alerts::alert::{
     self, AlertInput, AlertStep, AlertTransition, Alerts, Grouping, MessageKind, PendingMessage,
     Policy, Route,
 };
-use alerts::incident::{Fault, FaultId, IncidentWatch, Incidents};
+use alerts::problem::{FindingRecord, ProblemWatch, Problems, RecordId};
 use facts::proxmox::ceph::OkToStop;
 use facts::report::measure::{SendDelay, send_delay};
 use facts::report::{Fact, Family};
@@ -40,7 +40,7 @@ const SILENT_MS: u64 = 6_000;
 pub(crate) struct Notification {
     pub(crate) at_ms: u64,
     pub(crate) kind: MessageKind,
-    pub(crate) thread: FaultId,
+    pub(crate) thread: RecordId,
     pub(crate) named: BTreeSet<Element>,
     /// The nodes that did not reach the collector at that time.
     pub(crate) unheard: BTreeSet<Node>,
@@ -80,8 +80,8 @@ pub(crate) struct Lab {
     agents: BTreeMap<Node, BTreeMap<Family, Source>>,
     declared: topology::Site,
     cluster: Cluster,
-    watch: IncidentWatch,
-    incidents: Incidents,
+    watch: ProblemWatch,
+    problems: Problems,
     alerts: Alerts,
 }
 
@@ -101,8 +101,8 @@ impl Lab {
             agents: BTreeMap::new(),
             declared: declarations(site),
             cluster: Cluster::default(),
-            watch: IncidentWatch::default(),
-            incidents: Incidents::default(),
+            watch: ProblemWatch::default(),
+            problems: Problems::default(),
             alerts: Alerts::default(),
         };
         lab.advance(WARM_UP_MS);
@@ -147,10 +147,10 @@ impl Lab {
     pub(crate) fn is_quiet(&self) -> bool {
         let began_unix_ms = START_UNIX_MS + self.began_ms.cast_signed();
         let mut threads = self.alerts.threads_of(RECEIVER);
-        let mut faults = self.incidents.open();
+        let mut records = self.problems.open();
         threads.all(|(_, thread)| thread.is_over)
-            && faults.all(|fault| {
-                fault.said.severity == Severity::Info || fault.opened_unix_ms <= began_unix_ms
+            && records.all(|record| {
+                record.said.severity == Severity::Info || record.opened_unix_ms <= began_unix_ms
             })
     }
 
@@ -247,9 +247,9 @@ impl Lab {
             }));
         }
 
-        let mut findings = self.watch.clone().findings(&self.incidents, &scene);
+        let mut findings = self.watch.clone().findings(&self.problems, &scene);
         self.alerts
-            .annotate(&mut findings, &self.incidents, now.unix_ms);
+            .annotate(&mut findings, &self.problems, now.unix_ms);
         check::check(&scene.with_ceph_answers(&answers), &findings, request)
     }
 
@@ -259,13 +259,13 @@ impl Lab {
         let scene = Scene::new(&self.cluster, now, &thresholds, &self.declared);
         let scene = scene.with_maintenances(Some(&maintenances));
 
-        let findings = self.watch.findings(&self.incidents, &scene);
-        for transition in self.watch.update(&self.incidents, &findings, &scene) {
-            self.incidents.apply(&transition);
+        let findings = self.watch.findings(&self.problems, &scene);
+        for transition in self.watch.update(&self.problems, &findings, &scene) {
+            self.problems.apply(&transition);
         }
 
         let input = AlertInput {
-            incidents: &self.incidents,
+            problems: &self.problems,
             findings: &findings,
             cluster_name: "lab",
             cluster_id: "lab",
@@ -293,17 +293,17 @@ impl Lab {
     }
 
     /// Returns the elements of a message's headline, of its cause, and of the other problems that it
-    /// lists. One sentence can cover the same fault on several nodes.
+    /// lists. One sentence can cover the same finding on several nodes.
     fn named_by(&self, pending: &PendingMessage, findings: &[Finding]) -> BTreeSet<Element> {
         let mut ids = pending.members.clone();
-        ids.insert(pending.message.fault);
+        ids.insert(pending.message.record);
         ids.extend(pending.message.cause);
 
         let mut named = BTreeSet::new();
-        for first in ids.into_iter().filter_map(|id| self.incidents.get(id)) {
-            let incident = self.incidents.incident(first.place.incident).unwrap();
-            for fault in incident.line_of(first).faults {
-                named.extend(elements_of(fault, findings, self.simulator.site()));
+        for first in ids.into_iter().filter_map(|id| self.problems.get(id)) {
+            let problem = self.problems.problem(first.place.problem).unwrap();
+            for record in problem.line_of(first).records {
+                named.extend(elements_of(record, findings, self.simulator.site()));
             }
         }
         named
@@ -324,16 +324,16 @@ impl Source {
     }
 }
 
-/// Returns a fault's subject and suspects. If the subject is a bond and the fault shows at some of its
+/// Returns a finding's subject and suspects. If the subject is a bond and the finding shows at some of its
 /// ports, these replace it.
-fn elements_of(fault: &Fault, findings: &[Finding], site: &Site) -> Vec<Element> {
-    let Some(finding) = fault.finding(findings) else {
-        return vec![fault.subject.clone()];
+fn elements_of(record: &FindingRecord, findings: &[Finding], site: &Site) -> Vec<Element> {
+    let Some(finding) = record.finding(findings) else {
+        return vec![record.subject.clone()];
     };
 
     let mut elements = Vec::new();
     for element in &finding.shows_at {
-        if let (Element::Iface(node, bond), Element::Iface(own, port)) = (&fault.subject, element)
+        if let (Element::Iface(node, bond), Element::Iface(own, port)) = (&record.subject, element)
             && let Some(card) = site.cards.get(port.as_str())
             && own == node
             && card.bond.as_deref() == Some(bond.as_str())
@@ -342,7 +342,7 @@ fn elements_of(fault: &Fault, findings: &[Finding], site: &Site) -> Vec<Element>
         }
     }
     if elements.is_empty() {
-        elements.push(fault.subject.clone());
+        elements.push(record.subject.clone());
     }
     elements.extend(finding.suspects.iter().cloned());
     elements
@@ -358,7 +358,7 @@ fn deliver(alerts: &mut Alerts, input: &AlertInput<'_>) -> Vec<PendingMessage> {
         nodes: Vec::new(),
         clusters: Vec::new(),
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -82,10 +82,10 @@ fn work_against_a_refusal_breaks_promises() {
         .check(&Request::of_nodes([name("pve-01")], Action::Reboot))
         .reasons
         .into_iter()
-        .find(|reason| matches!(reason.subject, Element::Switch(_)) && reason.incident.is_some());
+        .find(|reason| matches!(reason.subject, Element::Switch(_)) && reason.problem.is_some());
     assert_eq!(
-        verdict.reasons[0].incident,
-        dead.unwrap().incident,
+        verdict.reasons[0].problem,
+        dead.unwrap().problem,
         "{verdict:#?}"
     );
 }

@@ -14,7 +14,7 @@ words! {
         /// Another node is being fenced.
         Fencing = "fencing",
         QuorumLost = "quorum_lost",
-        /// A bond has no active port. The bond can be a container's, so this opens no incident.
+        /// A bond has no active port. The bond can be a container's, so this opens no problem.
         NoActivePort = "no_active_port",
         /// The kernel started, so the node has booted.
         Started = "started",

@@ -42,7 +42,7 @@ use crate::proxmox::storage::{Storage, StorageConfig};
 use crate::proxmox::tasks::Tasks;
 use crate::report::format::BadValue;
 use crate::report::read_error::ReadError;
-use crate::report::reading::{Problem, Reading, ReadingState};
+use crate::report::reading::{ReadProblem, Reading, ReadingState};
 use crate::system::agent::Agent;
 use crate::system::boot::Boot;
 use crate::system::clock::Clock;
@@ -131,12 +131,12 @@ macro_rules! families {
                 self,
                 json: &str,
                 at: Timestamp,
-                mut problems: Vec<Problem>,
+                mut problems: Vec<ReadProblem>,
             ) -> Result<Fact, BadValue> {
                 match self {
                     $(Self::$family => {
                         let (value, left_out) = format::parse(json)?;
-                        problems.extend(left_out.as_deref().map(Problem::not_understood));
+                        problems.extend(left_out.as_deref().map(ReadProblem::not_understood));
                         Ok(Fact::$family(Reading::Known { value, at, problems }))
                     })+
                 }

@@ -20,7 +20,7 @@ pub enum Reading<T> {
     Known {
         value: T,
         at: Timestamp,
-        problems: Vec<Problem>,
+        problems: Vec<ReadProblem>,
     },
     /// The source exists, but reading it failed.
     Failed(ReadError),
@@ -33,7 +33,7 @@ pub enum Reading<T> {
 /// A part of a fact that could not be read although the rest could: one line, or one of several
 /// files or outputs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Problem {
+pub struct ReadProblem {
     /// The path relative to the root: `proc/net/bonding/bond0`, `commands/corosync-quorumtool_-s`.
     pub source: String,
     /// The number of the bad line, counted from 1. `None` if the whole text could not be read.
@@ -57,7 +57,7 @@ pub enum Mismatch {
     NotUnderstood,
 }
 
-impl Problem {
+impl ReadProblem {
     /// Creates a problem for one unreadable line of `source`.
     pub fn line(source: &str, bad_line: BadLine) -> Self {
         let BadLine {
@@ -159,7 +159,7 @@ pub struct ReadingState<'a> {
     pub known: bool,
     pub failed: Option<&'a ReadError>,
     pub at: Option<Timestamp>,
-    pub problems: &'a [Problem],
+    pub problems: &'a [ReadProblem],
 }
 
 impl<'a> ReadingState<'a> {
@@ -229,7 +229,7 @@ enum Wire {
         known: Value,
         at: Timestamp,
         #[serde(default)]
-        problems: Vec<Problem>,
+        problems: Vec<ReadProblem>,
     },
     Failed {
         failed: ReadError,

@@ -1,5 +1,5 @@
 //! A fault is confirmed by reading it again. The agent repeats a reading that shows trouble, and the
-//! collector waits for that before it opens an incident.
+//! collector waits for that before it opens a problem.
 
 use std::time::Duration;
 
@@ -153,11 +153,11 @@ mod tests {
     use super::*;
     use crate::report::Family;
     use crate::report::read_error::ReadError;
-    use crate::report::reading::Problem;
+    use crate::report::reading::ReadProblem;
 
     fn clock(is_synchronised: bool, problems: usize) -> Fact {
         let json = format!(r#"{{"synchronised":{is_synchronised}}}"#);
-        let problems = vec![Problem::whole("chronyc", "no answer"); problems];
+        let problems = vec![ReadProblem::whole("chronyc", "no answer"); problems];
         let fact = Family::Time.known(&json, Timestamp::UNIX_EPOCH, problems);
         fact.unwrap()
     }

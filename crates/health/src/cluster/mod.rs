@@ -86,7 +86,7 @@ pub struct Cluster {
     /// The collector derives this from its connections, so a recording lacks it.
     #[serde(skip)]
     pub monitoring: Monitoring,
-    /// Historical values, such as a port's best speed, that were restored from open incidents for
+    /// Historical values, such as a port's best speed, that were restored from open problems for
     /// nodes that have not reported yet.
     pub recalled: BTreeMap<NodeName, BTreeSet<RememberedValue>>,
     #[serde(skip)]
@@ -159,7 +159,7 @@ impl Cluster {
         self.learn_failed_moves(node, now.mono_ms);
     }
 
-    /// Restores historical values, such as a port's best speed, from open incidents after a
+    /// Restores historical values, such as a port's best speed, from open problems after a
     /// collector restart.
     pub fn recall<'a>(
         &mut self,

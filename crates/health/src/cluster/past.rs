@@ -367,7 +367,7 @@ fn carrier_changes(link: &Link) -> Option<u64> {
 /// A value from a node's history that a rule compared the current state with, such as a port's best
 /// speed.
 ///
-/// It is stored with the incident, so that a restarted collector produces the same finding.
+/// It is stored with the problem, so that a restarted collector produces the same finding.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RememberedValue {

@@ -8,7 +8,7 @@
 //! - A check reads the report of every witness, and the worst result counts.
 //! - A rule reports a fault unless two witnesses deny it (`is_fault`).
 //! - Everything else uses the value that most witnesses report (`accounts`, `nodelist`).
-//! - A `Dispute` that lasts is an incident.
+//! - A `Dispute` that lasts is a problem.
 
 use std::borrow::Cow;
 use std::cmp::Reverse;

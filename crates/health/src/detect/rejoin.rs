@@ -19,9 +19,7 @@ use quorum::config::QuorumConfig;
 
 use crate::cluster::{ConnectionState, FreshNode, Node, witness};
 use crate::element::Element;
-use crate::fault::{
-    Fault, HostFault, Kind, Protocol, RejoinFault, RejoinProblem as Problem, RejoinRisk,
-};
+use crate::fault::{Fault, HostFault, Kind, Protocol, RejoinFault, RejoinProblem, RejoinRisk};
 use crate::world::configured::next_boot_network_config;
 use crate::world::{World, membership};
 
@@ -52,7 +50,7 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             });
         }
 
-        let is_shared = risk.problems.iter().any(Problem::is_cluster_wide)
+        let is_shared = risk.problems.iter().any(RejoinProblem::is_cluster_wide)
             && boots_with_cluster_conf(world, &risk.node);
         let at = if is_shared { Element::Cluster } else { node };
         groups.entry((risk.is_certain, at)).or_default().push(risk);
@@ -222,13 +220,17 @@ impl<'a> RunningConfig<'a> {
 
     /// Returns a problem if the file changes the link's transport or port. A reload ignores both,
     /// but a start applies them.
-    fn changed_transport_or_port(&self, conf: &CorosyncConf, link: LinkNumber) -> Option<Problem> {
+    fn changed_transport_or_port(
+        &self,
+        conf: &CorosyncConf,
+        link: LinkNumber,
+    ) -> Option<RejoinProblem> {
         let (transport, port) = link_endpoint(conf, link);
         let transports = self.transports.get(&link);
         if let Some(running) =
             transports.and_then(|all| differing_value(&transport.to_owned(), all))
         {
-            return Some(Problem::OtherLinkSetting(
+            return Some(RejoinProblem::OtherLinkSetting(
                 link,
                 "knet_transport",
                 running.clone(),
@@ -236,7 +238,7 @@ impl<'a> RunningConfig<'a> {
         }
 
         let running = differing_value(&port, self.ports.get(&link)?)?;
-        Some(Problem::OtherLinkSetting(
+        Some(RejoinProblem::OtherLinkSetting(
             link,
             "mcastport",
             running.to_string(),
@@ -245,10 +247,10 @@ impl<'a> RunningConfig<'a> {
 
     /// Returns a problem if the file's value of `key` differs from the one that the cluster runs
     /// with.
-    fn changed_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<Problem> {
+    fn changed_setting(&self, conf: &CorosyncConf, key: &'static str) -> Option<RejoinProblem> {
         let file = setting(conf, key).map(str::to_owned);
         let running = differing_value(&file, self.fixed.get(key)?)?;
-        Some(Problem::OtherSetting(key, running.clone()))
+        Some(RejoinProblem::OtherSetting(key, running.clone()))
     }
 
     /// Returns the file's `config_version`, the highest running one and its node, if another node
@@ -340,9 +342,9 @@ fn lacks_address(node: &FreshNode<'_>, address: IpAddr) -> bool {
 
 /// The problems of one node, by whether they certainly keep it out of the cluster.
 #[derive(Default)]
-struct Problems {
-    certain: Vec<Problem>,
-    risks: Vec<Problem>,
+struct Obstacles {
+    certain: Vec<RejoinProblem>,
+    risks: Vec<RejoinProblem>,
 }
 
 /// Checks whether a reporting node would rejoin after a boot. Certain problems hide possible ones.
@@ -353,7 +355,7 @@ fn rejoin_risk(
 ) -> Option<RejoinRisk> {
     let start = files.start.as_ref();
 
-    let mut found = Problems::default();
+    let mut found = Obstacles::default();
     if let Some(start) = start {
         found.certain.extend(rejection_cause(start, running));
         check_start(node, start, &mut found);
@@ -384,7 +386,7 @@ fn check_conf_for_next_start(
     files: &CorosyncConfFiles,
     conf: &CorosyncConf,
     running: &RunningConfig<'_>,
-    found: &mut Problems,
+    found: &mut Obstacles,
 ) {
     found
         .certain
@@ -397,10 +399,10 @@ fn check_conf_for_next_start(
     let host = files.start.as_ref().and_then(|start| start.host.as_ref());
     if host.is_some() && node.is_fully_read(Family::CorosyncConf) {
         if conf.quorum.provider.is_none() {
-            found.certain.push(Problem::NoProvider);
+            found.certain.push(RejoinProblem::NoProvider);
         }
         if files.cluster.is_none() {
-            found.certain.push(Problem::NoClusterCopy);
+            found.certain.push(RejoinProblem::NoClusterCopy);
         }
     }
 
@@ -415,7 +417,9 @@ fn check_conf_for_next_start(
         };
         links.check(found);
     } else if let Some(host) = host {
-        found.certain.push(Problem::NotListed(host.name.clone()));
+        found
+            .certain
+            .push(RejoinProblem::NotListed(host.name.clone()));
     }
 }
 
@@ -428,7 +432,7 @@ fn rejoin_risk_while_down(node: &Node, running: &RunningConfig<'_>) -> Option<Re
     (is_down && node.seen.connection != ConnectionState::Revoked).then(|| RejoinRisk {
         node: node.name.clone(),
         is_certain: true,
-        problems: vec![Problem::MissedVersion { file, running }],
+        problems: vec![RejoinProblem::MissedVersion { file, running }],
         source: (peer.clone(), Family::Corosync),
     })
 }
@@ -446,26 +450,26 @@ fn nodelist_entry<'a>(conf: &'a CorosyncConf, name: &str) -> Option<&'a ConfNode
 }
 
 /// Returns why corosync would reject its file.
-fn rejection_cause(start: &NextStart, running: &RunningConfig<'_>) -> Option<Problem> {
+fn rejection_cause(start: &NextStart, running: &RunningConfig<'_>) -> Option<RejoinProblem> {
     let why = start.rejection.as_ref()?;
 
     for name in running.ring_names.values() {
         if start.ring_names.get(name) == Some(&None) {
-            return Some(Problem::RingName(name.clone(), None));
+            return Some(RejoinProblem::RingName(name.clone(), None));
         }
     }
-    Some(Problem::Rejected(start.copy, why.clone()))
+    Some(RejoinProblem::Rejected(start.copy, why.clone()))
 }
 
 /// Checks what else pmxcfs and corosync need in order to start.
-fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
-    let Problems { certain, risks } = found;
+fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Obstacles) {
+    let Obstacles { certain, risks } = found;
     if start.lacks_qdevice_database {
-        risks.push(Problem::NoQdeviceDatabase);
+        risks.push(RejoinProblem::NoQdeviceDatabase);
     }
 
     if let Some(key) = &start.key {
-        let problem = Problem::Key(key.path.clone(), key.state);
+        let problem = RejoinProblem::Key(key.path.clone(), key.state);
         match key.state {
             KeyState::Present => {}
             KeyState::Rewritten => risks.push(problem),
@@ -475,10 +479,10 @@ fn check_start(node: &FreshNode<'_>, start: &NextStart, found: &mut Problems) {
 
     if let Some(host) = &start.host {
         match host.address {
-            None => certain.push(Problem::Unresolved(host.name.clone())),
+            None => certain.push(RejoinProblem::Unresolved(host.name.clone())),
             // pmxcfs starts, but the other nodes send migrations and API calls to this address.
             Some(address) if lacks_address(node, address) => {
-                risks.push(Problem::ForeignAddress(host.name.clone(), address));
+                risks.push(RejoinProblem::ForeignAddress(host.name.clone(), address));
             }
             Some(_) => {}
         }
@@ -490,26 +494,26 @@ fn check_settings(
     node: &NodeName,
     conf: &CorosyncConf,
     running: &RunningConfig<'_>,
-) -> Vec<Problem> {
+) -> Vec<RejoinProblem> {
     let mut problems = Vec::new();
     if let Err(why) = QuorumConfig::new(conf)
         && why.is_rejected_by_corosync()
     {
-        problems.push(Problem::Quorum(why));
+        problems.push(RejoinProblem::Quorum(why));
     }
     if let Some(provider) = &conf.quorum.provider
         && !["corosync_votequorum", "corosync_ykd"].contains(&provider.as_str())
     {
-        problems.push(Problem::Provider(provider.clone()));
+        problems.push(RejoinProblem::Provider(provider.clone()));
     }
 
     if let Some((file, running, _)) = running.newer_config_version(node, conf) {
-        problems.push(Problem::OldVersion { file, running });
+        problems.push(RejoinProblem::OldVersion { file, running });
     }
 
     let file = protocol_from_settings(|key| setting(conf, key));
     if let Some(running) = differing_value(&file, &running.protocols).cloned() {
-        problems.push(Problem::OtherProtocol { file, running });
+        problems.push(RejoinProblem::OtherProtocol { file, running });
     }
 
     // Multicast derives its group from the cluster's name.
@@ -525,7 +529,7 @@ fn check_settings(
         && !ids.is_empty()
     {
         for id in running.members.difference(&ids) {
-            problems.push(Problem::LacksMember(*id));
+            problems.push(RejoinProblem::LacksMember(*id));
         }
     }
     problems
@@ -549,7 +553,7 @@ struct LinkCheck<'a> {
 
 impl LinkCheck<'_> {
     /// Adds the wrong addresses. They are certain problems if they leave no link to some member.
-    fn check(&self, found: &mut Problems) {
+    fn check(&self, found: &mut Obstacles) {
         let mut problems = Vec::new();
         let own_links = self.usable_links(self.own, &mut problems);
         let mut is_cut_off = own_links.is_empty() && !self.own.addresses.is_empty();
@@ -565,14 +569,18 @@ impl LinkCheck<'_> {
         if !is_cut_off {
             found.risks.extend(problems);
         } else if problems.is_empty() {
-            found.certain.push(Problem::NoCommonLink);
+            found.certain.push(RejoinProblem::NoCommonLink);
         } else {
             found.certain.extend(problems);
         }
     }
 
     /// Returns the links of an entry that would work, and adds the problems of the others.
-    fn usable_links(&self, entry: &ConfNode, problems: &mut Vec<Problem>) -> BTreeSet<LinkNumber> {
+    fn usable_links(
+        &self,
+        entry: &ConfNode,
+        problems: &mut Vec<RejoinProblem>,
+    ) -> BTreeSet<LinkNumber> {
         let mut usable = BTreeSet::new();
         for (link, address) in &entry.addresses {
             let mut problem = self.address_problem(entry, *link, address);
@@ -596,7 +604,7 @@ impl LinkCheck<'_> {
         entry: &ConfNode,
         link: LinkNumber,
         address: &str,
-    ) -> Option<Problem> {
+    ) -> Option<RejoinProblem> {
         let file = match address.parse::<IpAddr>() {
             Ok(literal) => literal,
             Err(_) => (*self.start?.ring_names.get(address)?)?,
@@ -608,10 +616,10 @@ impl LinkCheck<'_> {
         {
             let running_name = self.running.ring_names.get(&(id, link));
             if running_name.is_some_and(|name| name == address) {
-                return Some(Problem::RingName(address.to_owned(), Some(file)));
+                return Some(RejoinProblem::RingName(address.to_owned(), Some(file)));
             }
 
-            return Some(Problem::Moved {
+            return Some(RejoinProblem::Moved {
                 node: nodelist_name(entry).cloned().unwrap_or_default(),
                 link,
                 file,
@@ -620,7 +628,7 @@ impl LinkCheck<'_> {
         }
 
         let is_missing = entry == self.own && lacks_address(self.node, file);
-        is_missing.then_some(Problem::NoAddress(link, file))
+        is_missing.then_some(RejoinProblem::NoAddress(link, file))
     }
 }
 

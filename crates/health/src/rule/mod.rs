@@ -34,7 +34,7 @@ macro_rules! rules {
 
 #[derive(Debug)]
 pub struct Rule {
-    /// The rule's name, in lower case with hyphens. Configuration files and stored incidents refer
+    /// The rule's name, in lower case with hyphens. Configuration files and stored problems refer
     /// to it.
     pub name: &'static str,
     /// The page that `quorate explain` shows for it.

@@ -41,7 +41,7 @@ use crate::world::thresholds::Thresholds;
 
 pub use crate::element::guest::{Guest, Harm, HurtGuest};
 pub use measures::Measures;
-pub use propagate::{Problem, Severity, Stake, Stakes};
+pub use propagate::{Consequences, Severity, Stake, Stakes};
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 

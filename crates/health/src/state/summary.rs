@@ -2,7 +2,7 @@
 
 use facts::name::NodeName;
 
-use super::{Health, Problem, Severity, State, Status};
+use super::{Consequences, Health, Severity, State, Status};
 use crate::element::Element;
 use crate::fault::{
     BootFault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Outlook, PresenceFault,
@@ -10,7 +10,7 @@ use crate::fault::{
 use crate::world::input::Input;
 
 impl Health<'_> {
-    pub fn problems(&self) -> Vec<Problem<'_>> {
+    pub fn problems(&self) -> Vec<Consequences<'_>> {
         self.faults()
             .iter()
             .map(|fault| self.problem(fault))
@@ -19,7 +19,7 @@ impl Health<'_> {
 
     /// Combines the parts that a node cannot do without, its missing inputs, and its share of the
     /// [`Self::problems`].
-    pub fn node_summary(&self, name: &NodeName, problems: &[Problem<'_>]) -> Status {
+    pub fn node_summary(&self, name: &NodeName, problems: &[Consequences<'_>]) -> Status {
         let parts = [Element::Node, Element::Membership, Element::Pmxcfs];
         let mut status = Status::worst(parts.map(|part| self.status(&part(name.clone()))));
         status.is_absent = false;
@@ -51,7 +51,7 @@ impl Health<'_> {
     }
 }
 
-impl Problem<'_> {
+impl Consequences<'_> {
     /// Returns what the problem makes of a node, if it concerns that node.
     fn state_of(&self, node: &NodeName) -> Option<State> {
         match self.fault.kind {

@@ -3,7 +3,7 @@ use facts::name::VlanId;
 use facts::network::link::Statistics;
 use facts::proxmox::tasks::{EndedTask, RunningTask, Task, TaskKind, Tasks};
 use facts::report::NodeReport;
-use facts::report::reading::Problem;
+use facts::report::reading::ReadProblem;
 use facts::report::reading::Reading;
 use facts::system::host::{HostLoad, PortTraffic};
 use jiff::Timestamp;
@@ -266,7 +266,7 @@ fn unreadable_interface_is_no_change() {
         {
             value.truncate(4);
             value[3].mtu_bytes = None;
-            problems.push(Problem::whole("rtnetlink", "a message is too short"));
+            problems.push(ReadProblem::whole("rtnetlink", "a message is too short"));
         }
     });
     assert_eq!(recording.changes(), [""; 0]);

@@ -173,7 +173,7 @@ impl World<'_> {
     }
 
     /// Whether a node has booted, or got its quorum or a port of Ceph back, within `window_ms`. Ceph
-    /// recovers more slowly than that outage's incident ends.
+    /// recovers more slowly than that outage's problem ends.
     pub fn has_returned_to_ceph(&self, name: &NodeName, window_ms: u64) -> bool {
         let Some(node) = self.cluster.nodes.get(name) else {
             return false;

@@ -1,6 +1,6 @@
-//! The classes of delay between a fault and its incident.
+//! The classes of delay between a fault and its problem.
 
-/// How long a fault must persist before it opens an incident. This hides transient states.
+/// How long a fault must persist before it opens a problem. This hides transient states.
 ///
 /// Each kind of fault has one of the classes. Only a timer of the watched software justifies another value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::cluster::FreshNode;
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Mismatch, Problem};
+use facts::report::reading::{Mismatch, ReadProblem};
 use facts::report::{Facts as _, Family};
 
 /// How much a verdict depends on one reading of one node.
@@ -120,7 +120,7 @@ pub enum Gap<'a> {
     Stale,
     Failed(&'a ReadError),
     /// The rest was read. A problem with a whole file is preferred to one with a line.
-    Partial(&'a Problem),
+    Partial(&'a ReadProblem),
 }
 
 impl<'a> Gap<'a> {

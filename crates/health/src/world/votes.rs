@@ -15,7 +15,7 @@ use crate::world::membership::{is_quorate, members};
 
 /// The maximum number of nodes listed by name. More are only counted.
 const MAX_NAMED: usize = 4;
-/// For this long after quorum was forced, the incident of its loss is certain to go on.
+/// For this long after quorum was forced, the problem of its loss is certain to go on.
 const JUST_FORCED_MS: u64 = 60_000;
 
 /// Returns the vote counts and members that the node's corosync reports, as a value to compare with

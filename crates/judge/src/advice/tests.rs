@@ -5,7 +5,7 @@ use facts::corosync::conf::CorosyncConf;
 use facts::corosync::conf::DeviceSection;
 use facts::proxmox::logins::{FailureKind, Login, LoginFailure};
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 
 use super::*;
 use crate::finding::Severity;
@@ -121,7 +121,10 @@ fn unread_input_never_passes() {
         report.packages = Reading::Failed(ReadError::other("denied"));
         report.logins = Reading::NeverHeard;
         if let Reading::Known { problems, .. } = &mut report.interfaces {
-            problems.push(Problem::whole("etc/network/interfaces.d/more", "denied"));
+            problems.push(ReadProblem::whole(
+                "etc/network/interfaces.d/more",
+                "denied",
+            ));
         }
     });
 

@@ -25,7 +25,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
         let ids = Vec::from_iter(own.map(|guest| guest.id.to_string()));
         if !ids.is_empty() {
             let mut warning = missing_backups_warning(case, node, &ids);
-            // One incident stands for the guests of all nodes, and so does its acceptance.
+            // One problem stands for the guests of all nodes, and so does its acceptance.
             if all.len() > ids.len() {
                 warning.text = warning.text.and(&format!(
                     "nor of {} more on other nodes",

@@ -211,7 +211,7 @@ impl<'a> Case<'a> {
         let Some(found) = found else {
             return reason;
         };
-        reason.incident = found.incident;
+        reason.problem = found.problem;
 
         if let Some(acceptance) = found.accepted_at(self.scene.now.unix_ms) {
             let until = format!("accepted until {}", clock(acceptance.until_unix_ms));
@@ -221,7 +221,7 @@ impl<'a> Case<'a> {
                 name: acceptance.by.clone(),
                 reason: acceptance.reason.clone(),
             }]);
-        } else if let Some(number) = found.incident.filter(|_| found.rule.acceptable) {
+        } else if let Some(number) = found.problem.filter(|_| found.rule.acceptable) {
             let accept = shell!("quorate mute {} --accept --for 30d", number);
             reason
                 .remedy
@@ -248,12 +248,12 @@ impl<'a> Case<'a> {
         let causes = Causes::among(self.problems().filter(|found| !found.is_plan()));
         let cause = causes.cause_of(found).unwrap_or(found);
         let name = cause
-            .incident
+            .problem
             .map_or("this".to_owned(), |number| format!("#{number}"));
         let mut remedy = vec![format!("Repair {name} first: {}.", cause.text.headline)];
         remedy.extend_from_slice(&cause.remedy);
         Reason {
-            incident: cause.incident,
+            problem: cause.problem,
             remedy,
             ..reason
         }

@@ -86,7 +86,7 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         found,
     );
 
-    // Others would have confirmed a fault that is too little for an incident.
+    // Others would have confirmed a fault that is too little for a problem.
     if found.rule == RuleId::UNKNOWN
         && let [seen] = found.evidence.as_slice()
         && found.subject.node() != Some(&seen.node)
@@ -159,7 +159,7 @@ fn note(case: &Case<'_>, found: &Finding, reasons: &[Reason]) -> Option<Reason> 
         reason.subject == subject
             && (reason.answer > Answer::Go || reason.kind == ReasonKind::NodeDown)
     });
-    let pointer = found.incident.map(|number| format!("see #{number}"));
+    let pointer = found.problem.map(|number| format!("see #{number}"));
     let text = Text::new(&found.text.headline, pointer.unwrap_or_default());
     (!is_told).then(|| Reason::note(ReasonKind::Fault, subject, text).found_by(found))
 }

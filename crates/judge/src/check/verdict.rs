@@ -37,7 +37,7 @@ pub struct Reason {
     /// The rule that found the problem, if any.
     pub rule: Option<RuleId>,
     /// The number of the open problem that causes it.
-    pub incident: Option<u64>,
+    pub problem: Option<u64>,
     pub text: Text,
     pub evidence: Vec<ReasonEvidence>,
     /// The steps that fix the problem. Empty if nothing needs to be done.
@@ -58,7 +58,7 @@ impl Reason {
             answer,
             subject,
             rule: None,
-            incident: None,
+            problem: None,
             text: text.into(),
             evidence: Vec::new(),
             remedy: Vec::new(),
@@ -126,7 +126,7 @@ impl Reason {
 
     pub(super) fn found_by(mut self, finding: &Finding) -> Self {
         self.rule = Some(finding.rule).filter(|rule| *rule != RuleId::UNKNOWN);
-        self.incident = finding.incident;
+        self.problem = finding.problem;
         self
     }
 

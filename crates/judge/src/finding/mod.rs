@@ -75,14 +75,14 @@ pub struct Finding {
     pub delay: Delay,
     /// The running guests that feel it, although they have lost nothing. It is then sent sooner.
     pub troubled_guests: BTreeSet<u32>,
-    /// Whether the finding may be transient. `alerts::incident::IncidentWatch` decides that by its age.
+    /// Whether the finding may be transient. `alerts::problem::ProblemWatch` decides that by its age.
     /// Without that history, it is set only by a rule for a state that ordinary work passes through.
     pub is_settling: bool,
     /// Whether it says nothing while it is settling.
     pub can_be_spike: bool,
     pub stakes: Stakes,
-    /// The number of its incident, once it has one.
-    pub incident: Option<u64>,
+    /// The number of its problem, once it has one.
+    pub problem: Option<u64>,
     pub acceptance: Option<Acceptance>,
     /// The monotonic time of the latest event, if the finding is a count of past events.
     pub last_event_ms: Option<u64>,
@@ -106,7 +106,7 @@ impl Finding {
             is_settling: false,
             can_be_spike: false,
             stakes: Stakes::new(),
-            incident: None,
+            problem: None,
             acceptance: None,
             severity,
             shows_at: BTreeSet::from([subject.clone()]),

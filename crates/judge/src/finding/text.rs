@@ -1,4 +1,4 @@
-//! Structured, human-readable text for findings, reasons, incidents and messages.
+//! Structured, human-readable text for findings, reasons, problems and messages.
 //!
 //! Each field is written where the facts are known. Terminal, web UI and chats combine the fields;
 //! no code parses them. [`Text::title`] and [`Text::details`] put the hurt guests into words.
@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 pub use health::words::{exact_time, set_time_zone};
 
-/// The description of a finding, a reason, an incident or a message.
+/// The description of a finding, a reason, a problem or a message.
 ///
 /// `Display` gives `title: details`, without people. [`Text::attributed`] adds them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -529,7 +529,7 @@ mod tests {
     use expect_test::expect;
     use facts::report::NodeReport;
     use facts::report::read_error::ReadError;
-    use facts::report::reading::{Problem, Reading};
+    use facts::report::reading::{ReadProblem, Reading};
 
     use super::*;
     use crate::testing::{ClusterFixture, name};
@@ -617,7 +617,7 @@ mod tests {
         let mut fixture = ClusterFixture::healthy();
         fixture.edit("pve-02", |report| {
             if let Reading::Known { problems, .. } = &mut report.bonds {
-                problems.push(Problem::whole("proc/net/bonding/bond1", "denied"));
+                problems.push(ReadProblem::whole("proc/net/bonding/bond1", "denied"));
             }
         });
         assert!(!diagnose(&fixture).is_complete());

@@ -1,7 +1,7 @@
 //! Presents the diagnosis as findings: its faults under their names, and the advice.
 //!
 //! A detector reads only fresh facts, and finds nothing when they are unknown. So a missing finding does
-//! not prove that a fault is over: `alerts::incident` decides that.
+//! not prove that a fault is over: `alerts::problem` decides that.
 
 pub mod faults;
 

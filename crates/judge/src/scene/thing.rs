@@ -1,4 +1,4 @@
-//! Finds the thing that a person means by a name: a part of the cluster, or an incident.
+//! Finds the thing that a person means by a name: a part of the cluster, or a problem.
 //!
 //! Every thing has a spelling `kind:id` that means nothing else, whatever guests and switches are called.
 
@@ -30,7 +30,7 @@ pub enum Kind {
     Vlan,
     Link,
     Qdevice,
-    Incident,
+    Problem,
     Port,
     SwitchLink,
 }
@@ -45,7 +45,7 @@ impl Kind {
             Self::Vlan => "vlan",
             Self::Link => "link",
             Self::Qdevice => "device",
-            Self::Incident => "problem",
+            Self::Problem => "problem",
             Self::Port => "port",
             Self::SwitchLink => "between",
         }
@@ -68,7 +68,7 @@ pub struct NamedItem {
     pub name: String,
     /// For people: `VM 102 "db" on pve-03`.
     pub label: String,
-    /// The thing itself, then the elements whose faults also concern it. Empty for an incident.
+    /// The thing itself, then the elements whose faults also concern it. Empty for a problem.
     pub elements: Vec<Element>,
     aliases: Vec<String>,
     /// Further words that only a search knows: the addresses of a port, and the switch's name for it.
@@ -229,9 +229,9 @@ impl NameIndex {
         index
     }
 
-    /// Adds an incident. `former` are the numbers of those that became part of it.
-    pub fn add_incident(&mut self, number: u64, former: &[u64], headline: &str) {
-        let item = self.get_or_add(Kind::Incident, &number, Element::Cluster);
+    /// Adds a problem. `former` are the numbers of those that became part of it.
+    pub fn add_problem(&mut self, number: u64, former: &[u64], headline: &str) {
+        let item = self.get_or_add(Kind::Problem, &number, Element::Cluster);
         item.elements.clear();
         item.label = format!("problem #{number} ({headline})");
         for number in former.iter().chain([&number]) {
@@ -313,7 +313,7 @@ impl NameIndex {
         for item in self.0.values().filter(|item| is_wanted(item.kind)) {
             let is_suggested = match item.kind {
                 Kind::Port => item.id.split('/').next() == node,
-                Kind::Guest | Kind::Vlan | Kind::Incident => item.name.eq_ignore_ascii_case(typed),
+                Kind::Guest | Kind::Vlan | Kind::Problem => item.name.eq_ignore_ascii_case(typed),
                 _ => true,
             };
             if is_suggested {
@@ -452,7 +452,7 @@ mod tests {
             .get_or_add(Kind::Guest, &777, Element::Guest(777))
             .name = "pve-02".to_owned();
         index.add_vlan(VlanId::new(777).unwrap());
-        index.add_incident(777, &[776], "Cable is cut");
+        index.add_problem(777, &[776], "Cable is cut");
         index.add_switch("evil", "node:pve-01");
         index
     }

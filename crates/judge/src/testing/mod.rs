@@ -128,11 +128,11 @@ impl ClusterFixture {
             .with_ceph_answers(&self.ceph_answers)
     }
 
-    /// Returns all findings with numbers and acceptances, as if each had an incident of its own.
-    pub fn incidents(&self) -> Vec<Finding> {
+    /// Returns all findings with numbers and acceptances, as if each had a problem of its own.
+    pub fn problems(&self) -> Vec<Finding> {
         let mut all = crate::rule::findings(&self.scene());
         for (number, found) in (1..).zip(&mut all) {
-            found.incident = Some(number);
+            found.problem = Some(number);
             if self.accepted.contains(&(found.rule, found.subject.clone())) {
                 found.acceptance = Some(self.acceptance());
             }

@@ -9,7 +9,7 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::element::purpose::Purpose;
-use health::state::{Guest, Harm, Problem, State};
+use health::state::{Consequences, Guest, Harm, State};
 use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
@@ -57,7 +57,7 @@ pub fn pending_reset<'a>(
 struct Builder<'a> {
     scene: Scene<'a>,
     survey: Survey<'a>,
-    problems: Vec<Problem<'a>>,
+    problems: Vec<Consequences<'a>>,
     /// The worst harm of each guest that is hurt.
     harms: BTreeMap<u32, Harm>,
     /// The node of each guest. A silent node still lists those that HA has moved away.

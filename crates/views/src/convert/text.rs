@@ -13,13 +13,13 @@ pub trait HasText {
     fn text(&self) -> Text;
 }
 
-impl HasText for v1::Incident {
+impl HasText for v1::Problem {
     fn text(&self) -> Text {
         text_from_fields(&self.headline, &self.details, &self.people)
     }
 }
 
-impl HasText for v1::IncidentFinding {
+impl HasText for v1::ProblemFinding {
     fn text(&self) -> Text {
         text_from_fields(&self.headline, &self.details, &self.people)
     }

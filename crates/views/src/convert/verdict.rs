@@ -136,7 +136,7 @@ impl FromModel<Reason> for v1::Reason {
             answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence_message).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),
-            incident: reason.incident,
+            problem: reason.problem,
         }
     }
 }

@@ -68,16 +68,16 @@ impl Links {
         self.build_url("/history", &[])
     }
 
-    pub fn incident(&self, number: u64) -> String {
+    pub fn problem(&self, number: u64) -> String {
         self.build_url(&format!("/problems/{number}"), &[])
     }
 
-    /// The form target that unmutes an incident.
+    /// The form target that unmutes a problem.
     pub fn unmute(&self, number: u64) -> String {
         self.build_url(&format!("/problems/{number}/unmute"), &[])
     }
 
-    /// The form target that mutes an incident. Takes `hours`, and optionally `reason` and `accept`.
+    /// The form target that mutes a problem. Takes `hours`, and optionally `reason` and `accept`.
     pub fn mute(&self, number: u64) -> String {
         self.build_url(&format!("/problems/{number}/mute"), &[])
     }

@@ -5,7 +5,7 @@ use askama::filters::Safe;
 use jiff::Timestamp;
 use judge::finding::text::numbered;
 pub(crate) use proto::json::word as severity_word;
-use proto::v1::{Answer, Incident, Rank, Reason, Severity, State};
+use proto::v1::{Answer, Problem, Rank, Reason, Severity, State};
 
 use crate::text;
 
@@ -255,9 +255,9 @@ pub(crate) fn live_age(unix_ms: i64, now: Timestamp) -> Html {
     time_element(at, "age", &text::age(ms))
 }
 
-/// The time for which the fault of a closed incident lasted.
-pub(crate) fn incident_duration(incident: &Incident) -> String {
-    text::age(incident.lasted_ms)
+/// The time for which the fault of a closed problem lasted.
+pub(crate) fn problem_duration(problem: &Problem) -> String {
+    text::age(problem.lasted_ms)
 }
 
 fn time_element(at: Timestamp, form: &str, words: &str) -> Html {

@@ -1,23 +1,23 @@
-//! Selects and orders incidents.
+//! Selects and orders problems.
 
 use judge::rule::faults::{NODE_IN_MAINTENANCE, SWITCH_IN_MAINTENANCE};
 use judge::rule::{self, Urgency};
-use proto::v1::{ClusterStatus, Incident, Severity};
+use proto::v1::{ClusterStatus, Problem, Severity};
 
-pub(crate) fn open_incidents(status: &ClusterStatus) -> impl Iterator<Item = &Incident> {
-    let incidents = status.incidents.iter();
-    incidents.filter(|incident| incident.closed_unix_ms.is_none())
+pub(crate) fn open_problems(status: &ClusterStatus) -> impl Iterator<Item = &Problem> {
+    let problems = status.problems.iter();
+    problems.filter(|problem| problem.closed_unix_ms.is_none())
 }
 
-/// Whether the incident is advice about the setup, and not a failure that happened.
-pub fn is_weak_point(incident: &Incident) -> bool {
-    rule::named(&incident.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
+/// Whether the problem is advice about the setup, and not a failure that happened.
+pub fn is_weak_point(problem: &Problem) -> bool {
+    rule::named(&problem.rule).is_some_and(|rule| rule.urgency == Urgency::WeakPoint)
 }
 
-/// Whether the incident only records a maintenance that went as planned.
-pub(crate) fn is_maintenance(incident: &Incident) -> bool {
+/// Whether the problem only records a maintenance that went as planned.
+pub(crate) fn is_maintenance(problem: &Problem) -> bool {
     let rules = [NODE_IN_MAINTENANCE.name, SWITCH_IN_MAINTENANCE.name];
-    rules.contains(&incident.rule.as_str()) && incident.severity() == Severity::Info
+    rules.contains(&problem.rule.as_str()) && problem.severity() == Severity::Info
 }
 
 /// A sort key: larger is worse. An unknown severity counts as high.

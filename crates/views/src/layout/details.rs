@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
 use proto::v1::{
-    ClusterStatus, Incident, NeedOverview, NetworkPort, NodeOverview, NodeStatus, PortOverview,
+    ClusterStatus, NeedOverview, NetworkPort, NodeOverview, NodeStatus, PortOverview, Problem,
     Subject, SwitchOverview,
 };
 
@@ -26,10 +26,10 @@ pub struct Details<'a> {
     pub state: Item,
     /// Short facts for one line, such as `reported just now`.
     pub facts: Vec<Item>,
-    /// Why it is not healthy, if no incident says so.
-    pub problems: &'a [String],
-    /// Its open incidents, the worst first.
-    pub incidents: Vec<&'a Incident>,
+    /// Why it is not healthy, if no problem says so.
+    pub remarks: &'a [String],
+    /// Its open problems, the worst first.
+    pub problems: Vec<&'a Problem>,
     pub lists: Vec<Table>,
 }
 
@@ -37,18 +37,18 @@ impl<'a> Details<'a> {
     pub fn of_node(status: &'a ClusterStatus, name: &str) -> Option<Self> {
         let node = status.overview().node(name)?;
         let agent = status.nodes.iter().find(|agent| agent.node == name);
-        let incidents = open_incidents_where(status, |incident| incident.concerns_node(name));
+        let problems = open_problems_where(status, |problem| problem.concerns_node(name));
 
         Some(Self {
             name: name.to_owned(),
             state: Item::state(Symbol::of_state(node.state())),
             facts: agent_facts(agent).into_iter().map(Item::plain).collect(),
-            problems: if incidents.is_empty() {
+            remarks: if problems.is_empty() {
                 &node.problems
             } else {
                 &[]
             },
-            incidents,
+            problems,
             lists: vec![
                 guest_list(node),
                 port_list(node, agent),
@@ -71,12 +71,12 @@ impl<'a> Details<'a> {
             None => {}
         }
 
-        // An incident lists only some of its guests, and none that has merely lost redundancy.
-        let mut own = open_incidents_where(status, |incident| {
-            incident.guests.iter().any(|hurt| hurt.id == id)
+        // A problem lists only some of its guests, and none that has merely lost redundancy.
+        let mut own = open_problems_where(status, |problem| {
+            problem.guests.iter().any(|hurt| hurt.id == id)
         });
         if own.is_empty() && state.symbol > Some(Symbol::Plain) {
-            own = open_incidents_where(status, |incident| incident.concerns_node(&node.name));
+            own = open_problems_where(status, |problem| problem.concerns_node(&node.name));
         }
 
         let used = node.needs.iter().filter(|need| need.guests.contains(&id));
@@ -84,8 +84,8 @@ impl<'a> Details<'a> {
             name: guest.to_string(),
             state,
             facts,
-            problems: &[],
-            incidents: own,
+            remarks: &[],
+            problems: own,
             lists: vec![need_list(used)],
         })
     }
@@ -123,8 +123,8 @@ impl<'a> Details<'a> {
             facts.push(Item::plain(format!("chassis {}", switch.id)));
         }
 
-        let incidents = open_incidents_where(status, |incident| {
-            incident
+        let problems = open_problems_where(status, |problem| {
+            problem
                 .subjects()
                 .any(|subject| is_switch_or_port(subject, switch, &faulty_ports))
         });
@@ -132,21 +132,18 @@ impl<'a> Details<'a> {
             name: format!("switch {}", switch.name),
             state: Item::state(Symbol::of_state(switch.state())),
             facts,
-            problems: &[],
-            incidents,
+            remarks: &[],
+            problems,
             lists: vec![list],
         })
     }
 }
 
-fn open_incidents_where(
-    status: &ClusterStatus,
-    is_own: impl Fn(&Incident) -> bool,
-) -> Vec<&Incident> {
+fn open_problems_where(status: &ClusterStatus, is_own: impl Fn(&Problem) -> bool) -> Vec<&Problem> {
     let summary = Summary::new(status, &[]);
-    let mut incidents = [summary.problems, summary.muted].concat();
-    incidents.retain(|incident| is_own(incident));
-    incidents
+    let mut problems = [summary.problems, summary.muted].concat();
+    problems.retain(|problem| is_own(problem));
+    problems
 }
 
 /// Whether the subject is this switch or one of `ports`, which are pairs of node and interface.

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use facts::name::list::listed;
 use proto::v1::purpose::Kind;
 use proto::v1::{
-    AgentState, ClusterStatus, Incident, NodeStatus, PartitionVotes, State, Subsystem, subject,
+    AgentState, ClusterStatus, NodeStatus, PartitionVotes, Problem, State, Subsystem, subject,
 };
 
 use crate::html::parts::Symbol;
@@ -14,46 +14,46 @@ use crate::layout::item::Item;
 use crate::layout::{alerting, causes};
 use crate::text::count;
 
-/// A cluster's open incidents, sorted by how much attention they need.
+/// A cluster's open problems, sorted by how much attention they need.
 #[derive(Debug)]
 pub struct Summary<'a> {
     status: &'a ClusterStatus,
-    /// The open incidents of the collector itself.
-    collector_incidents: &'a [Incident],
+    /// The open problems of the collector itself.
+    collector_problems: &'a [Problem],
     /// The worst first. Those that are not found now come last.
-    pub problems: Vec<&'a Incident>,
-    pub muted: Vec<&'a Incident>,
+    pub problems: Vec<&'a Problem>,
+    pub muted: Vec<&'a Problem>,
     /// Weaknesses of the setup, as opposed to failures that happened.
-    pub advice: Vec<&'a Incident>,
+    pub advice: Vec<&'a Problem>,
 }
 
 impl<'a> Summary<'a> {
-    pub fn new(status: &'a ClusterStatus, collector_incidents: &'a [Incident]) -> Self {
+    pub fn new(status: &'a ClusterStatus, collector_problems: &'a [Problem]) -> Self {
         let mut summary = Self {
             status,
-            collector_incidents,
+            collector_problems,
             problems: Vec::new(),
             muted: Vec::new(),
             advice: Vec::new(),
         };
 
-        for incident in causes::open_incidents(status) {
-            if incident.mute.is_some() {
-                summary.muted.push(incident);
-            } else if causes::is_weak_point(incident) {
-                summary.advice.push(incident);
+        for problem in causes::open_problems(status) {
+            if problem.mute.is_some() {
+                summary.muted.push(problem);
+            } else if causes::is_weak_point(problem) {
+                summary.advice.push(problem);
             } else {
-                summary.problems.push(incident);
+                summary.problems.push(problem);
             }
         }
 
-        summary.problems.sort_by_key(|incident| {
+        summary.problems.sort_by_key(|problem| {
             let urgency = (
-                Symbol::of_incident(incident),
-                incident.is_found,
-                incident.guests.len(),
+                Symbol::of_problem(problem),
+                problem.is_found,
+                problem.guests.len(),
             );
-            (Reverse(urgency), incident.number)
+            (Reverse(urgency), problem.number)
         });
         summary
     }
@@ -64,12 +64,8 @@ impl<'a> Summary<'a> {
     }
 
     fn problem_symbols(&self) -> impl Iterator<Item = Symbol> {
-        let all = self
-            .problems
-            .iter()
-            .copied()
-            .chain(self.collector_incidents);
-        all.map(Symbol::of_incident)
+        let all = self.problems.iter().copied().chain(self.collector_problems);
+        all.map(Symbol::of_problem)
             .filter(|symbol| *symbol > Symbol::Plain)
     }
 
@@ -81,16 +77,12 @@ impl<'a> Summary<'a> {
         if self.status.nodes.is_empty() {
             return Item::new(Symbol::Unknown, "No node has joined");
         }
-        if self
-            .problems
-            .iter()
-            .any(|incident| incident.is_recovering())
-        {
+        if self.problems.iter().any(|problem| problem.is_recovering()) {
             return Item::new(Symbol::Plain, "Recovering");
         }
 
         let mut muted = self.muted.iter();
-        if muted.any(|incident| !causes::is_weak_point(incident)) {
+        if muted.any(|problem| !causes::is_weak_point(problem)) {
             return Item::new(Symbol::Plain, "No new problem");
         }
 
@@ -102,7 +94,7 @@ impl<'a> Summary<'a> {
     }
 
     /// Returns the worst state of the nodes and subsystems, with missing data as unknown. It shows
-    /// trouble for which no incident is open yet.
+    /// trouble for which no problem is open yet.
     fn worst_state(&self) -> Symbol {
         let status = self.status;
         let nodes = &status.overview().nodes;
@@ -116,7 +108,7 @@ impl<'a> Summary<'a> {
                 states.push(State::Unspecified);
             }
         }
-        if nodes.is_empty() || status.unsaved_incident_updates > 0 {
+        if nodes.is_empty() || status.unsaved_problem_updates > 0 {
             states.push(State::Unspecified);
         }
 
@@ -156,8 +148,8 @@ impl<'a> Summary<'a> {
             return Item::new(Symbol::of_state(subsystem.state()), &subsystem.sentence);
         }
 
-        let is_about_it = |incident: &&Incident| {
-            incident.is_found && subsystem_of(incident) == Some(subsystem.name.as_str())
+        let is_about_it = |problem: &&Problem| {
+            problem.is_found && subsystem_of(problem) == Some(subsystem.name.as_str())
         };
         if self.advice.iter().any(is_about_it) {
             Item::new(Symbol::Plain, "runs, see advice")
@@ -184,7 +176,7 @@ impl<'a> Summary<'a> {
             let why = "This collector gives no verdicts while another one also claims the cluster";
             notices.push(why.to_owned());
         }
-        if status.unsaved_incident_updates > 0 {
+        if status.unsaved_problem_updates > 0 {
             let why = "Newer changes are not shown: the collector has not saved them yet";
             notices.push(why.to_owned());
         }
@@ -213,12 +205,12 @@ impl<'a> Summary<'a> {
         names
     }
 
-    /// Names the nodes that stopped reporting, unless an incident is about that.
+    /// Names the nodes that stopped reporting, unless a problem is about that.
     fn unexplained_silence(&self) -> Option<String> {
         let mut silent = Vec::new();
         for node in &self.status.nodes {
             // Rules see only fresh facts, so what they find about a silent node is its absence.
-            if self.is_silent(node) && !self.has_incident_about(&node.node) {
+            if self.is_silent(node) && !self.has_problem_about(&node.node) {
                 silent.push(&node.node);
             }
         }
@@ -230,10 +222,10 @@ impl<'a> Summary<'a> {
         }
     }
 
-    fn has_incident_about(&self, node: &str) -> bool {
-        causes::open_incidents(self.status)
-            .filter(|incident| incident.is_found)
-            .flat_map(|incident| &incident.subject)
+    fn has_problem_about(&self, node: &str) -> bool {
+        causes::open_problems(self.status)
+            .filter(|problem| problem.is_found)
+            .flat_map(|problem| &problem.subject)
             .any(|subject| subject.is_on_node(node))
     }
 
@@ -248,11 +240,11 @@ impl<'a> Summary<'a> {
     }
 }
 
-/// Returns the name of the subsystem that an incident is about.
-fn subsystem_of(incident: &Incident) -> Option<&'static str> {
+/// Returns the name of the subsystem that a problem is about.
+fn subsystem_of(problem: &Problem) -> Option<&'static str> {
     use subject::Kind;
 
-    match incident.subject.as_ref()?.kind.as_ref()? {
+    match problem.subject.as_ref()?.kind.as_ref()? {
         Kind::Ha(_) | Kind::HaService(_) | Kind::Lrm(_) => Some("HA"),
         Kind::Ceph(_) | Kind::CephCluster(_) => Some("Ceph"),
         Kind::Qdevice(_) => Some("QDevice"),
@@ -282,11 +274,11 @@ fn quorum_item(votes: &PartitionVotes) -> Item {
 }
 
 impl Symbol {
-    /// Returns the symbol for an incident's severity, or a neutral one while it is recovering.
-    pub fn of_incident(incident: &Incident) -> Self {
-        if incident.is_recovering() {
+    /// Returns the symbol for a problem's severity, or a neutral one while it is recovering.
+    pub fn of_problem(problem: &Problem) -> Self {
+        if problem.is_recovering() {
             return Self::Plain;
         }
-        Self::of_severity(incident.severity())
+        Self::of_severity(problem.severity())
     }
 }

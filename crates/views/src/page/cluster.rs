@@ -6,7 +6,7 @@ use askama::Template;
 use proto::v1::failure::Part;
 use proto::v1::purpose::Kind;
 use proto::v1::{
-    Absent, ClusterStatus, Failure, GuestEffect, Incident, ListRisksResponse, Maintenance, Rank,
+    Absent, ClusterStatus, Failure, GuestEffect, ListRisksResponse, Maintenance, Problem, Rank,
     WhatIfResponse,
 };
 
@@ -32,10 +32,10 @@ const MAX_RISKS: usize = 20;
 )]
 pub struct ClusterPage<'a> {
     pub context: PageContext<'a>,
-    /// The cluster's status, with its overview and its closed incidents.
+    /// The cluster's status, with its overview and its closed problems.
     pub status: &'a ClusterStatus,
-    /// The open incidents of the collector itself.
-    pub collector_incidents: &'a [Incident],
+    /// The open problems of the collector itself.
+    pub collector_problems: &'a [Problem],
     /// Whether each node is safe to reboot. Empty until that has been worked out.
     pub take_downs: &'a [TakeDown],
     /// The simulated effect of every single failure. `None` if that is not known, or not yet.
@@ -80,7 +80,7 @@ impl Page for ClusterPage<'_> {
 
 impl ClusterPage<'_> {
     fn summary(&self) -> Summary<'_> {
-        Summary::new(self.status, self.collector_incidents)
+        Summary::new(self.status, self.collector_problems)
     }
 
     /// Returns the summary's headline, unless that is an all-clear which the verdicts contradict.
@@ -112,9 +112,9 @@ impl ClusterPage<'_> {
         Some(maintenances::describe_work(maintenance))
     }
 
-    /// Returns the address of the section in Proxmox's manual that an incident's rule is based on.
-    fn manual_url(incident: &Incident) -> Option<String> {
-        judge::advice::source_of(judge::rule::named(&incident.rule)?)
+    /// Returns the address of the section in Proxmox's manual that a problem's rule is based on.
+    fn manual_url(problem: &Problem) -> Option<String> {
+        judge::advice::source_of(judge::rule::named(&problem.rule)?)
     }
 
     fn is_simulator(&self) -> bool {
@@ -161,7 +161,7 @@ impl ClusterPage<'_> {
 
         // History and verdicts are about the real cluster.
         if !self.is_simulator() {
-            table.add_day_column(&self.status.incidents, self.context.now);
+            table.add_day_column(&self.status.problems, self.context.now);
             table.add_reboot_column(|node| self.reboot_verdict(node));
         }
 

@@ -1,4 +1,4 @@
-//! The History page: incidents, maintenance and changes on one time axis, and in one list.
+//! The History page: problems, maintenance and changes on one time axis, and in one list.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -7,7 +7,7 @@ use askama::Template;
 use facts::name::list::listed;
 use jiff::Timestamp;
 use proto::v1::{
-    ClusterStatus, GetTrendsResponse, Incident, SettingChange, TrendMark, TrendMarkKind,
+    ClusterStatus, GetTrendsResponse, Problem, SettingChange, TrendMark, TrendMarkKind,
 };
 
 use crate::html::parts::{self, Symbol};
@@ -27,7 +27,7 @@ const AXIS_STEP_MS: i64 = 60_000;
 #[template(path = "history.html", blocks = ["timeline", "entries"])]
 pub struct HistoryPage<'a> {
     pub context: PageContext<'a>,
-    /// The cluster's status, including its closed incidents.
+    /// The cluster's status, including its closed problems.
     pub status: &'a ClusterStatus,
     /// The trends of all nodes in `range`.
     pub trends: &'a GetTrendsResponse,
@@ -41,7 +41,7 @@ struct Row<'a> {
 }
 
 enum Entry<'a> {
-    Incident(&'a Incident),
+    Problem(&'a Problem),
     Maintenance(&'a TrendMark),
     Change(&'a SettingChange),
 }
@@ -55,7 +55,7 @@ struct Mark {
     bar: Bar,
     class: &'static str,
     title: String,
-    incident: Option<u64>,
+    problem: Option<u64>,
 }
 
 impl Lane {
@@ -71,7 +71,7 @@ impl Lane {
             bar,
             class,
             title: title.to_owned(),
-            incident: None,
+            problem: None,
         }));
     }
 }
@@ -106,19 +106,19 @@ impl HistoryPage<'_> {
         self.range.choices(&self.context.links.history())
     }
 
-    /// Returns the incidents that were open in the range, the worst last. Advice is nothing that
+    /// Returns the problems that were open in the range, the worst last. Advice is nothing that
     /// happened, and a maintenance has its own entry.
-    fn incidents(&self) -> Vec<&Incident> {
+    fn problems(&self) -> Vec<&Problem> {
         let from_unix_ms = self.axis().from_unix_ms;
-        let mut incidents = Vec::new();
-        for incident in &self.status.incidents {
-            let is_recent = incident.closed_unix_ms.is_none_or(|at| at >= from_unix_ms);
-            if is_recent && !causes::is_weak_point(incident) && !causes::is_maintenance(incident) {
-                incidents.push(incident);
+        let mut problems = Vec::new();
+        for problem in &self.status.problems {
+            let is_recent = problem.closed_unix_ms.is_none_or(|at| at >= from_unix_ms);
+            if is_recent && !causes::is_weak_point(problem) && !causes::is_maintenance(problem) {
+                problems.push(problem);
             }
         }
-        incidents.sort_by_key(|incident| causes::severity_rank(incident.severity()));
-        incidents
+        problems.sort_by_key(|problem| causes::severity_rank(problem.severity()));
+        problems
     }
 
     fn maintenance_marks(&self) -> impl Iterator<Item = &TrendMark> {
@@ -131,22 +131,22 @@ impl HistoryPage<'_> {
     }
 
     fn headline(&self) -> String {
-        let (incidents, range) = (self.incidents(), self.range.label);
-        if incidents.is_empty() {
+        let (problems, range) = (self.problems(), self.range.label);
+        if problems.is_empty() {
             return format!("No problem recorded in the last {range}");
         }
 
-        let count = text::count(incidents.len(), "problem");
-        let open = incidents
+        let count = text::count(problems.len(), "problem");
+        let open = problems
             .iter()
-            .filter(|incident| incident.closed_unix_ms.is_none());
+            .filter(|problem| problem.closed_unix_ms.is_none());
         match open.count() {
             0 => format!("{count} in the last {range}, none open"),
             open => format!("{count} in the last {range}, {open} still open"),
         }
     }
 
-    /// Builds the rows of the timeline: incidents, maintenance, changes and backups.
+    /// Builds the rows of the timeline: problems, maintenance, changes and backups.
     fn lanes(&self) -> [Lane; 4] {
         let axis = self.axis();
 
@@ -168,12 +168,12 @@ impl HistoryPage<'_> {
         let bars = axis.bars(mark_periods(self.trends, TrendMarkKind::Backup));
         backups.add_bars(bars, "is-backup", "backup");
 
-        [self.incident_lane(axis), maintenance, changes, backups]
+        [self.problem_lane(axis), maintenance, changes, backups]
     }
 
-    /// Builds the timeline's row of incidents. Only periods with measurements are drawn as free of
-    /// incidents.
-    fn incident_lane(&self, axis: TimeAxis) -> Lane {
+    /// Builds the timeline's row of problems. Only periods with measurements are drawn as free of
+    /// problems.
+    fn problem_lane(&self, axis: TimeAxis) -> Lane {
         let trends = self.trends;
         let measured = BTreeSet::from_iter(trends.series.iter().flat_map(|series| &series.steps));
         let mut watched = Vec::new();
@@ -184,28 +184,28 @@ impl HistoryPage<'_> {
         let mut lane = Lane::new("Problems");
         lane.add_bars(axis.bars(watched.into_iter()), "is-watched", "no problem");
 
-        for incident in self.incidents() {
-            for period in &incident.periods {
+        for problem in self.problems() {
+            for period in &problem.periods {
                 let to_unix_ms = period.closed_unix_ms.unwrap_or(axis.to_unix_ms);
                 let Some(bar) = axis.bar(period.opened_unix_ms, to_unix_ms) else {
                     continue;
                 };
                 lane.marks.push(Mark {
                     bar,
-                    class: Symbol::of_severity(incident.severity()).name(),
-                    title: incident.headline.clone(),
-                    incident: Some(incident.number),
+                    class: Symbol::of_severity(problem.severity()).name(),
+                    title: problem.headline.clone(),
+                    problem: Some(problem.number),
                 });
             }
         }
         lane
     }
 
-    /// Lists the incidents, maintenance and changes, newest first.
+    /// Lists the problems, maintenance and changes, newest first.
     fn rows(&self) -> Vec<Row<'_>> {
         let mut entries = Vec::new();
-        for incident in self.incidents() {
-            entries.push((incident.since_unix_ms(), Entry::Incident(incident)));
+        for problem in self.problems() {
+            entries.push((problem.since_unix_ms(), Entry::Problem(problem)));
         }
         for mark in self.maintenance_marks() {
             entries.push((mark.from_unix_ms, Entry::Maintenance(mark)));
@@ -228,22 +228,22 @@ impl HistoryPage<'_> {
     }
 }
 
-/// Sums up an incident's state: `Incident 7 · resolved: switch sw-b is back · came back once`.
-fn incident_remarks(incident: &Incident) -> String {
-    let mut remarks = vec![format!("Problem {}", incident.number)];
-    match (incident.closed_unix_ms, &incident.recovery) {
+/// Sums up a problem's state: `Problem 7 · resolved: switch sw-b is back · came back once`.
+fn problem_remarks(problem: &Problem) -> String {
+    let mut remarks = vec![format!("Problem {}", problem.number)];
+    match (problem.closed_unix_ms, &problem.recovery) {
         (Some(_), Some(recovery)) => remarks.push(format!("resolved: {recovery}")),
         (Some(_), None) => remarks.push("ended".to_owned()),
         (None, Some(_)) => remarks.push("no longer seen".to_owned()),
-        (None, None) if !incident.is_found => remarks.push("unconfirmed".to_owned()),
+        (None, None) if !problem.is_found => remarks.push("unconfirmed".to_owned()),
         (None, None) => {}
     }
-    match incident.recurrences {
+    match problem.recurrences {
         0 => {}
         1 => remarks.push("came back once".to_owned()),
         many => remarks.push(format!("came back {many} times")),
     }
-    if incident.mute.is_some() {
+    if problem.mute.is_some() {
         remarks.push("muted".to_owned());
     }
     remarks.join(" · ")

@@ -36,7 +36,7 @@ pub fn address(found: &Thing, links: &Links) -> String {
         ThingKind::Port => links.node(id.split_once('/').map_or(id, |(node, _)| node)),
         ThingKind::Switch => links.switch(id),
         ThingKind::Guest => links.guest(id.parse().unwrap_or_default()),
-        ThingKind::Incident => links.incident(id.parse().unwrap_or_default()),
+        ThingKind::Problem => links.problem(id.parse().unwrap_or_default()),
         ThingKind::Storage | ThingKind::Vlan | ThingKind::Link | ThingKind::SwitchLink => {
             links.network()
         }

@@ -42,7 +42,7 @@ fn captured(state: &'static str) -> Sample {
     let status = cluster_health(health);
     sample.status.votes = status.votes;
     sample.status.link_matrix = status.link_matrix;
-    sample.status.incidents = found.iter().zip(1..).map(incident).collect();
+    sample.status.problems = found.iter().zip(1..).map(problem).collect();
     sample.status.overview = Some(views::convert::overview(&scene));
     sample.take_downs = names.iter().map(|name| take_down(&basis, name)).collect();
     let thresholds = Thresholds {
@@ -62,13 +62,13 @@ fn captured(state: &'static str) -> Sample {
     sample
 }
 
-fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
+fn problem((finding, number): (&Finding, u64)) -> v1::Problem {
     let severity = match finding.severity {
         Severity::Info => v1::Severity::Info,
         Severity::Warning => v1::Severity::Warning,
         Severity::Critical => v1::Severity::Critical,
     };
-    v1::Incident {
+    v1::Problem {
         number,
         rule: finding.rule.to_string(),
         subject: Some((&finding.subject).into_message()),
@@ -78,7 +78,7 @@ fn incident((finding, number): (&Finding, u64)) -> v1::Incident {
         remedy: finding.remedy.clone(),
         opened_unix_ms: sample::ago(120),
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 

@@ -1,4 +1,4 @@
-//! The History page, and what the page of an incident takes from the trends.
+//! The History page, and what the page of a problem takes from the trends.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use proto::v1;
 use views::convert::IntoMessage as _;
 use views::html::links::Links;
 use views::page::history::HistoryPage;
-use views::page::trends::{TrendRange, narrow_to_incident};
+use views::page::trends::{TrendRange, narrow_to_problem};
 use views::{Page as _, PageContext};
 
 use crate::trends::day;
@@ -16,14 +16,14 @@ use crate::{pages, sample};
 
 const HOUR_S: i64 = 3_600;
 
-fn incident(number: u64, opened_s: i64, closed_s: Option<i64>) -> v1::Incident {
+fn problem(number: u64, opened_s: i64, closed_s: Option<i64>) -> v1::Problem {
     let (opened_unix_ms, closed_unix_ms) = (sample::ago(opened_s), closed_s.map(sample::ago));
-    v1::Incident {
+    v1::Problem {
         number,
         headline: format!("fault {number}"),
         opened_unix_ms,
         closed_unix_ms,
-        periods: vec![v1::IncidentPeriod {
+        periods: vec![v1::ProblemPeriod {
             opened_unix_ms,
             closed_unix_ms,
         }],
@@ -33,11 +33,11 @@ fn incident(number: u64, opened_s: i64, closed_s: Option<i64>) -> v1::Incident {
             name: Some("db".to_owned()),
             ..v1::HurtGuest::default()
         }],
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
-fn history(incidents: &[v1::Incident], trends: &v1::GetTrendsResponse, range: &str) -> String {
+fn history(problems: &[v1::Problem], trends: &v1::GetTrendsResponse, range: &str) -> String {
     let page = HistoryPage {
         context: PageContext {
             links: &Links::default(),
@@ -45,7 +45,7 @@ fn history(incidents: &[v1::Incident], trends: &v1::GetTrendsResponse, range: &s
             can_act: false,
         },
         status: &v1::ClusterStatus {
-            incidents: incidents.to_vec(),
+            problems: problems.to_vec(),
             ..v1::ClusterStatus::default()
         },
         trends,
@@ -67,13 +67,13 @@ fn assert_in_order(mut html: &str, parts: &[&str]) {
 
 #[test]
 fn one_list_has_everything_in_the_range() {
-    let incidents = [
-        incident(1, 900 * HOUR_S, None),
-        incident(2, 50 * HOUR_S, Some(49 * HOUR_S)),
-        incident(3, 9 * HOUR_S, Some(8 * HOUR_S)),
+    let problems = [
+        problem(1, 900 * HOUR_S, None),
+        problem(2, 50 * HOUR_S, Some(49 * HOUR_S)),
+        problem(3, 9 * HOUR_S, Some(8 * HOUR_S)),
     ];
 
-    let html = history(&incidents, &day(2), "");
+    let html = history(&problems, &day(2), "");
     let parts = [
         "2 problems in the last 24 hours, 1 still open",
         "/problems/3",
@@ -89,7 +89,7 @@ fn one_list_has_everything_in_the_range() {
     ];
     assert_in_order(&html, &parts);
     assert!(!html.contains("fault 2"));
-    assert!(history(&incidents, &day(2), "7d").contains("fault 2"));
+    assert!(history(&problems, &day(2), "7d").contains("fault 2"));
 }
 
 #[test]
@@ -113,9 +113,9 @@ fn missing_history_does_not_look_healthy() {
 }
 
 #[test]
-fn incident_shows_guests_then_change_then_fix() {
+fn problem_shows_guests_then_change_then_fix() {
     let mut sample = sample::healthy("changed", &sample::numbered(2));
-    sample.status.incidents = vec![incident(1, 310, None), incident(2, HOUR_S, None)];
+    sample.status.problems = vec![problem(1, 310, None), problem(2, HOUR_S, None)];
     let pages = std::collections::BTreeMap::from_iter(pages(&sample, &Links::default()));
 
     let parts = [
@@ -129,7 +129,7 @@ fn incident_shows_guests_then_change_then_fix() {
 }
 
 #[test]
-fn plots_follow_the_elements_of_an_incident() {
+fn plots_follow_the_elements_of_a_problem() {
     let fixture = ClusterFixture::of_site("extends = \"simulated/demo\"\nnodes = 3");
     let topology = std::sync::Arc::clone(fixture.scene().world().topology());
     let (node, bridge) = (
@@ -162,12 +162,12 @@ fn plots_follow_the_elements_of_an_incident() {
         ),
         (Element::Ha, ""),
     ] {
-        let incident = v1::Incident {
+        let problem = v1::Problem {
             subject: Some((&element).into_message()),
-            ..v1::Incident::default()
+            ..v1::Problem::default()
         };
         let mut trends = day(2);
-        narrow_to_incident(&mut trends, &incident, &topology);
+        narrow_to_problem(&mut trends, &problem, &topology);
 
         let mut left = BTreeSet::new();
         for series in &trends.series {

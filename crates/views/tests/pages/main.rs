@@ -35,9 +35,9 @@ use views::layout::take_down::{TakeDown, TakeDownTarget};
 use views::page::cluster::{ClusterPage, Mode};
 use views::page::explain::RulesPage;
 use views::page::history::HistoryPage;
-use views::page::incident::IncidentPage;
 use views::page::maintenance::{BeginForm, MaintenancePage};
 use views::page::notice::{ErrorPage, LoginPage};
+use views::page::problem::ProblemPage;
 use views::page::thing::ElementPage;
 use views::{Page, PageContext};
 
@@ -86,7 +86,7 @@ fn pages(sample: &Sample, links: &Links) -> Vec<(String, String)> {
     gallery.add("", &first_screen(sample, context, Mode::Live));
     gallery.add("/live", &first_screen(sample, context, Mode::Live));
     gallery.simulator();
-    gallery.incidents();
+    gallery.problems();
     gallery.things();
     gallery.texts();
     gallery.pages
@@ -109,7 +109,7 @@ impl Gallery<'_> {
         }
     }
 
-    fn incidents(&mut self) {
+    fn problems(&mut self) {
         let (context, status) = (self.context, &self.sample.status);
         let trends = &trends::day(2);
         let range = views::page::trends::TrendRange::from_word("");
@@ -122,15 +122,15 @@ impl Gallery<'_> {
                 range,
             },
         );
-        for incident in &status.incidents {
-            let page = IncidentPage {
+        for problem in &status.problems {
+            let page = ProblemPage {
                 context,
                 status,
-                incident,
+                problem,
                 history: &self.sample.history,
                 changes: &trends.changes,
             };
-            self.add(&format!("/problems/{}", incident.number), &page);
+            self.add(&format!("/problems/{}", problem.number), &page);
         }
     }
 
@@ -253,7 +253,7 @@ fn first_screen<'a>(
     ClusterPage {
         context,
         status: &sample.status,
-        collector_incidents: &sample.collector_incidents,
+        collector_problems: &sample.collector_problems,
         take_downs: &sample.take_downs,
         risks: Some(&sample.risks),
         maintenances: &sample.maintenances.maintenances,
@@ -310,15 +310,15 @@ fn compressed_start_page_for_32_nodes_is_small() {
 }
 
 #[test]
-fn node_page_lists_incidents_that_affect_the_node() {
+fn node_page_lists_problems_that_affect_the_node() {
     let headline = "Fault without a node name";
     let mut sample = sample::healthy("affected", &["pve-01".to_owned(), "pve-02".to_owned()]);
-    sample.status.incidents.push(proto::v1::Incident {
+    sample.status.problems.push(proto::v1::Problem {
         number: 77,
         headline: headline.to_owned(),
         nodes: vec!["pve-02".to_owned()],
         is_found: true,
-        ..proto::v1::Incident::default()
+        ..proto::v1::Problem::default()
     });
     let links = Links {
         base: String::new(),
@@ -388,7 +388,7 @@ fn start_page_shows_the_risk_of_losing_an_lacp_partner() {
     assert!(html.contains(consequence), "{html}");
 }
 
-/// Rewording the text of an incident's subject or of a risk must not change any row or link.
+/// Rewording the text of a problem's subject or of a risk must not change any row or link.
 #[test]
 fn links_do_not_depend_on_wording() {
     let links_of = |sample: &Sample| -> Vec<String> {
@@ -401,8 +401,8 @@ fn links_do_not_depend_on_wording() {
     };
     for mut sample in sample::all() {
         let before = links_of(&sample);
-        for incident in &mut sample.status.incidents {
-            let label = &mut incident.subject.as_mut().unwrap().label;
+        for problem in &mut sample.status.problems {
+            let label = &mut problem.subject.as_mut().unwrap().label;
             *label = label.chars().rev().collect();
         }
         for risk in &mut sample.risks.risks {

@@ -14,7 +14,7 @@ pub(crate) const NOW: &str = "2026-12-23T14:08:40Z";
 pub(crate) struct Sample {
     pub(crate) name: &'static str,
     pub(crate) status: v1::ClusterStatus,
-    pub(crate) collector_incidents: Vec<v1::Incident>,
+    pub(crate) collector_problems: Vec<v1::Problem>,
     pub(crate) take_downs: Vec<TakeDown>,
     pub(crate) risks: v1::ListRisksResponse,
     pub(crate) maintenances: v1::ListMaintenancesResponse,
@@ -268,7 +268,7 @@ pub(crate) fn healthy(name: &'static str, nodes: &[String]) -> Sample {
     let needed = count / 2 + 1;
     Sample {
         name,
-        collector_incidents: Vec::new(),
+        collector_problems: Vec::new(),
         status: v1::ClusterStatus {
             overview: Some(overview(nodes, switches)),
             ..status(nodes, switches.len())
@@ -302,7 +302,7 @@ fn status(nodes: &[String], links: usize) -> v1::ClusterStatus {
                 .collect(),
         }),
         nodes: nodes.iter().map(|name| node(name)).collect(),
-        incidents: weak_points(count, links),
+        problems: weak_points(count, links),
         ..v1::ClusterStatus::default()
     }
 }
@@ -389,11 +389,11 @@ fn risks(nodes: &[String], switches: &[&str]) -> v1::ListRisksResponse {
     }
 }
 
-fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
+fn weak_points(count: usize, links: usize) -> Vec<v1::Problem> {
     let mut all = Vec::new();
     let mut add = |rule: &str, sentence: String| {
         let (headline, details) = parts(&sentence);
-        all.push(v1::Incident {
+        all.push(v1::Problem {
             number: u64::try_from(all.len()).unwrap() + 1,
             rule: rule.to_owned(),
             subject: Some((&Element::Cluster).into_message()),
@@ -402,7 +402,7 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Incident> {
             details,
             opened_unix_ms: ago(900_000),
             is_found: true,
-            ..v1::Incident::default()
+            ..v1::Problem::default()
         });
     };
     if count.is_multiple_of(2) {
@@ -495,15 +495,15 @@ fn past_maintenances(nodes: &[String]) -> v1::ListMaintenancesResponse {
     }
 }
 
-fn incident(
+fn problem(
     number: u64,
     rule: &str,
     subject: &Element,
     severity: v1::Severity,
     sentence: &str,
-) -> v1::Incident {
+) -> v1::Problem {
     let (headline, details) = parts(sentence);
-    v1::Incident {
+    v1::Problem {
         number,
         rule: rule.to_owned(),
         subject: Some(subject.into_message()),
@@ -512,7 +512,7 @@ fn incident(
         details,
         opened_unix_ms: ago(389),
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
@@ -522,7 +522,7 @@ fn dead_switch() -> Sample {
     let nodes = numbered(8);
     let mut sample = healthy("dead-switch", &nodes);
     lose_link(&mut sample.status);
-    sample.status.incidents.extend(incidents_of_switch(&nodes));
+    sample.status.problems.extend(problems_of_switch(&nodes));
     for (take_down, place) in sample.take_downs.iter_mut().zip(0..) {
         take_down.answer = doubtful(place, take_down.target.name());
     }
@@ -596,15 +596,15 @@ fn lose_link(status: &mut v1::ClusterStatus) {
 
 const SWITCH_DOWN: &str = "switch sw-b is down: all 16 ports lost link (eno2, eno4 of pve-01..08); corosync link 1 is down";
 
-fn findings_of_switch(cause: &v1::Incident, nodes: &[String]) -> Vec<v1::IncidentFinding> {
+fn findings_of_switch(cause: &v1::Problem, nodes: &[String]) -> Vec<v1::ProblemFinding> {
     vec![
-        v1::IncidentFinding {
+        v1::ProblemFinding {
             rule: cause.rule.clone(),
             subjects: cause.subject.iter().cloned().collect(),
             headline: cause.headline.clone(),
-            ..v1::IncidentFinding::default()
+            ..v1::ProblemFinding::default()
         },
-        v1::IncidentFinding {
+        v1::ProblemFinding {
             rule: "bond-degraded".to_owned(),
             subjects: nodes
                 .iter()
@@ -612,19 +612,19 @@ fn findings_of_switch(cause: &v1::Incident, nodes: &[String]) -> Vec<v1::Inciden
                 .collect(),
             headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
             details: vec!["eno2 is down".to_owned()],
-            ..v1::IncidentFinding::default()
+            ..v1::ProblemFinding::default()
         },
     ]
 }
 
-fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
+fn problems_of_switch(nodes: &[String]) -> Vec<v1::Problem> {
     let evidence = |name: &String| v1::Evidence {
         node: name.clone(),
         family: v1::Family::Links.into(),
         text: "eno2: no carrier; eno4: no carrier".to_owned(),
         age_ms: Some(800),
     };
-    let cause = incident(
+    let cause = problem(
         12,
         "switch-down",
         &Element::Switch("sw-b".to_owned()),
@@ -637,7 +637,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         at_unix_ms: seconds.map(ago),
         error: None,
     };
-    let mut incidents = vec![v1::Incident {
+    let mut problems = vec![v1::Problem {
         deliveries: vec![
             delivery("ops-slack", v1::AlertKind::Opened, Some(388)),
             delivery("oncall", v1::AlertKind::Opened, Some(386)),
@@ -650,9 +650,9 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         ..cause
     }];
     let silent = "the agent on pve-07 stopped reporting";
-    incidents.push(v1::Incident {
+    problems.push(v1::Problem {
         opened_unix_ms: ago(9),
-        ..incident(
+        ..problem(
             21,
             "node-silent",
             &node_thing("pve-07"),
@@ -661,12 +661,12 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
         )
     });
     let over = "bond0 of pve-05 changed its port 9 times in 5 min";
-    incidents.push(v1::Incident {
+    problems.push(v1::Problem {
         opened_unix_ms: ago(60_000),
         closed_unix_ms: Some(ago(55_000)),
         lasted_ms: 5_000_000,
         recovery: Some("bond0 of pve-05 is stable again".to_owned()),
-        ..incident(
+        ..problem(
             11,
             "bond-flapping",
             &bond_thing("pve-05"),
@@ -674,7 +674,7 @@ fn incidents_of_switch(nodes: &[String]) -> Vec<v1::Incident> {
             over,
         )
     });
-    incidents
+    problems
 }
 
 /// Returns the sample verdict for the node or switch at index `place`, while one of two switches is
@@ -757,22 +757,22 @@ fn story(nodes: &[String]) -> Vec<v1::HistoryEntry> {
         ));
     }
     story.push(v1::HistoryEntry {
-        incident: Some(12),
+        problem: Some(12),
         severity: Some(v1::Severity::Critical.into()),
         ..entry(
             640,
             "",
-            "incident",
+            "problem",
             "#12 opened: switch sw-b is down: all 16 ports lost link".to_owned(),
         )
     });
     story.push(v1::HistoryEntry {
-        incident: Some(13),
+        problem: Some(13),
         severity: Some(v1::Severity::Warning.into()),
         ..entry(
             3_200,
             "",
-            "incident",
+            "problem",
             "#13 opened under #12: bond0 of pve-01 runs on 1 of 2 ports".to_owned(),
         )
     });
@@ -793,9 +793,9 @@ fn troubled_three() -> Sample {
         set(status, 0, 2, other, v1::State::Unspecified);
         set(status, 0, other, 2, v1::State::Broken);
     }
-    status.incidents.push(v1::Incident {
+    status.problems.push(v1::Problem {
         remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
-        ..incident(
+        ..problem(
             4,
             "corosync-node-left",
             &node_thing("storage"),
@@ -844,7 +844,7 @@ fn thirty_two() -> Sample {
         set(status, 1, 20, other, v1::State::Broken);
         set(status, 1, other, 20, v1::State::Broken);
     }
-    status.incidents.push(incident(
+    status.problems.push(problem(
         3,
         "corosync-link-down",
         &node_thing("hv-rack3-21"),
@@ -857,7 +857,7 @@ fn thirty_two() -> Sample {
 fn empty() -> Sample {
     Sample {
         name: "empty",
-        collector_incidents: Vec::new(),
+        collector_problems: Vec::new(),
         status: v1::ClusterStatus {
             id: "1".to_owned(),
             name: "new".to_owned(),
@@ -905,7 +905,7 @@ fn foreign() -> Sample {
         answer: TakeDownAnswer::Ask,
     });
     let sentence = format!("switch {evil} is down: all 5 ports lost link {MARKUP}");
-    sample.status.incidents.push(v1::Incident {
+    sample.status.problems.push(v1::Problem {
         remedy: vec![MARKUP.to_owned()],
         evidence: vec![v1::Evidence {
             node: MARKUP.to_owned(),
@@ -918,7 +918,7 @@ fn foreign() -> Sample {
             until_unix_ms: ago(-4_000),
             ..v1::Mute::default()
         }),
-        ..incident(
+        ..problem(
             5,
             "switch-down",
             &Element::Switch(evil.to_owned()),
@@ -926,9 +926,9 @@ fn foreign() -> Sample {
             &sentence,
         )
     });
-    sample.collector_incidents = vec![v1::Incident {
+    sample.collector_problems = vec![v1::Problem {
         headline: MARKUP.to_owned(),
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }];
     sample.history = vec![v1::HistoryEntry {
         sentence: MARKUP.to_owned(),

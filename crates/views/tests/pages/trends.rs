@@ -39,7 +39,7 @@ pub(crate) fn day(nodes: usize) -> v1::GetTrendsResponse {
         from_unix_ms: at(from),
         to_unix_ms: at(to),
         label: label.to_owned(),
-        incident: (kind == v1::TrendMarkKind::Incident).then_some(7),
+        problem: (kind == v1::TrendMarkKind::Problem).then_some(7),
     };
     let mut trends = v1::GetTrendsResponse {
         from_unix_ms: at(0),
@@ -52,7 +52,7 @@ pub(crate) fn day(nodes: usize) -> v1::GetTrendsResponse {
                 BACKUP.end,
                 "pve-01",
             ),
-            mark(v1::TrendMarkKind::Incident, 141, 160, sample::MARKUP),
+            mark(v1::TrendMarkKind::Problem, 141, 160, sample::MARKUP),
             mark(v1::TrendMarkKind::Maintenance, 240, 246, "pve-02"),
         ],
         changes: vec![v1::SettingChange {

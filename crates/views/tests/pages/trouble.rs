@@ -25,23 +25,20 @@ fn words(sample: &Sample, address: &str) -> String {
 }
 
 #[test]
-fn silent_node_is_named_once_below_the_worst_incident() {
+fn silent_node_is_named_once_below_the_worst_problem() {
     let mut sample = sample("dead-switch");
     assert!(!words(&sample, "").contains("does not report"));
 
-    sample
-        .status
-        .incidents
-        .retain(|it| it.rule != "node-silent");
+    sample.status.problems.retain(|it| it.rule != "node-silent");
     let text = words(&sample, "");
     assert_eq!(text.matches("pve-07 does not report").count(), 1, "{text}");
     assert!(text.find("sw-b is down") < text.find("pve-07 does not report"));
 }
 
 #[test]
-fn silent_node_is_marked_without_an_incident() {
+fn silent_node_is_marked_without_a_problem() {
     let mut sample = sample("dead-switch");
-    sample.status.incidents.clear();
+    sample.status.problems.clear();
 
     let page = html(&sample, "");
     assert!(page.contains(r#"<tr class="unknown" data-node="pve-07">"#));
@@ -67,7 +64,7 @@ fn maintenance_is_offered_only_if_it_can_begin() {
 }
 
 #[test]
-fn resolved_incident_is_titled_by_its_end() {
+fn resolved_problem_is_titled_by_its_end() {
     let sample = sample("dead-switch");
     let title = "bond0 of pve-05 is stable again";
     assert!(html(&sample, "/problems/11").contains(&format!("<b>{title}</b></h1>")));
@@ -83,7 +80,7 @@ fn what_if_ranks_single_failures_until_one_is_chosen() {
     assert!(!words(&sample, "/what-if").contains(margin));
 }
 
-/// LLDP identifies a switch by a hardware address, and incidents name it by its label.
+/// LLDP identifies a switch by a hardware address, and problems name it by its label.
 #[test]
 fn switches_are_shown_by_their_names() {
     let mut sample = sample("dead-switch");
@@ -174,11 +171,11 @@ fn subsystem_with_advice_is_not_ok() {
     }];
     assert!(words(&sample, "").contains("HA ok"));
 
-    for incident in &mut sample.status.incidents {
-        incident.subject = Some((&Element::Ha).into_message());
+    for problem in &mut sample.status.problems {
+        problem.subject = Some((&Element::Ha).into_message());
     }
-    let incidents = &mut sample.status.incidents;
-    incidents.retain(|incident| incident.headline.contains("qdevice"));
+    let problems = &mut sample.status.problems;
+    problems.retain(|problem| problem.headline.contains("qdevice"));
     assert!(words(&sample, "").contains("HA runs, see advice"));
 }
 
@@ -195,12 +192,12 @@ fn quorum_without_a_spare_vote_has_no_tick() {
 #[test]
 fn advice_links_its_source_and_is_no_problem() {
     let mut sample = sample("healthy");
-    sample.status.incidents = vec![v1::Incident {
+    sample.status.problems = vec![v1::Problem {
         number: 1,
         rule: "ceph-few-monitors".to_owned(),
         headline: "Ceph has only 1 monitor".to_owned(),
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }];
 
     let source = format!(

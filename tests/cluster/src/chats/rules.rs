@@ -633,7 +633,7 @@ fn alertmanager(came: &Came, body: &Json) -> Checked<Says> {
             ],
         )?;
         let labels = alert.get("labels").unwrap_or(&Json::Null);
-        for name in ["alertname", "cluster_id", "severity", "incident"] {
+        for name in ["alertname", "cluster_id", "severity", "problem"] {
             text(labels, name, 1_000)?;
         }
         for name in ["labels", "annotations"] {
@@ -709,7 +709,7 @@ fn pagerduty(came: &Came, body: &Json) -> Checked<Says> {
 
 fn webhook(came: &Came, body: &Json) -> Checked<Says> {
     posted(came)?;
-    need(at(body, "/version") == 1, "another version")?;
+    need(at(body, "/version") == 2, "another version")?;
     need(header(came, "quorate-delivery")?.is_ascii(), "no key")?;
     header(came, "quorate-timestamp")?
         .parse::<u64>()
@@ -728,8 +728,8 @@ fn webhook(came: &Came, body: &Json) -> Checked<Says> {
         need(field(body, name).is_array(), name)?;
     }
     need(
-        at(body, "/recorded").is_boolean() && at(body, "/incident/number").is_u64(),
-        "recorded, incident",
+        at(body, "/recorded").is_boolean() && at(body, "/problem/number").is_u64(),
+        "recorded, problem",
     )?;
     says(204, &json!(""))
 }

@@ -88,9 +88,9 @@ pub struct Options {
     /// Adds guests to the demo's site until it has this many
     #[arg(long, default_value_t = 0)]
     guests: usize,
-    /// Polls incidents with this operator file, and prints them when they change
+    /// Polls problems with this operator file, and prints them when they change
     #[arg(long, value_name = "FILE")]
-    watch_incidents: Option<PathBuf>,
+    watch_problems: Option<PathBuf>,
     /// Prints a line for each acknowledgement of events
     #[arg(long)]
     print_acks: bool,
@@ -147,7 +147,7 @@ async fn live(options: &Options) -> Result<()> {
     if let Some(file) = &options.attack {
         return thief::run(file).await;
     }
-    if let Some(file) = &options.watch_incidents {
+    if let Some(file) = &options.watch_problems {
         return watch::run(file).await;
     }
     let names = names(options)?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use alerts::incident::{IncidentWatch, WINDOW_MS};
+use alerts::problem::{ProblemWatch, WINDOW_MS};
 use anyhow::{Result, bail};
 use facts::name::NodeName;
 use facts::report::Family;
@@ -16,7 +16,7 @@ use judge::scene::{Scene, Thresholds};
 use site::{Node, Simulator, Site};
 
 use super::Past;
-use crate::fault::Fault;
+use crate::fault::DemoFault;
 use crate::fleet::DEMO_NAME;
 
 /// The seconds after a fault and after its repair at which the rules run. They are few, because the
@@ -31,7 +31,7 @@ struct Episode<'a> {
     start_unix_ms: i64,
     simulator: Simulator,
     cluster: Cluster,
-    watch: IncidentWatch,
+    watch: ProblemWatch,
     sampler: Sampler,
     trends: Trends,
 }
@@ -39,7 +39,7 @@ struct Episode<'a> {
 pub(super) fn play(
     past: &mut Past,
     site: &Site,
-    fault: Fault,
+    fault: DemoFault,
     start: Minutes,
     duration: Minutes,
 ) -> Result<()> {
@@ -48,7 +48,7 @@ pub(super) fn play(
         start_unix_ms: unix_ms(start),
         simulator: Simulator::new(site.clone(), DEMO_NAME, unix_ms(start))?,
         cluster: Cluster::default(),
-        watch: IncidentWatch::waiting(WINDOW_MS),
+        watch: ProblemWatch::waiting(WINDOW_MS),
         sampler: Sampler::default(),
         trends: Trends::new(FINE_STEP),
     };
@@ -65,12 +65,12 @@ pub(super) fn play(
     episode.simulator.play(fault.event(false))?;
     for second in AFTER_REPAIR_S {
         episode.evaluate(repair_s + second)?;
-        if episode.past.incidents.open().next().is_none() {
+        if episode.past.problems.open().next().is_none() {
             episode.finish();
             return Ok(());
         }
     }
-    bail!("the incident about {} does not end", fault.subject)
+    bail!("the problem about {} does not end", fault.subject)
 }
 
 impl Episode<'_> {
@@ -90,12 +90,12 @@ impl Episode<'_> {
         let declared = health::topology::Site::default();
         let scene = Scene::new(&self.cluster, now, &thresholds, &declared)
             .with_maintenances(Some(&maintenances));
-        let mut findings = self.watch.findings(&self.past.incidents, &scene);
+        let mut findings = self.watch.findings(&self.past.problems, &scene);
         // Weak points never end, so they are left to the real collector.
         findings.retain(|finding| finding.rule.urgency > Urgency::WeakPoint);
 
-        for transition in self.watch.update(&self.past.incidents, &findings, &scene) {
-            self.past.incidents.apply(&transition);
+        for transition in self.watch.update(&self.past.problems, &findings, &scene) {
+            self.past.problems.apply(&transition);
             self.past.transitions.push(transition);
         }
         Ok(())

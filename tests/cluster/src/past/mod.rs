@@ -1,6 +1,6 @@
 //! The demo's past 30 days, which are written into a ledger before its collector starts.
 //!
-//! Incidents and changes come from faults that the simulator plays to the real rules. Maintenance
+//! Problems and changes come from faults that the simulator plays to the real rules. Maintenance
 //! and the daily rhythm of the measurements are made up.
 
 mod episode;
@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
-use alerts::incident::{IncidentTransition, Incidents};
+use alerts::problem::{ProblemTransition, Problems};
 use anyhow::{Result, ensure};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
@@ -25,24 +25,24 @@ use quorate_collector::store::ledger::{AppendOutcome, Ledger as _};
 use quorate_collector::store::sql::DATABASE;
 use site::{Node, Site};
 
-use crate::fault::Fault;
+use crate::fault::DemoFault;
 use crate::fleet::{FIRST_CLUSTER, demo_site};
 
 const HOUR: Minutes = 60;
-/// The time of day of last night's incident, in UTC.
+/// The time of day of last night's problem, in UTC.
 const NIGHT: Minutes = 3 * HOUR + 12;
-/// Each fault with its start before last night's incident and its duration, oldest first.
-const FAULTS: [(Fault, Minutes, Minutes); 4] = [
-    (Fault::CABLE_PULLED, 22 * DAY + 13 * HOUR + 25, 41),
-    (Fault::SWITCH_OFF, 12 * DAY + 7 * HOUR + 41, 6),
-    (Fault::VLAN_MISSING, 4 * DAY + 11 * HOUR + 7, 18),
-    (Fault::NODE_OFF, 0, 9),
+/// Each fault with its start before last night's problem and its duration, oldest first.
+const FAULTS: [(DemoFault, Minutes, Minutes); 4] = [
+    (DemoFault::CABLE_PULLED, 22 * DAY + 13 * HOUR + 25, 41),
+    (DemoFault::SWITCH_OFF, 12 * DAY + 7 * HOUR + 41, 6),
+    (DemoFault::VLAN_MISSING, 4 * DAY + 11 * HOUR + 7, 18),
+    (DemoFault::NODE_OFF, 0, 9),
 ];
 
 #[derive(Default)]
 struct Past {
-    incidents: Incidents,
-    transitions: Vec<IncidentTransition>,
+    problems: Problems,
+    transitions: Vec<ProblemTransition>,
     maintenances: Vec<MaintenanceTransition>,
     trends: Vec<Trends>,
 }

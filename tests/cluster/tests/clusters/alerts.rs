@@ -22,14 +22,14 @@ const AFTERWARDS: Duration = Duration::from_secs(25);
 /// The default number of collector kills. A full run uses `QUORATE_KILLS=300`, and `QUORATE_SEED`
 /// sets the seed.
 const KILLS: u64 = 30;
-/// The most kills before the test starts over with a new collector. An incident that recurs often
+/// The most kills before the test starts over with a new collector. A problem that recurs often
 /// counts as flapping and stays open for ten minutes.
 const KILLS_A_TIME: u64 = 30;
-/// The timeout for alerts to arrive. It allows for flapping incidents and for retry delays that
+/// The timeout for alerts to arrive. It allows for flapping problems and for retry delays that
 /// grow to minutes.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(1_200);
-/// The timeout for an incident to close. It closes 30 s after the problem ends, and only after the
-/// incidents that it caused.
+/// The timeout for a problem to close. It closes 30 s after the problem ends, and only after the
+/// problems that it caused.
 const OVER_WITHIN: Duration = Duration::from_secs(240);
 
 fn kind(delivery: &Delivery) -> &str {
@@ -55,9 +55,9 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
     let bodies: Vec<String> = received.iter().map(|one| one.body.to_string()).collect();
     assert_eq!(received.len(), 1, "{bodies:#?}");
     assert_eq!(kind(&received[0]), "opened");
-    let news = received[0].body["incident"]["headline"].as_str().unwrap();
-    assert_eq!(received[0].body["incident"]["rule"], "switch-down");
-    assert_eq!(received[0].body["incident"]["subject"], "switch sw-b");
+    let news = received[0].body["problem"]["headline"].as_str().unwrap();
+    assert_eq!(received[0].body["problem"]["rule"], "switch-down");
+    assert_eq!(received[0].body["problem"]["subject"], "switch sw-b");
     let headline = received[0].body["summary"].as_str().unwrap();
     let locked: String = headline.chars().take(80).collect();
     assert!(locked.contains(news), "{headline}");
@@ -216,21 +216,21 @@ fn while_killed(seed: u64, kills: u64) -> Vec<(usize, usize, usize)> {
     counted.collect()
 }
 
-/// Whether no alerted incident is open and no delivery is pending.
+/// Whether no alerted problem is open and no delivery is pending.
 fn all_alerts_delivered(collector: &Collector, rack: &Rack) -> bool {
     let status = collector.status(rack).unwrap();
     let clusters = status["clusters"].as_array().unwrap();
-    let is_reported = |incident: &Value| {
-        let mut findings = incident["findings"].as_array().unwrap().iter();
+    let is_reported = |problem: &Value| {
+        let mut findings = problem["findings"].as_array().unwrap().iter();
         findings.any(|finding| {
             let rule = finding["rule"].as_str().unwrap();
             rule.starts_with("bond-") || rule.starts_with("link-")
         })
     };
     clusters.iter().all(|cluster| {
-        let mut incidents = cluster["incidents"].as_array().unwrap().iter();
+        let mut problems = cluster["problems"].as_array().unwrap().iter();
         let mut receivers = cluster["receivers"].as_array().unwrap().iter();
-        !incidents.any(is_reported) && receivers.all(|receiver| receiver["pending"] == 0)
+        !problems.any(is_reported) && receivers.all(|receiver| receiver["pending"] == 0)
     })
 }
 
@@ -263,19 +263,19 @@ fn inject_and_repair(
         .unwrap();
     // Kill the collector at random times while the simulated agents pull their cables.
     for _ in 0..kills {
-        // A finding becomes an incident after three seconds.
+        // A finding becomes a problem after three seconds.
         std::thread::sleep(Duration::from_millis(random.u64(1_500..6_000)));
         collector.kill().unwrap();
         collector.run(rack).unwrap();
     }
     // A warning is sent only after a minute, and the cables are pulled at random.
-    wait_until("four incidents to be reported", ALERT_TIMEOUT, || {
+    wait_until("four problems to be reported", ALERT_TIMEOUT, || {
         Ok((check_order(hook).len() >= 4).then_some(()))
     })
     .unwrap();
     breaking.signal(Signal::SIGTERM).unwrap();
     let repaired = rack.start(collector.station(), FLEET, &words).unwrap();
-    // Kill near the time at which the incidents close.
+    // Kill near the time at which the problems close.
     std::thread::sleep(Duration::from_millis(random.u64(29_000..34_000)));
     collector.kill().unwrap();
     collector.run(rack).unwrap();
@@ -298,9 +298,9 @@ fn check_order(hook: &Hook) -> BTreeMap<String, Vec<String>> {
         let thread = one.body["thread"].as_str().unwrap().to_owned();
         let of = threads.entry(thread).or_default();
         let is_open = of.last().map(|last| last != "over" && last != "joined");
-        // An opening that arrived unconfirmed is sent again if the incident got worse meanwhile.
+        // An opening that arrived unconfirmed is sent again if the problem got worse meanwhile.
         let is_repeated = of.last().is_some_and(|last| last == kind(&one));
-        if is_repeated && is_open == Some(true) && one.body["incident"]["severity"] == "critical" {
+        if is_repeated && is_open == Some(true) && one.body["problem"]["severity"] == "critical" {
             continue;
         }
         let fits = match kind(&one) {

@@ -90,9 +90,9 @@ fn restored_collector_resumes_and_reports_gaps() {
     cluster.rack.wait_for_cluster().unwrap();
     wait_for_more_events(&cluster);
     cluster.rack.cut_cable(PULLED, 1).unwrap();
-    let number = cluster.wait_for_incident(PORT_DOWN, PULLED_PORT).unwrap();
+    let number = cluster.wait_for_problem(PORT_DOWN, PULLED_PORT).unwrap();
     let before = cluster.events().unwrap();
-    let incidents = cluster.incidents().unwrap();
+    let problems = cluster.problems().unwrap();
     let output = cluster
         .collector
         .command(&cluster.rack, &["backup", BACKUP])
@@ -119,12 +119,12 @@ fn restored_collector_resumes_and_reports_gaps() {
 
     lose_and_restore(&mut cluster);
     let mut history = History::default();
-    history.observe(&incidents).unwrap();
-    history.observe(&cluster.incidents().unwrap()).unwrap();
+    history.observe(&problems).unwrap();
+    history.observe(&cluster.problems().unwrap()).unwrap();
     assert_eq!(
-        cluster.wait_for_incident(PORT_DOWN, PULLED_PORT).unwrap(),
+        cluster.wait_for_problem(PORT_DOWN, PULLED_PORT).unwrap(),
         number,
-        "the incident keeps its number"
+        "the problem keeps its number"
     );
     let after = cluster.events().unwrap();
     let key =
@@ -139,11 +139,11 @@ fn restored_collector_resumes_and_reports_gaps() {
     );
     wait_for_more_events(&cluster);
     cluster.rack.plug_cable(PULLED, 1).unwrap();
-    let over = wait_until("the incident to be over", TIMEOUT, || {
-        let incidents = cluster.incidents().unwrap();
-        history.observe(&incidents)?;
-        let incident = incidents.iter().find(|incident| incident.number == number);
-        Ok(incident.and_then(|incident| incident.closed_unix_ms))
+    let over = wait_until("the problem to be over", TIMEOUT, || {
+        let problems = cluster.problems().unwrap();
+        history.observe(&problems)?;
+        let problem = problems.iter().find(|problem| problem.number == number);
+        Ok(problem.and_then(|problem| problem.closed_unix_ms))
     });
     over.unwrap();
     let written: Vec<u64> = speakers

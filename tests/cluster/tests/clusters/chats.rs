@@ -126,13 +126,13 @@ fn services_accept_all_messages_without_leaking_secrets() {
 #[ignore = "needs root"]
 fn command_receiver_gets_webhook_payload_and_verbatim_arguments() {
     let fakes = FakeReceivers::start();
-    let output = fakes.test(&["command", "--incident", "bond-degraded"]);
+    let output = fakes.test(&["command", "--problem", "bond-degraded"]);
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     let seen = fs::read_to_string(fakes.dir.path().join("seen")).unwrap();
     let (first, payload) = seen.split_once('\n').unwrap();
     expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"].assert_eq(first);
     let payload: Value = serde_json::from_str(payload).unwrap();
-    assert_eq!(payload["incident"]["rule"], "bond-degraded");
+    assert_eq!(payload["problem"]["rule"], "bond-degraded");
     fs::write(
         fakes.dir.path().join("page"),
         "#!/bin/sh\necho no pager; exit 7\n",

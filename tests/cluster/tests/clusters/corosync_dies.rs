@@ -30,12 +30,12 @@ fn arm(cluster: &mut TestCluster) {
 
 /// Waits for the first message about a node, checks it, and returns its delay.
 fn alarm(hook: &Hook, node: &str, what: &str, since: Instant) -> Duration {
-    let is_about = |one: &Delivery| one.body["incident"]["subject"] == node;
+    let is_about = |one: &Delivery| one.body["problem"]["subject"] == node;
     let first = wait_until(what, TIMEOUT, || {
         Ok(hook.deliveries().into_iter().find(is_about))
     });
     let first = first.unwrap();
-    assert_eq!(first.body["incident"]["rule"], RULE.name);
+    assert_eq!(first.body["problem"]["rule"], RULE.name);
     let summary = first.body["summary"].as_str().unwrap();
     for words in ["resets itself at about", what, "systemctl start corosync"] {
         assert!(summary.contains(words), "{summary}");

@@ -133,7 +133,7 @@ fn alert_fires_and_resolves_in_alertmanager() {
         delivered(
             &alertmanager.config,
             None,
-            &["--incident", "bond-degraded", "--kind", kind],
+            &["--problem", "bond-degraded", "--kind", kind],
         )
     };
     send("opened");
@@ -152,11 +152,11 @@ fn alert_fires_and_resolves_in_alertmanager() {
 
 #[test]
 #[ignore = "needs root"]
-fn escalated_incident_stays_one_alert_in_alertmanager() {
+fn escalated_problem_stays_one_alert_in_alertmanager() {
     let alertmanager = Alertmanager::start();
     let before = json!([{
         "labels": {"alertname": "switch-down", "cluster": "test", "cluster_id": "00000000-0000-4000-8000-000000000000",
-            "severity": "warning", "subject": "switch sw-b", "incident": "7"},
+            "severity": "warning", "subject": "switch sw-b", "problem": "7"},
     }]);
     let posted = Command::new("curl")
         .args(["-sSf", "-H", "content-type: application/json", "-d"])
@@ -490,7 +490,7 @@ fn matrix_message_is_posted_replied_to_and_edited() {
     );
 
     // Only the end of a warning is an edit.
-    let end = ["--incident", "bond-degraded", "--kind", "over", "--first"];
+    let end = ["--problem", "bond-degraded", "--kind", "over", "--first"];
     let edited = delivered(&config, None, &[&end[..], &[receipt]].concat());
     assert!(edited.lines().last().unwrap().contains(receipt), "{edited}");
     let first = matrix.get(&format!("event/{receipt}"));

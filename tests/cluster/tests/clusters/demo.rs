@@ -2,7 +2,7 @@
 //!
 //! Needs curl, chromium and chromium-driver.
 
-use quorate_tests::{Browser, Fault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
+use quorate_tests::{Browser, DemoFault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
 use serde_json::Value;
 
 use super::page::is_whole;
@@ -32,8 +32,8 @@ fn page_stays_clear_with_a_pulled_cable_and_a_dead_node() {
         &["switch sw-a"],
     );
 
-    cluster.set(Fault::CABLE_PULLED, true).unwrap();
-    cluster.set(Fault::NODE_OFF, true).unwrap();
+    cluster.set(DemoFault::CABLE_PULLED, true).unwrap();
+    cluster.set(DemoFault::NODE_OFF, true).unwrap();
     read(&cluster, &browser, "/", "news", &["eno3", "pve-05"]);
     browser.wait_for_text("news", "7 of 8, can lose 2").unwrap();
     let is_clear = "!/If pve-05/.test(document.getElementById('next').innerText) \
@@ -64,10 +64,10 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     let browser = cluster.browser().unwrap();
     browser.complaints().unwrap();
     for fault in [
-        Fault::VLAN_MISSING,
-        Fault::MTU_WRONG,
-        Fault::BOOT_BROKEN,
-        Fault::SWITCH_OFF,
+        DemoFault::VLAN_MISSING,
+        DemoFault::MTU_WRONG,
+        DemoFault::BOOT_BROKEN,
+        DemoFault::SWITCH_OFF,
     ] {
         cluster.set(fault, true).unwrap();
     }
@@ -79,7 +79,7 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     ];
     read(&cluster, &browser, "/", "news", &news);
 
-    cluster.set(Fault::SWITCH_OFF, false).unwrap();
+    cluster.set(DemoFault::SWITCH_OFF, false).unwrap();
     read(
         &cluster,
         &browser,

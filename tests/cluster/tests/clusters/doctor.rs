@@ -103,9 +103,9 @@ fn doctor_finds_over_ssh_what_a_collector_finds() {
         let args = ["doctor", "--json", "--html", "/run/report.html"];
         let diagnosis = json(&quorate(&cluster.rack, "pve-01", &args));
         eprintln!("doctor read {nodes} nodes in {:.1?}", began.elapsed());
-        let incidents = cluster.incidents()?;
-        let found = incidents.iter().filter(|it| it.is_found);
-        let found = found.flat_map(|incident| incident.open_findings());
+        let problems = cluster.problems()?;
+        let found = problems.iter().filter(|it| it.is_found);
+        let found = found.flat_map(|problem| problem.open_findings());
         let found = found.map(|(rule, subject)| (rule.to_owned(), subject.to_owned()));
         let mut both = [findings(&diagnosis), found.collect()];
         for set in &mut both {

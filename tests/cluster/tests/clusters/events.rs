@@ -87,14 +87,14 @@ fn received(lines: &[Value]) -> BTreeMap<String, Vec<u64>> {
 
 #[test]
 #[ignore = "needs root"]
-fn watchdog_alarm_opens_incident_before_the_node_resets() {
+fn watchdog_alarm_opens_problem_before_the_node_resets() {
     let cluster = TestCluster::with_journals(NODES, LINKS).unwrap();
     let alarm = "client (PID 7) watchdog is about to expire";
     Journal::log(&cluster.rack, "pve-02", "watchdog-mux", alarm).unwrap();
     cluster
         .wait_for_status("the alarm to be reported", |status| {
-            let incidents = status["incidents"].to_string();
-            incidents.contains("ha-watchdog-expiring")
+            let problems = status["problems"].to_string();
+            problems.contains("ha-watchdog-expiring")
         })
         .unwrap();
 }
@@ -139,7 +139,7 @@ fn following_events_prints_each_once_despite_collector_kills() {
         let expected: Vec<u64> = (1..=written[&node]).collect();
         assert_eq!(numbers, expected, "each line of {node} once, in order");
     }
-    // Each line's cursor is ahead of the previous one and skips no incident update.
+    // Each line's cursor is ahead of the previous one and skips no problem update.
     let place = |line: &Value, of: &str| line["cursor"][of].as_u64().unwrap();
     for pair in followed.lines.windows(2) {
         let steps = place(&pair[1], "step") - place(&pair[0], "step");
@@ -176,9 +176,9 @@ fn status_shows_cut_link_and_lost_node() {
         })
         .unwrap();
     cluster
-        .wait_for_status("an incident about it", |status| {
-            let incidents = status["incidents"].as_array();
-            incidents.is_some_and(|incidents| !incidents.is_empty())
+        .wait_for_status("a problem about it", |status| {
+            let problems = status["problems"].as_array();
+            problems.is_some_and(|problems| !problems.is_empty())
         })
         .unwrap();
     cluster.rack.plug_cable(&node, 1).unwrap();

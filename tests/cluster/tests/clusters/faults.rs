@@ -28,7 +28,7 @@ fn listen(rack: &Rack, collector: &Collector) -> Hook {
 #[track_caller]
 fn expect_message(hook: &Hook, what: &str, rule: &str, is_over: bool) -> Value {
     expect_matching(hook, what, |body| {
-        body["incident"]["rule"] == rule && (body["kind"] == "over") == is_over
+        body["problem"]["rule"] == rule && (body["kind"] == "over") == is_over
     })
 }
 
@@ -52,10 +52,10 @@ fn start_without_ledger(rack: &Rack, collector: &mut Collector, hook: &Hook, fau
     let alert = expect_message(hook, fault, QUORUM_LOST, false);
     assert_eq!(alert["recorded"], false, "{fault}");
     let status = collector.cluster(rack, false).unwrap();
-    let is_shown = status.incidents.iter().any(|one| one.has_rule(QUORUM_LOST));
+    let is_shown = status.problems.iter().any(|one| one.has_rule(QUORUM_LOST));
     assert!(is_shown, "{fault}: {status:#?}");
     assert!(status.ledger_error.is_some(), "{fault}");
-    assert_eq!(status.unsaved_incident_updates, 0, "{fault}");
+    assert_eq!(status.unsaved_problem_updates, 0, "{fault}");
     alert
 }
 
@@ -208,9 +208,9 @@ fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     collector.run_with(&rack, &variables).unwrap();
     collector.wait_for_agents(&rack, 3).unwrap();
     rack.cut_cable("pve-03", 0).unwrap();
-    wait_until("the incident", TIMEOUT, || {
-        let incidents = collector.cluster(&rack, false)?.incidents;
-        Ok(incidents.into_iter().find(|one| one.has_rule(NODE_LEFT)))
+    wait_until("the problem", TIMEOUT, || {
+        let problems = collector.cluster(&rack, false)?.problems;
+        Ok(problems.into_iter().find(|one| one.has_rule(NODE_LEFT)))
     })
     .unwrap();
 
@@ -218,7 +218,7 @@ fn clock_jumps_delay_no_alert_and_lock_nobody_out() {
     set_clock(-5);
     let alert = expect_message(&hook, "the alert", NODE_LEFT, false);
     let time = |key: &str| {
-        alert["incident"][key]
+        alert["problem"][key]
             .as_str()
             .unwrap()
             .parse::<jiff::Timestamp>()

@@ -2,7 +2,7 @@
 //!
 //! Needs curl, chromium and chromium-driver.
 
-use quorate_tests::{Browser, Fault, Look, SimulatedCluster, TIMEOUT, wait_until};
+use quorate_tests::{Browser, DemoFault, Look, SimulatedCluster, TIMEOUT, wait_until};
 use serde_json::{Value, json};
 
 use super::page::is_whole;
@@ -32,7 +32,7 @@ fn each_fault_marks_its_nodes_and_names_its_guests() {
     browser.wait_for_text("news", "Nothing is wrong").unwrap();
     browser.complaints().unwrap();
 
-    for fault in Fault::ALL {
+    for fault in DemoFault::ALL {
         wait_for_marks(&browser, &[]);
         browser
             .wait_for("no problem", &format!("!{HAS_PROBLEM}"))
@@ -67,7 +67,7 @@ fn everyday_questions_take_two_clicks() {
     let browser = cluster.browser().unwrap();
     browser.look(Look::LIGHT).unwrap();
     browser.complaints().unwrap();
-    cluster.set(Fault::VLAN_MISSING, true).unwrap();
+    cluster.set(DemoFault::VLAN_MISSING, true).unwrap();
 
     // Each question has its clicks, and the region and text of its answer.
     let questions: [(&[&str], &str, &str); 6] = [

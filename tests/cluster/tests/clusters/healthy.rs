@@ -1,5 +1,5 @@
 //! Polls a healthy cluster of eight every second. Every `check` must be GO, no screen may show
-//! `unknown`, and no incident may open. To run it for an hour: `QUORATE_SECONDS=3600 cargo test -p
+//! `unknown`, and no problem may open. To run it for an hour: `QUORATE_SECONDS=3600 cargo test -p
 //! quorate-tests --test clusters healthy -- --ignored`.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
@@ -28,10 +28,10 @@ fn doubts(cluster: &TestCluster, node: &str) -> Vec<String> {
         doubts.push(screen);
     }
     let status = cluster.collector.cluster(&cluster.rack, true).unwrap();
-    // Ignore informational incidents. One is always open, because eight votes can split evenly.
-    let incidents = status.incidents.iter();
-    let incidents = incidents.filter(|it| it.severity() != v1::Severity::Info);
-    doubts.extend(incidents.map(|it| format!("{} {}", it.rule, it.subject_label())));
+    // Ignore informational problems. One is always open, because eight votes can split evenly.
+    let problems = status.problems.iter();
+    let problems = problems.filter(|it| it.severity() != v1::Severity::Info);
+    doubts.extend(problems.map(|it| format!("{} {}", it.rule, it.subject_label())));
     doubts
 }
 
@@ -57,5 +57,5 @@ fn healthy_cluster_always_gets_a_go_verdict() {
         let next = Duration::from_secs(second).saturating_sub(begun.elapsed());
         thread::sleep(next);
     }
-    println!("{seconds} seconds: every check GO, nothing unknown, no incident");
+    println!("{seconds} seconds: every check GO, nothing unknown, no problem");
 }

@@ -1,5 +1,5 @@
 //! Maintenances on a real cluster, through the CLI. One of many requests wins, the maintenance survives a
-//! collector restart, its node's incidents are attributed to it, and `maintenance run` reports how it ended.
+//! collector restart, its node's problems are attributed to it, and `maintenance run` reports how it ended.
 //! Rack nodes have no systemd and never reboot, so every maintenance here overrides UNKNOWN and is broken
 //! at the end. The model's tests cover a complete maintenance.
 //!
@@ -179,23 +179,23 @@ fn maintenance_is_exclusive_durable_and_explains_downtime() {
     .unwrap();
     let planned = wait_until("what its leaving means to be reported", TIMEOUT, || {
         let rules = ["node-in-maintenance", "corosync-node-left"];
-        Ok(incident_with(&cluster, rules))
+        Ok(problem_with(&cluster, rules))
     })
     .unwrap();
     // A node in maintenance is only informational, so no alert is sent.
     assert_eq!(planned["severity"], "info");
 }
 
-/// Returns the incident of the first rule, once it has an effect of the second.
-fn incident_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
+/// Returns the problem of the first rule, once it has an effect of the second.
+fn problem_with(cluster: &TestCluster, [cause, effect]: [&str; 2]) -> Option<Value> {
     let listing = json(&ask(cluster, &["why", "--problems", "--json"]));
-    let mut all = listing["clusters"][0]["incidents"].as_array()?.iter();
-    let incident = all.find(|incident| incident["rule"] == cause)?;
+    let mut all = listing["clusters"][0]["problems"].as_array()?.iter();
+    let problem = all.find(|problem| problem["rule"] == cause)?;
 
-    let mut findings = incident["findings"].as_array()?.iter();
+    let mut findings = problem["findings"].as_array()?.iter();
     findings
         .any(|finding| finding["rule"] == effect)
-        .then(|| incident.clone())
+        .then(|| problem.clone())
 }
 
 #[test]
@@ -237,7 +237,7 @@ fn switch_maintenance_suppresses_alerts_until_the_switch_returns() {
         TIMEOUT,
         || {
             let rules = ["switch-in-maintenance", "switch-down"];
-            Ok(incident_with(&cluster, rules))
+            Ok(problem_with(&cluster, rules))
         },
     )
     .unwrap();
@@ -374,7 +374,7 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     };
     let number = wait_until("the node to be missed", TIMEOUT, || {
         let refusal = node_down(&cluster).filter(|reason| reason["answer"] == "NO-GO");
-        Ok(refusal.and_then(|reason| reason["incident"].as_u64()))
+        Ok(refusal.and_then(|reason| reason["problem"].as_u64()))
     })
     .unwrap();
     let accepted = accept(&cluster, &number.to_string());
@@ -398,14 +398,14 @@ fn warning_about_a_missing_node_can_be_accepted_until_it_returns() {
     cluster.rack.start_node("pve-03").unwrap();
     cluster
         .wait_for_status("it to be over", |status| {
-            let mut open = status["incidents"].as_array().unwrap().iter();
-            open.all(|incident| incident["number"] != number)
+            let mut open = status["problems"].as_array().unwrap().iter();
+            open.all(|problem| problem["number"] != number)
         })
         .unwrap();
 
     cluster.rack.stop_node("pve-03").unwrap();
     let again = wait_until("the next outage", TIMEOUT, || {
-        Ok(node_down(&cluster).filter(|reason| reason["incident"].is_u64()))
+        Ok(node_down(&cluster).filter(|reason| reason["problem"].is_u64()))
     });
     assert_eq!(again.unwrap()["answer"], "NO-GO");
 }

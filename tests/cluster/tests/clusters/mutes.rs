@@ -1,4 +1,4 @@
-//! Mutes on a real cluster. They appear with the incident and survive a
+//! Mutes on a real cluster. They appear with the problem and survive a
 //! collector restart.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
@@ -21,11 +21,11 @@ fn check(output: &Output, code: i32, word: &str, subject: &str) {
     );
 }
 
-/// Waits until the first open incident satisfies `condition`.
-fn incident(cluster: &TestCluster, condition: impl Fn(&Value) -> bool) -> Value {
-    wait_until("an incident", TIMEOUT, || {
+/// Waits until the first open problem satisfies `condition`.
+fn problem(cluster: &TestCluster, condition: impl Fn(&Value) -> bool) -> Value {
+    wait_until("a problem", TIMEOUT, || {
         let listing = json(&ask(cluster, &["--json"]));
-        let all = listing["clusters"][0]["incidents"].as_array().unwrap();
+        let all = listing["clusters"][0]["problems"].as_array().unwrap();
         Ok(all.iter().find(|one| condition(one)).cloned())
     })
     .unwrap()
@@ -36,7 +36,7 @@ fn incident(cluster: &TestCluster, condition: impl Fn(&Value) -> bool) -> Value 
 fn mute_lasts_until_ended() {
     let mut cluster = TestCluster::start(Plan::new(3, 2).token_ms(TOKEN_MS)).unwrap();
     cluster.rack.stop_node("pve-03").unwrap();
-    let open = incident(&cluster, |open| {
+    let open = problem(&cluster, |open| {
         let mut findings = open["findings"].as_array().unwrap().iter();
         findings.any(|finding| finding["rule"] == "corosync-node-left")
     });
@@ -63,7 +63,7 @@ fn mute_lasts_until_ended() {
     cluster.collector.kill().unwrap();
     cluster.collector.run(&cluster.rack).unwrap();
     wait_for_node_down(&cluster, "GO");
-    incident(&cluster, |open| open["mute"]["reason"] == "sold");
+    problem(&cluster, |open| open["mute"]["reason"] == "sold");
     check(
         &ask(&cluster, &["status", &number]),
         0,

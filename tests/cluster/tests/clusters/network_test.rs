@@ -124,7 +124,7 @@ fn echo_tests_locate_the_switch_port_that_drops_jumbo_frames() {
     }
     let is_located = |results: &Value| results["faults"][0]["subject"]["label"] == "pve-03/eth1";
     test_until(&cluster, &[], 2, is_located);
-    let opened = cluster.wait_for_incident("mtu-mismatch", "pve-03/eth1");
+    let opened = cluster.wait_for_problem("mtu-mismatch", "pve-03/eth1");
     opened.unwrap();
 
     allow_jumbo("p3-1");
@@ -210,6 +210,6 @@ fn frame_tests_wait_for_root_and_then_for_a_person() {
     ask(&cluster, &["network", "test"]);
     assert_eq!(offenders(), ["p1-0"]);
     cluster
-        .wait_for_incident("frame-tests-stopped", "pve-01/eth0")
+        .wait_for_problem("frame-tests-stopped", "pve-01/eth0")
         .unwrap();
 }

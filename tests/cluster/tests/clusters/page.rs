@@ -139,8 +139,8 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
 
     cluster.rack.set_mtu("pve-03", DYING, 1_400).unwrap();
     cluster.rack.cut_cable("pve-03", DYING).unwrap();
-    let number = cluster.wait_for_incident("port-down", "pve-03/eth1");
-    let incident = format!("/problems/{}", number.unwrap());
+    let number = cluster.wait_for_problem("port-down", "pve-03/eth1");
+    let problem = format!("/problems/{}", number.unwrap());
     let change = "pve-03 eth1 MTU 1500 → 1400";
     shows(change);
     shows("eth1 1 in total");
@@ -163,11 +163,11 @@ fn history_shows_plots_and_changes_and_survives_a_restart() {
     // Discard the browser's log, which has errors from the lost connection.
     browser.go_to("about:blank").unwrap();
     browser.complaints().unwrap();
-    for page in ["/network", "/node/pve-03?range=30d", incident.as_str()] {
+    for page in ["/network", "/node/pve-03?range=30d", problem.as_str()] {
         open(&browser, page);
         shows(change);
-        let marked = "!!document.querySelector('#trends .plot .is-incident')";
-        wait_for(&browser, "the incident's mark", marked);
+        let marked = "!!document.querySelector('#trends .plot .is-problem')";
+        wait_for(&browser, "the problem's mark", marked);
         is_whole(&browser, page);
     }
 }
@@ -329,23 +329,23 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
         "the icon",
         "document.querySelector('link[rel=icon]').href.includes('/warn-')",
     );
-    let incident = || {
+    let problem = || {
         let all = cluster
             .collector
             .cluster(&cluster.rack, false)
             .unwrap()
-            .incidents;
+            .problems;
         all.into_iter()
             .find(|one| one.rule == "port-down" && one.text().to_string().contains("eth1"))
             .unwrap()
     };
-    let page = format!("/problems/{}", incident().number);
+    let page = format!("/problems/{}", problem().number);
     open(browser, &page);
     is_whole(browser, &page);
     submit(browser, "mute-form", &[]);
-    assert!(incident().mute.is_some());
+    assert!(problem().mute.is_some());
     submit(browser, "mute-form", &[]);
-    assert!(incident().mute.is_none());
+    assert!(problem().mute.is_none());
 
     browser.go_to(&format!("{PAGE}/search?q=PVE-03")).unwrap();
     wait_for(

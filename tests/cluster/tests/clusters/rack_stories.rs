@@ -1,5 +1,5 @@
-//! Failure scenarios with real corosyncs and agents on a rack. Incidents are read over the API.
-//! Each failure must be one incident with one cause.
+//! Failure scenarios with real corosyncs and agents on a rack. Problems are read over the API.
+//! Each failure must be one problem with one cause.
 //!
 //! Needs root, corosync, iproute2 and util-linux.
 use std::thread;
@@ -27,51 +27,51 @@ fn of_plan(plan: Plan) -> TestCluster {
 /// The rule that always fires on a cluster with only one corosync link.
 const STANDING: &str = "corosync-single-link";
 
-/// All incidents except informational ones (such as an even vote count) and `STANDING`.
-fn incidents(cluster: &TestCluster) -> Vec<v1::Incident> {
+/// All problems except informational ones (such as an even vote count) and `STANDING`.
+fn problems(cluster: &TestCluster) -> Vec<v1::Problem> {
     let all = cluster.collector.cluster(&cluster.rack, true).unwrap();
-    let counts = |incident: &v1::Incident| {
-        incident.severity() != v1::Severity::Info && incident.rule != STANDING
+    let counts = |problem: &v1::Problem| {
+        problem.severity() != v1::Severity::Info && problem.rule != STANDING
     };
-    all.incidents.into_iter().filter(counts).collect()
+    all.problems.into_iter().filter(counts).collect()
 }
 
-fn line(incident: &v1::Incident) -> String {
-    let state = match incident.closed_unix_ms {
+fn line(problem: &v1::Problem) -> String {
+    let state = match problem.closed_unix_ms {
         None => "open",
         Some(_) => "over",
     };
-    let lines = incident.history.iter();
+    let lines = problem.history.iter();
     let times = lines.map(|line| format!("{} {}", line.at_unix_ms, line.sentence));
     format!(
         "{} {state}, found now: {}: {} {}: {}; {:?}",
-        incident.number,
-        incident.is_found,
-        incident.rule,
-        incident.subject_label(),
+        problem.number,
+        problem.is_found,
+        problem.rule,
+        problem.subject_label(),
         times.collect::<Vec<_>>().join("; "),
-        incident.open_findings()
+        problem.open_findings()
     )
 }
 
 fn lines(cluster: &TestCluster) -> Vec<String> {
-    incidents(cluster).iter().map(line).collect()
+    problems(cluster).iter().map(line).collect()
 }
 
-/// Waits for this incident and its effects. Checks that it is the only cause, open or closed, and
+/// Waits for this problem and its effects. Checks that it is the only cause, open or closed, and
 /// that nothing else was reported.
 #[track_caller]
-fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Incident {
+fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Problem {
     let predicate =
-        |incident: &v1::Incident| incident.rule == rule && incident.subject_label() == subject;
+        |problem: &v1::Problem| problem.rule == rule && problem.subject_label() == subject;
     let reported = wait_until("the failure to be reported", TIMEOUT, || {
-        Ok(incidents(cluster).iter().any(predicate).then_some(()))
+        Ok(problems(cluster).iter().any(predicate).then_some(()))
     });
     thread::sleep(AFTERMATH);
     let all = lines(cluster);
     eprintln!("{rule} {subject}\n{}", all.join("\n"));
     assert!(reported.is_ok(), "{reported:?}");
-    let mut roots = incidents(cluster).into_iter();
+    let mut roots = problems(cluster).into_iter();
     let (one, none) = (roots.next().unwrap(), roots.next());
     assert!(predicate(&one) && none.is_none(), "{all:#?}");
     one
@@ -79,7 +79,7 @@ fn expect_one_cause(cluster: &TestCluster, rule: &str, subject: &str) -> v1::Inc
 
 #[test]
 #[ignore = "needs root"]
-fn switch_that_stops_forwarding_opens_one_network_incident() {
+fn switch_that_stops_forwarding_opens_one_network_problem() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.mute_switch(1).unwrap();
     expect_one_cause(&cluster, "corosync-network-down", "corosync network 1");
@@ -87,7 +87,7 @@ fn switch_that_stops_forwarding_opens_one_network_incident() {
 
 #[test]
 #[ignore = "long: needs root"]
-fn one_way_cable_opens_one_incident_for_its_card() {
+fn one_way_cable_opens_one_problem_for_its_card() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
     let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03/eth1");
@@ -99,7 +99,7 @@ fn one_way_cable_opens_one_incident_for_its_card() {
 
 #[test]
 #[ignore = "needs root"]
-fn incident_names_the_dead_switch() {
+fn problem_names_the_dead_switch() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(1).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-1");
@@ -107,7 +107,7 @@ fn incident_names_the_dead_switch() {
 
 #[test]
 #[ignore = "long: needs root"]
-fn incident_names_the_dead_switch_even_if_agents_report_through_it() {
+fn problem_names_the_dead_switch_even_if_agents_report_through_it() {
     let mut cluster = start_cluster(4, 2);
     cluster.rack.kill_switch(0).unwrap();
     expect_one_cause(&cluster, "switch-down", "switch sw-0");
@@ -115,7 +115,7 @@ fn incident_names_the_dead_switch_even_if_agents_report_through_it() {
 
 #[test]
 #[ignore = "long: needs root"]
-fn swapped_cables_open_one_incident_for_their_node() {
+fn swapped_cables_open_one_problem_for_their_node() {
     let cluster = start_cluster(4, 2);
     cluster.rack.swap_cables("pve-03", 0, 1).unwrap();
     expect_one_cause(&cluster, "corosync-node-left", "pve-03");
@@ -123,12 +123,12 @@ fn swapped_cables_open_one_incident_for_their_node() {
 
 #[test]
 #[ignore = "long: needs root"]
-fn cutting_off_half_the_nodes_opens_one_switch_incident() {
+fn cutting_off_half_the_nodes_opens_one_switch_problem() {
     let mut cluster = of_plan(Plan::new(8, 1).halves());
     cluster.rack.cut_uplink(0).unwrap();
-    let incident = expect_one_cause(&cluster, "switch-down", "switch sw-1");
+    let problem = expect_one_cause(&cluster, "switch-down", "switch sw-1");
     let quorum = ("corosync-quorum-lost", "the cluster");
-    assert!(incident.open_findings().contains(&quorum), "{incident:#?}");
+    assert!(problem.open_findings().contains(&quorum), "{problem:#?}");
 }
 
 #[test]

@@ -11,11 +11,11 @@ use quorate_tests::{Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 /// How long to wait to be sure that no alert comes. It exceeds the delay of a critical alert.
 const QUIET_FOR: Duration = Duration::from_secs(20);
 
-fn wait_for_incident(cluster: &TestCluster, rule: RuleId) {
-    let predicate = |incident: &v1::Incident| incident.has_rule(rule.name);
+fn wait_for_problem(cluster: &TestCluster, rule: RuleId) {
+    let predicate = |problem: &v1::Problem| problem.has_rule(rule.name);
     wait_until(rule.name, TIMEOUT, || {
         let status = cluster.collector.cluster(&cluster.rack, false)?;
-        Ok(status.incidents.iter().any(predicate).then_some(()))
+        Ok(status.problems.iter().any(predicate).then_some(()))
     })
     .unwrap();
 }
@@ -36,7 +36,7 @@ fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
     .unwrap();
 
     cluster.rack.begin_shutdown("pve-01").unwrap();
-    wait_for_incident(&cluster, judge::rule::faults::NODE_SHUTTING_DOWN);
+    wait_for_problem(&cluster, judge::rule::faults::NODE_SHUTTING_DOWN);
     cluster.rack.stop_corosync("pve-01").unwrap();
     cluster.rack.stop_node("pve-01").unwrap();
     cluster.forget_stopped_agents();
@@ -50,15 +50,15 @@ fn reboot_that_loses_quorum_sends_an_alert() {
     let first = wait_until("an alert", TIMEOUT, || {
         Ok(hook.deliveries().into_iter().next())
     });
-    let incident = &first.unwrap().body["incident"];
-    assert_eq!(incident["rule"], judge::rule::faults::QUORUM_LOST.name);
+    let problem = &first.unwrap().body["problem"];
+    assert_eq!(problem["rule"], judge::rule::faults::QUORUM_LOST.name);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn reboot_that_keeps_quorum_sends_no_alert() {
     let (cluster, hook) = shut_down_one_of(3);
-    wait_for_incident(&cluster, judge::rule::faults::NODE_LEFT);
+    wait_for_problem(&cluster, judge::rule::faults::NODE_LEFT);
     std::thread::sleep(QUIET_FOR);
     let sent = Vec::from_iter(hook.deliveries().into_iter().map(|one| one.body));
     assert!(sent.is_empty(), "{sent:#?}");

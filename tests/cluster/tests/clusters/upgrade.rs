@@ -75,12 +75,12 @@ fn problem_and_maintenance_survive_a_migration() {
 
     let messages = |number: u64| -> Vec<Value> {
         let bodies = hook.deliveries().into_iter().map(|one| one.body);
-        let own = bodies.filter(|body| body["incident"]["number"] == number);
+        let own = bodies.filter(|body| body["problem"]["number"] == number);
         own.map(|body| body["kind"].clone()).collect()
     };
     cluster.rack.kill_switch(1).unwrap();
     let switch = "switch sw-1";
-    let number = cluster.wait_for_incident("switch-down", switch).unwrap();
+    let number = cluster.wait_for_problem("switch-down", switch).unwrap();
     wait_until("the alert", TIMEOUT, || Ok(messages(number).pop())).unwrap();
 
     let begin = [
@@ -112,7 +112,7 @@ fn problem_and_maintenance_survive_a_migration() {
     assert!(copy.unwrap().exists());
     assert_eq!(maintenance(&cluster), before);
     assert_eq!(
-        cluster.wait_for_incident("switch-down", switch).unwrap(),
+        cluster.wait_for_problem("switch-down", switch).unwrap(),
         number
     );
     wait_for_advice(&cluster, Some("the agent"));

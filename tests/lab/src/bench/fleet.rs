@@ -20,7 +20,7 @@ const MAX_CORES_QUIET: f64 = 0.19;
 const MAX_CORES_CHANGING: f64 = 0.44;
 const MAX_CORES_RESTARTED: f64 = 0.26;
 const MAX_RECONNECT: Duration = Duration::from_secs(30);
-/// The wait before measuring, so that new clusters have opened their incidents and agents send
+/// The wait before measuring, so that new clusters have opened their problems and agents send
 /// measurements.
 const SETTLE: Duration = Duration::from_secs(90);
 const MEASURE: Duration = Duration::from_secs(30);

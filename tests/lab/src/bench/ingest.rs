@@ -81,17 +81,17 @@ fn rate_during<T>(fleet: &SimulatedFleet, work: impl FnOnce() -> Result<T>) -> R
 }
 
 /// Measures the times from pulling a cable until an operator sees the problem, shortest first. The
-/// first pull opens the incident and does not count.
+/// first pull opens the problem and does not count.
 fn verdict_times(cluster: &TestCluster) -> Result<Vec<Duration>> {
     let cable = cluster.rack.cable("pve-03", 1)?;
     let wait_until_found = |is_found: bool| {
         let begun = Instant::now();
-        let is_match = |one: &proto::v1::Incident| {
+        let is_match = |one: &proto::v1::Problem| {
             one.is_found && one.open_findings().contains(&("port-down", "pve-03/eth1"))
         };
         while cluster
             .collector
-            .incidents(&cluster.rack, "rack")?
+            .problems(&cluster.rack, "rack")?
             .iter()
             .any(is_match)
             != is_found

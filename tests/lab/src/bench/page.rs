@@ -6,7 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_tests::{Fault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
+use quorate_tests::{DemoFault, SimulatedCluster, SiteSize, TIMEOUT, wait_until};
 use xtask::shell;
 
 use super::Table;
@@ -51,7 +51,7 @@ pub(super) fn run() -> Result<Table> {
     reader.measure("first visit", 3, IDLE, &mut table)?;
     reader.measure("reload", 40, BUSY, &mut table)?;
 
-    cluster.set(Fault::SWITCH_OFF, true)?;
+    cluster.set(DemoFault::SWITCH_OFF, true)?;
     reader.wait_for("sw-b is down")?;
     reader.measure("reload with a dead switch", 40, BUSY, &mut table)?;
 

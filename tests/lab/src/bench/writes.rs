@@ -13,7 +13,7 @@ const NODES: usize = 3;
 const LINKS: usize = 2;
 const DISK_MIB: u32 = 256;
 const LIMIT_MB: f64 = 100.0;
-/// The wait before measuring, so that the enrolment and the first incidents are on the disk.
+/// The wait before measuring, so that the enrolment and the first problems are on the disk.
 const SETTLE: Duration = Duration::from_mins(3);
 /// The longest interval of the collector's periodic writes.
 const MEASURE: Duration = Duration::from_hours(1);

@@ -2,7 +2,7 @@
 //!
 //! The lab machine runs a collector and simulated agents. It is killed and rebooted with its state
 //! on a persistent disk, losing whatever the guest kernel had not written. At the end, every event
-//! up to the last acknowledgement must be stored exactly once. No incident shown before a cut may
+//! up to the last acknowledgement must be stored exactly once. No problem shown before a cut may
 //! be lost, duplicated or renumbered.
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ use xtask::shell;
 const FIRST_WORD: Duration = Duration::from_secs(300);
 /// The longest time from a boot's first acknowledgement to the power cut.
 const MAX_LIFE_MS: u64 = 8_000;
-/// Every n-th boot runs long enough for an incident to close, which takes 30 s without the fault.
+/// Every n-th boot runs long enough for a problem to close, which takes 30 s without the fault.
 const LONG_LIFE_EVERY: u32 = 5;
 const LONG_LIFE_MS: u64 = 60_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -50,7 +50,7 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
         promised.read_log(&log);
         shown(&mut history, &log).with_context(|| format!("in the life before cut {cut}"))?;
         println!(
-            "cut {cut} of {}, {:.1} s after the first acknowledgement: {} events promised, {} incidents shown",
+            "cut {cut} of {}, {:.1} s after the first acknowledgement: {} events promised, {} problems shown",
             args.cuts,
             life.as_secs_f64(),
             promised.events(),
@@ -62,10 +62,10 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
     let polls = shown(&mut history, &log).context("in the last life")?;
     ensure!(
         polls > 0 && history.count() > 0,
-        "no incident was ever shown"
+        "no problem was ever shown"
     );
     println!(
-        "{} power cuts, seed {}: {} events of {} spools were promised, and every one is kept once; {} incidents were shown \
+        "{} power cuts, seed {}: {} events of {} spools were promised, and every one is kept once; {} problems were shown \
          and came back {} times: none lost, doubled, or under another number",
         args.cuts,
         args.seed,
@@ -77,7 +77,7 @@ pub(super) fn run(args: &Power) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Checks the incidents in one boot's log against all earlier boots. Returns the number of incident
+/// Checks the problems in one boot's log against all earlier boots. Returns the number of problem
 /// listings in the log.
 fn shown(history: &mut History, log: &str) -> anyhow::Result<usize> {
     let polls = log.lines().filter_map(watch::read);
@@ -131,7 +131,7 @@ impl Lab {
     fn live(&self, number: u32, life: Duration) -> anyhow::Result<String> {
         let mut machine = self.boot(&[INIT])?;
         machine.wait_for("\"event\":\"ack\"")?;
-        // An incident must be seen before the first cut, however slow the machine is.
+        // A problem must be seen before the first cut, however slow the machine is.
         if number == 1 {
             machine.wait_for("\"opened\":")?;
         }

@@ -139,8 +139,8 @@ impl Alarms {
             rig.idle(MINUTE / 6)?;
         }
 
-        let incidents = quorate.incidents(rig)?.into_iter();
-        for finding in incidents.flat_map(|incident| incident.findings) {
+        let problems = quorate.problems(rig)?.into_iter();
+        for finding in problems.flat_map(|problem| problem.findings) {
             match finding.rule.as_str() {
                 "path-test-failed" => alarms.faults += 1,
                 "vlan-missing" | "mtu-mismatch" => alarms.of_vlan_or_mtu += 1,

@@ -14,7 +14,7 @@ use site::{Event, Harmless, Node, NodeFault, PortFault, SwitchFault};
 use super::Rig;
 use super::machine::{Machine, output_of};
 use crate::action::Action;
-use crate::record::{Answer, Forecast, Incident, Message, MessageKind, Verdict};
+use crate::record::{Answer, Forecast, Message, MessageKind, Problem, Verdict};
 use crate::sandbox::{OUTPUT, RECORDING_FILE};
 
 pub(super) const OPERATOR: &str = "/var/lib/quorate/operator.json";
@@ -189,8 +189,8 @@ impl Quorate {
             messages.push(Message {
                 after_s: after.as_secs(),
                 kind: field(&delivery.body, "/kind")?,
-                incident: field(&delivery.body, "/incident/number")?,
-                severity: field(&delivery.body, "/incident/severity")?,
+                problem: field(&delivery.body, "/problem/number")?,
+                severity: field(&delivery.body, "/problem/severity")?,
                 summary: field(&delivery.body, "/summary")?,
             });
         }
@@ -208,8 +208,8 @@ impl Quorate {
         Ok(alarms)
     }
 
-    pub(crate) fn incidents(&self, rig: &Rig) -> Result<Vec<Incident>> {
-        field(&ask(rig, "why --problems")?, "/clusters/0/incidents")
+    pub(crate) fn problems(&self, rig: &Rig) -> Result<Vec<Problem>> {
+        field(&ask(rig, "why --problems")?, "/clusters/0/problems")
     }
 
     /// Runs `quorate check`.

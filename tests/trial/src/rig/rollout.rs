@@ -140,7 +140,7 @@ impl RolloutTrial {
             .context("the update is not refused")?;
         let accept = format!(
             "mute {} --accept --for 1d --reason repaired",
-            canary["incident"]
+            canary["problem"]
         );
         println!("{}", ask(&self.rig, &accept)?);
         Ok(figures)

@@ -66,8 +66,8 @@ fn interface(node: &str, name: &str) -> Subject {
 }
 
 fn alert(phase: &mut Phase, subject: Subject, severity: Severity) {
-    let number = phase.incidents.len() as u64 + 1;
-    phase.incidents.push(Incident {
+    let number = phase.problems.len() as u64 + 1;
+    phase.problems.push(Problem {
         number,
         rule: String::new(),
         subject,
@@ -81,7 +81,7 @@ fn alert(phase: &mut Phase, subject: Subject, severity: Severity) {
     phase.messages.push(Message {
         after_s: 0,
         kind: MessageKind::Opened,
-        incident: number,
+        problem: number,
         severity,
         summary: String::new(),
     });
@@ -205,7 +205,7 @@ fn fault_needs_one_message_about_its_cause() {
         Severity::Critical,
     );
     assert_eq!(kinds(&record), [FailureKind::ExtraMessages]);
-    record.phases[0].incidents[0].subject = interface("pve-03", "bond0");
+    record.phases[0].problems[0].subject = interface("pve-03", "bond0");
     assert_eq!(
         kinds(&record),
         [FailureKind::WrongCause, FailureKind::ExtraMessages]
@@ -213,12 +213,12 @@ fn fault_needs_one_message_about_its_cause() {
 }
 
 #[test]
-fn incident_after_a_harmless_event_is_a_false_alarm() {
+fn problem_after_a_harmless_event_is_a_false_alarm() {
     let mut record = record("mlag", &["guest-moves 101"], "reboot pve-01");
     alert(&mut record.phases[0], Subject::default(), Severity::Warning);
     let sent = std::mem::take(&mut record.phases[0].messages);
     assert_eq!(kinds(&record), [FailureKind::FalseAlarm]);
-    record.phases[0].incidents[0].rule = "corosync-links-together".into();
+    record.phases[0].problems[0].rule = "corosync-links-together".into();
     assert_eq!(kinds(&record), [], "it is a true weak point of the site");
     record.phases[0].messages = sent;
     assert_eq!(kinds(&record), [FailureKind::FalseAlarm]);
@@ -332,7 +332,7 @@ fn cut_off_guest_sets_a_time_limit() {
 }
 
 #[test]
-fn repair_ends_the_incident_quietly() {
+fn repair_ends_the_problem_quietly() {
     let mut right = record(
         "separate",
         &["loss-20 pve-02/nic2", "repair"],
@@ -340,14 +340,14 @@ fn repair_ends_the_incident_quietly() {
     );
     let port = interface("pve-02", "nic2");
     alert(&mut right.phases[0], port.clone(), Severity::Critical);
-    right.phases[1].incidents = right.phases[0].incidents.clone();
+    right.phases[1].problems = right.phases[0].problems.clone();
     assert_eq!(kinds(&right), [FailureKind::WrongEnd], "it never ends");
 
-    right.phases[1].incidents[0].closed = Some(String::new());
+    right.phases[1].problems[0].closed = Some(String::new());
     assert_eq!(kinds(&right), []);
 
     let mut early = right.clone();
-    early.phases[0].incidents[0].closed = Some(String::new());
+    early.phases[0].problems[0].closed = Some(String::new());
     assert_eq!(kinds(&early), [FailureKind::WrongEnd]);
 
     let mut relapse = right.clone();

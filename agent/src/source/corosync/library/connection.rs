@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use facts::corosync::Corosync;
 use facts::corosync::cmap::Cmap;
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use jiff::Timestamp;
 use rust_corosync::{CsError, DispatchFlags, NodeId, TrackFlags, cfg, cmap, quorum, votequorum};
 
@@ -351,7 +351,7 @@ impl CorosyncConnection {
         let quorate = retry_while_busy(|| quorum::getquorate(&self.quorum));
         let quorate = quorate.map_err(CorosyncError::lost("quorum_getquorate"))?;
 
-        let mut problems: Vec<Problem> = self.keys.problems().collect();
+        let mut problems: Vec<ReadProblem> = self.keys.problems().collect();
         let at = Timestamp::now();
         let map = Cmap::from_iter(self.keys.known.clone());
         let mut corosync = map::corosync(&map, Some(self.own_id));
@@ -384,7 +384,7 @@ impl CorosyncConnection {
     /// answer is added to `problems`.
     fn votes_of_members(
         &self,
-        problems: &mut Vec<Problem>,
+        problems: &mut Vec<ReadProblem>,
     ) -> Result<BTreeMap<u32, votequorum::NodeInfo>, CorosyncError> {
         let mut known = BTreeMap::new();
         let Some(votes) = &self.votes else {
@@ -400,7 +400,7 @@ impl CorosyncConnection {
                 }
                 Err(error @ (CsError::CsErrNotExist | CsError::CsErrTryAgain)) => {
                     let why = format!("it did not report the votes of node {node_id}: {error}");
-                    problems.push(Problem::whole("libvotequorum", why));
+                    problems.push(ReadProblem::whole("libvotequorum", why));
                 }
                 Err(error) => return Err(CorosyncError::lost("votequorum_getinfo")(error)),
             }

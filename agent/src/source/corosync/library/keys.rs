@@ -9,7 +9,7 @@ use std::thread;
 use std::time::Duration;
 
 use facts::corosync::cmap::CmapValue;
-use facts::report::reading::Problem;
+use facts::report::reading::ReadProblem;
 use rust_corosync::{CsError, cmap};
 
 use super::error::CorosyncError;
@@ -111,7 +111,7 @@ pub(super) type PeerLink = (u32, u8);
 #[derive(Debug, Default)]
 pub(super) struct Keys {
     pub(super) known: BTreeMap<String, CmapValue>,
-    problems: Vec<(MapPart, Problem)>,
+    problems: Vec<(MapPart, ReadProblem)>,
 }
 
 impl Keys {
@@ -160,7 +160,7 @@ impl Keys {
         Ok(!is_unchanged)
     }
 
-    pub(super) fn problems(&self) -> impl Iterator<Item = Problem> {
+    pub(super) fn problems(&self) -> impl Iterator<Item = ReadProblem> {
         self.problems.iter().map(|(_, problem)| problem.clone())
     }
 }
@@ -192,7 +192,7 @@ impl Maps {
 struct KeyReader<'a> {
     maps: &'a Maps,
     found: BTreeMap<String, CmapValue>,
-    problems: Vec<Problem>,
+    problems: Vec<ReadProblem>,
 }
 
 impl KeyReader<'_> {
@@ -204,7 +204,7 @@ impl KeyReader<'_> {
                 if self.found.len() - before >= MAX_BRANCH_KEYS {
                     let why =
                         format!("it holds more than {MAX_BRANCH_KEYS} keys; the rest is not read");
-                    self.problems.push(Problem::whole(branch, why));
+                    self.problems.push(ReadProblem::whole(branch, why));
                     break;
                 }
                 self.insert_unless_secret(entry.key_name(), convert_value(entry.data()));
@@ -263,7 +263,7 @@ impl KeyReader<'_> {
             Ok(value) => Ok(value.as_ref().and_then(convert_value)),
             Err(error @ (CsError::CsErrTryAgain | CsError::CsErrInvalidParam)) => {
                 let why = format!("corosync did not report it: {error}");
-                self.problems.push(Problem::whole(key, why));
+                self.problems.push(ReadProblem::whole(key, why));
                 Ok(None)
             }
             Err(error) => Err(CorosyncError::lost("cmap_get")(error)),
@@ -274,7 +274,7 @@ impl KeyReader<'_> {
     fn read_links(&mut self, links: &[PeerLink], fields: &[&str]) -> Result<(), CorosyncError> {
         if links.len() > MAX_LINKS {
             let why = format!("there are more than {MAX_LINKS} links; the rest is not read");
-            self.problems.push(Problem::whole("stats.knet", why));
+            self.problems.push(ReadProblem::whole("stats.knet", why));
         }
 
         for (node_id, link) in links.iter().take(MAX_LINKS) {

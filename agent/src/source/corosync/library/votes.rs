@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use facts::corosync::{Corosync, Member, Qdevice};
-use facts::report::reading::Problem;
+use facts::report::reading::ReadProblem;
 use rust_corosync::votequorum::{NodeInfo, NodeInfoFlags};
 
 use super::connection::RingMembership;
@@ -42,7 +42,7 @@ pub(super) fn add_quorum_state(
     quorate: bool,
     own_id: u32,
     votes: &BTreeMap<u32, NodeInfo>,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<ReadProblem>,
 ) {
     corosync.node_id = Some(own_id);
     corosync.quorate = Some(quorate);
@@ -79,7 +79,7 @@ fn members_of_ring(
     from_map: Option<Vec<Member>>,
     membership: &RingMembership,
     own_id: u32,
-    problems: &mut Vec<Problem>,
+    problems: &mut Vec<ReadProblem>,
 ) -> Vec<Member> {
     let mut known: BTreeMap<u32, Member> = from_map
         .into_iter()
@@ -94,7 +94,7 @@ fn members_of_ring(
             Some(member) => member,
             None => {
                 let why = format!("corosync's map does not list node {node_id} as a member");
-                problems.push(Problem::whole("libcmap", why));
+                problems.push(ReadProblem::whole("libcmap", why));
                 Member::default()
             }
         };
@@ -106,7 +106,7 @@ fn members_of_ring(
     for node_id in known.keys() {
         let why =
             format!("corosync's map calls node {node_id} joined, but it is not among the members");
-        problems.push(Problem::whole("libcmap", why));
+        problems.push(ReadProblem::whole("libcmap", why));
     }
     members
 }
@@ -124,11 +124,16 @@ fn total_votes(members: &[Member], own: &NodeInfo) -> Option<u32> {
 }
 
 /// Sets the names of this node's votequorum flags, or records that they are unknown.
-fn set_flags(corosync: &mut Corosync, own: &NodeInfo, quorate: bool, problems: &mut Vec<Problem>) {
+fn set_flags(
+    corosync: &mut Corosync,
+    own: &NodeInfo,
+    quorate: bool,
+    problems: &mut Vec<ReadProblem>,
+) {
     // The library returns no flags at all if it does not recognise one of them.
     if own.flags.is_empty() && quorate {
         let why = "the node's flags are unknown: one of them is newer than the library";
-        problems.push(Problem::whole(SOURCE, why));
+        problems.push(ReadProblem::whole(SOURCE, why));
         return;
     }
 
@@ -201,7 +206,7 @@ mod tests {
     fn laid(
         votes: impl IntoIterator<Item = (u32, NodeInfo)>,
         quorate: bool,
-    ) -> (Corosync, Vec<Problem>) {
+    ) -> (Corosync, Vec<ReadProblem>) {
         let membership = RingMembership {
             ring_node: 1,
             ring_sequence: 0x19,

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use facts::journal::{Digest, Journal, JournalEvent, LastEntries, track_standing};
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use jiff::Timestamp;
 
 /// Maximum number of journal events kept in memory. Older ones are only in the on-disk queue.
@@ -40,7 +40,7 @@ pub(super) struct JournalMemory {
     /// The dropped events that are still in effect. A failure often floods the journal.
     older: Vec<JournalEvent>,
     digest: Digest,
-    problems: VecDeque<Problem>,
+    problems: VecDeque<ReadProblem>,
     warning: Option<String>,
     storage_error: Option<String>,
 }
@@ -118,7 +118,7 @@ impl JournalMemory {
         if self.problems.len() >= MAX_PROBLEMS {
             self.problems.pop_front();
         }
-        self.problems.push_back(Problem::whole(SOURCE, why));
+        self.problems.push_back(ReadProblem::whole(SOURCE, why));
     }
 
     /// Records that a read has started or made progress.
@@ -204,10 +204,10 @@ impl JournalMemory {
         journal
     }
 
-    fn all_problems(&self) -> Vec<Problem> {
-        let mut problems: Vec<Problem> = self.problems.iter().cloned().collect();
+    fn all_problems(&self) -> Vec<ReadProblem> {
+        let mut problems: Vec<ReadProblem> = self.problems.iter().cloned().collect();
         for why in self.warning.iter().chain(&self.storage_error) {
-            problems.push(Problem::whole(SOURCE, why.clone()));
+            problems.push(ReadProblem::whole(SOURCE, why.clone()));
         }
         problems
     }

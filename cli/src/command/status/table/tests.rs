@@ -30,13 +30,13 @@ fn status(fixture: &ClusterFixture) -> v1::ClusterStatus {
     }
 }
 
-fn incident(number: u64, severity: v1::Severity, headline: &str) -> v1::Incident {
-    v1::Incident {
+fn problem(number: u64, severity: v1::Severity, headline: &str) -> v1::Problem {
+    v1::Problem {
         number,
         severity: severity.into(),
         headline: headline.to_owned(),
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
@@ -166,34 +166,34 @@ fn no_line_is_wider_than_the_terminal() {
 }
 
 #[test]
-fn incidents_are_sorted_by_the_attention_they_need() {
+fn problems_are_sorted_by_the_attention_they_need() {
     let mut status = status(&demo(2));
-    status.incidents = vec![
-        v1::Incident {
+    status.problems = vec![
+        v1::Problem {
             rule: "corosync-single-link".to_owned(),
-            ..incident(1, v1::Severity::Warning, "corosync has one link")
+            ..problem(1, v1::Severity::Warning, "corosync has one link")
         },
-        v1::Incident {
+        v1::Problem {
             mute: Some(v1::Mute::default()),
-            ..incident(2, v1::Severity::Critical, "switch sw-d is down")
+            ..problem(2, v1::Severity::Critical, "switch sw-d is down")
         },
-        v1::Incident {
+        v1::Problem {
             is_found: false,
             recovery: Some("switch sw-c is back".to_owned()),
-            ..incident(3, v1::Severity::Critical, "switch sw-c is down")
+            ..problem(3, v1::Severity::Critical, "switch sw-c is down")
         },
-        v1::Incident {
+        v1::Problem {
             is_found: false,
-            ..incident(4, v1::Severity::Critical, "switch sw-b is down")
+            ..problem(4, v1::Severity::Critical, "switch sw-b is down")
         },
-        v1::Incident {
+        v1::Problem {
             remedy: vec!["Look.".to_owned(), "Repair.".to_owned()],
             nodes: vec!["pve-02".to_owned()],
-            periods: vec![v1::IncidentPeriod {
+            periods: vec![v1::ProblemPeriod {
                 opened_unix_ms: START_UNIX_MS - 5 * 3_600_000,
                 closed_unix_ms: None,
             }],
-            ..incident(5, v1::Severity::Critical, "switch sw-a is down")
+            ..problem(5, v1::Severity::Critical, "switch sw-a is down")
         },
     ];
     expect![[r#"
@@ -207,7 +207,7 @@ fn incidents_are_sorted_by_the_attention_they_need() {
           #4 critical, last known state: switch sw-b is down
             Not confirmed now: the fault is changing. Look again in a minute.
           #3 recovering: switch sw-c is back
-            The fault is no longer seen. Wait: the incident closes once that is stable,
+            The fault is no longer seen. Wait: the problem closes once that is stable,
               usually after 30 s.
           #2 muted: switch sw-d is down
           Details: `quorate status problem:5`. To mute: `quorate mute 5 --for 2h`.
@@ -245,7 +245,7 @@ fn missing_data_is_no_all_clear() {
 
     let mut status = status(&fixture);
     status.is_authority = false;
-    status.unsaved_incident_updates = 2;
+    status.unsaved_problem_updates = 2;
     expect![[r#"
         pve: Some data is missing
           Quorum unknown; HA unknown, no node with quorum reports it; Alerts go nowhere:
@@ -265,7 +265,7 @@ fn missing_data_is_no_all_clear() {
 fn collector_is_described_without_a_cluster() {
     let headline = "the collector cannot use its store\x1b[2J";
     let answer = v1::GetStatusResponse {
-        collector_incidents: vec![incident(0, v1::Severity::Critical, headline)],
+        collector_problems: vec![problem(0, v1::Severity::Critical, headline)],
         newest_backup_unix_s: Some(START_UNIX_MS / 1_000 - 3 * 86_400),
         ..answer(Vec::new())
     };

@@ -16,7 +16,7 @@ const SOURCE_WIDTH: usize = 9;
 const INDENT: usize = 21;
 /// An event is marked as late if it reached the collector more than this long after it happened.
 const LATE_MS: i64 = 300_000;
-/// Shown in the node column for an incident update that is not about a single node.
+/// Shown in the node column for a problem update that is not about a single node.
 const NO_NODE: &str = "-";
 
 /// Formats a history entry as its time, node, source and sentence.
@@ -35,7 +35,7 @@ pub(super) fn render(entry: &v1::HistoryEntry, width: Option<usize>) -> String {
         let _ = write!(line, " (arrived {late} later)");
     }
 
-    let style = match entry.incident {
+    let style = match entry.problem {
         Some(_) => severity::style(entry.severity()),
         None => PLAIN,
     };
@@ -56,7 +56,7 @@ mod tests {
             source: "kernel".to_owned(),
             sentence: "bond0: (slave eno1): link status definitely down, disabling slave"
                 .to_owned(),
-            incident: None,
+            problem: None,
             severity: None,
             event_json: Some(r#"{"message":"x"}"#.to_owned()),
             cursor: Some(v1::HistoryCursor { event: 4, step: 2 }),
@@ -80,7 +80,7 @@ mod tests {
             node: None,
             source: "problem".to_owned(),
             sentence: "#7 is over".to_owned(),
-            incident: Some(7),
+            problem: Some(7),
             ..entry()
         };
         check(&step, "  -         problem    #7 is over\n");
@@ -114,7 +114,7 @@ mod tests {
             proto::json::to_line(&entry()),
             "{\"at\":\"1970-01-01T00:00:00.5Z\",\"stored\":\"1970-01-01T00:00:01Z\",\"node\":\"pve-03\",\
              \"source\":\"kernel\",\"sentence\":\"bond0: (slave eno1): link status definitely down, disabling slave\",\
-             \"incident\":null,\"severity\":null,\"event\":{\"message\":\"x\"},\"cursor\":{\"event\":4,\"step\":2}}\n"
+             \"problem\":null,\"severity\":null,\"event\":{\"message\":\"x\"},\"cursor\":{\"event\":4,\"step\":2}}\n"
         );
     }
 }

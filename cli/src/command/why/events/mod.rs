@@ -1,4 +1,4 @@
-//! `quorate why --events`: lists agent events and incident updates, oldest first.
+//! `quorate why --events`: lists agent events and problem updates, oldest first.
 
 mod line;
 pub(crate) mod since;
@@ -143,8 +143,8 @@ impl DistinctLines {
     /// the repeat.
     fn record(&mut self, entry: &v1::HistoryEntry) {
         self.count += 1;
-        // Incident updates are never merged, so give each a unique key.
-        let words = match entry.incident {
+        // Problem updates are never merged, so give each a unique key.
+        let words = match entry.problem {
             Some(_) => self.count.to_string(),
             None => without_long_numbers(&entry.sentence),
         };
@@ -188,7 +188,7 @@ fn merge_across_nodes(lines: Vec<RepeatedLine>) -> Vec<(RepeatedLine, BTreeSet<S
         let key = (entry.source.clone(), entry.sentence.clone(), line.times);
         let node = entry.node.clone();
 
-        if entry.incident.is_none()
+        if entry.problem.is_none()
             && let Some(place) = latest.get(&key)
             && let Some((earlier, nodes)) = merged.get_mut(*place)
             && is_simultaneous(&earlier.entry, entry)
@@ -264,12 +264,12 @@ mod tests {
     #[test]
     fn repeated_lines_are_merged_before_the_limit() {
         let mut distinct = DistinctLines::default();
-        let mut emit = |sentence: String, incident| {
+        let mut emit = |sentence: String, problem| {
             distinct.record(&v1::HistoryEntry {
                 node: Some("pve-01".to_owned()),
                 source: "pmxcfs".to_owned(),
                 sentence,
-                incident,
+                problem,
                 ..v1::HistoryEntry::default()
             });
         };

@@ -1,4 +1,4 @@
-//! Incidents in the terminal: as a list, or in full.
+//! Problems in the terminal: as a list, or in full.
 
 mod table;
 
@@ -7,14 +7,14 @@ use proto::v1;
 use crate::client::{Client, ClientError};
 use crate::render::terminal;
 
-pub(in crate::command) use table::render_incident;
+pub(in crate::command) use table::render_problem;
 
-/// Formats all incidents as a list.
+/// Formats all problems as a list.
 pub(crate) fn render(status: &v1::GetStatusResponse) -> String {
-    table::render_incidents(status, terminal::width())
+    table::render_problems(status, terminal::width())
 }
 
-/// Fetches the status with only the incidents that concern `target`.
+/// Fetches the status with only the problems that concern `target`.
 pub(crate) fn fetch_status_for(
     client: &Client,
     cluster: &str,
@@ -23,22 +23,22 @@ pub(crate) fn fetch_status_for(
 ) -> Result<v1::GetStatusResponse, ClientError> {
     let mut status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.to_owned(),
-        with_closed_incidents: with_closed,
+        with_closed_problems: with_closed,
         // The present state of a target includes its health.
         with_overview: target.is_some() && !with_closed,
     })?;
 
     if let Some(target) = target {
         for cluster in &mut status.clusters {
-            // An incident can have become part of another one since the lookup.
+            // A problem can have become part of another one since the lookup.
             let found = target
-                .incidents
+                .problems
                 .iter()
-                .filter_map(|number| cluster.incident(*number));
-            let numbers = Vec::from_iter(found.map(|incident| incident.number));
+                .filter_map(|number| cluster.problem(*number));
+            let numbers = Vec::from_iter(found.map(|problem| problem.number));
             cluster
-                .incidents
-                .retain(|incident| numbers.contains(&incident.number));
+                .problems
+                .retain(|problem| numbers.contains(&problem.number));
         }
     }
     Ok(status)

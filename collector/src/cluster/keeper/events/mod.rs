@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alerts::alert;
-use alerts::incident::IncidentTransition;
+use alerts::problem::ProblemTransition;
 use facts::name::NodeName;
 use judge::maintenance;
 
@@ -57,10 +57,10 @@ pub enum LedgerRequest {
     Read { after: Revision },
 }
 
-/// The changes to incidents, maintenances and alerts that are written in the same batch as the events.
+/// The changes to problems, maintenances and alerts that are written in the same batch as the events.
 #[derive(Debug, Default)]
 struct DecidedSteps {
-    transitions: Vec<IncidentTransition>,
+    transitions: Vec<ProblemTransition>,
     maintenances: Vec<maintenance::MaintenanceTransition>,
     alerts: Vec<alert::AlertTransition>,
 }
@@ -326,11 +326,11 @@ impl Events {
             }
         }
 
-        // Incident changes go into the same batch as the late events that caused them, so both are
+        // Problem changes go into the same batch as the late events that caused them, so both are
         // persisted atomically.
         self.steps.add_late_lines(&late, now);
         let decided = DecidedSteps {
-            transitions: self.steps.take_incidents(),
+            transitions: self.steps.take_problems(),
             maintenances: self.steps.take_maintenances(),
             alerts: self.steps.take_alerts(),
         };
@@ -446,7 +446,7 @@ impl Events {
             return Vec::new();
         }
 
-        let is_as_expected = self.kept.incidents == expected.incidents
+        let is_as_expected = self.kept.problems == expected.problems
             && self.kept.maintenances == expected.maintenances
             && self.kept.alerts == expected.alerts;
         if has_moved && !is_as_expected {
@@ -470,10 +470,10 @@ impl Events {
         Vec::new()
     }
 
-    /// Discards the pending steps after another writer has changed incidents, maintenances or alerts.
+    /// Discards the pending steps after another writer has changed problems, maintenances or alerts.
     ///
     /// A batch that is not written yet can no longer succeed, because its revision is outdated. Its
-    /// events are appended again, the rules recompute the incidents, and maintenance requests fail.
+    /// events are appended again, the rules recompute the problems, and maintenance requests fail.
     fn discard_steps(&mut self, is_batch_unwritten: bool) {
         self.lose_queued_steps();
         self.steps = PendingSteps::after(&self.kept);

@@ -1,11 +1,11 @@
-//! Access to incidents, maintenances and alerts, with or without the changes ("steps") that are not on
+//! Access to problems, maintenances and alerts, with or without the changes ("steps") that are not on
 //! disk yet.
 
 use std::sync::Arc;
 
 use alerts::alert::{self, Alerts};
-use alerts::incident::late::{self, LateLine};
-use alerts::incident::{IncidentTransition, Incidents};
+use alerts::problem::late::{self, LateLine};
+use alerts::problem::{ProblemTransition, Problems};
 use judge::maintenance::{self, Maintenances};
 
 use super::Events;
@@ -21,25 +21,25 @@ pub(in crate::cluster::keeper) enum StepOutcome<S> {
 }
 
 impl Events {
-    /// Records a past event, unless an incident has it already.
+    /// Records a past event, unless a problem has it already.
     pub(in crate::cluster::keeper) fn record_once(&mut self, line: LateLine, now: Now) {
         if !late::is_recorded(self.steps.ahead(), &line) {
             self.steps.add_late_lines(&[line], now);
         }
     }
 
-    /// Returns the incidents including pending steps, or `None` if another member decides.
-    pub(in crate::cluster::keeper) fn incidents(&self) -> Option<&Incidents> {
+    /// Returns the problems including pending steps, or `None` if another member decides.
+    pub(in crate::cluster::keeper) fn problems(&self) -> Option<&Problems> {
         self.superseded.is_none().then(|| &**self.steps.ahead())
     }
 
-    /// Returns the persisted incidents. While the ledger is unwritable, includes pending steps.
-    pub(in crate::cluster::keeper) fn incidents_for_view(&self, now: Now) -> Arc<Incidents> {
+    /// Returns the persisted problems. While the ledger is unwritable, includes pending steps.
+    pub(in crate::cluster::keeper) fn problems_for_view(&self, now: Now) -> Arc<Problems> {
         let is_ahead = self.superseded.is_none() && self.write_error(now).is_some();
         Arc::clone(if is_ahead {
             self.steps.ahead()
         } else {
-            &self.kept.incidents
+            &self.kept.problems
         })
     }
 
@@ -48,15 +48,15 @@ impl Events {
         self.is_unread
     }
 
-    pub(in crate::cluster::keeper) fn unsaved_incident_step_count(&self) -> usize {
+    pub(in crate::cluster::keeper) fn unsaved_problem_step_count(&self) -> usize {
         let in_flight = self.decision_in_flight();
-        self.steps.queued_incident_count()
+        self.steps.queued_problem_count()
             + in_flight.map_or(0, |decision| decision.transitions.len())
     }
 
-    pub(in crate::cluster::keeper) fn queue_incident_steps(
+    pub(in crate::cluster::keeper) fn queue_problem_steps(
         &mut self,
-        steps: Vec<IncidentTransition>,
+        steps: Vec<ProblemTransition>,
     ) {
         self.steps.decide(steps);
     }

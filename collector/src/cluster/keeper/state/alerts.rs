@@ -12,7 +12,7 @@ use crate::cluster::keeper::events::StepOutcome;
 use crate::cluster::rival::Claim;
 
 /// The most passes over the alerts in one update. One pass can enable the next: first a root cause
-/// takes over an alert, then the incidents that it explains join it.
+/// takes over an alert, then the problems that it explains join it.
 const ROUNDS: usize = 3;
 /// The limit of requests about alerts that wait for the ledger.
 const MAX_PENDING_REQUESTS: usize = 64;
@@ -34,7 +34,7 @@ impl KeeperState {
         self.rules.schedule.has_news = true;
     }
 
-    /// Decides which alerts to send for the current incidents. Alerts continue even if another
+    /// Decides which alerts to send for the current problems. Alerts continue even if another
     /// collector claims the cluster.
     pub(super) fn decide_alerts(&mut self, now: Now) {
         self.record_backward_clock_jump(now);
@@ -42,12 +42,12 @@ impl KeeperState {
         let votes = self.rules.votes();
 
         for _ in 0..ROUNDS {
-            let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
+            let (Some(alerts), Some(problems)) = (self.events.alerts(), self.events.problems())
             else {
                 return;
             };
             let input = AlertInput {
-                incidents,
+                problems,
                 findings: &found,
                 cluster_name: &name,
                 cluster_id: self.cluster.as_str(),
@@ -125,8 +125,7 @@ impl KeeperState {
     ) -> Option<AlertAnswer> {
         let not_now = |why: &str| Some(AlertAnswer::NotNow(why.to_owned()));
         self.record_backward_clock_jump(now);
-        let (Some(alerts), Some(incidents)) = (self.events.alerts(), self.events.incidents())
-        else {
+        let (Some(alerts), Some(problems)) = (self.events.alerts(), self.events.problems()) else {
             return not_now("another member has taken over the cluster");
         };
         if matches!(ask, MuteRequest::Begin(new) if new.accepts) && self.claim() != Claim::Held {
@@ -139,7 +138,7 @@ impl KeeperState {
             return not_now("too many requests are waiting for the ledger");
         }
 
-        match ask.step(alerts, incidents, &self.rules.findings(), now.unix_ms) {
+        match ask.step(alerts, problems, &self.rules.findings(), now.unix_ms) {
             Err(refused) => Some(AlertAnswer::Refused(refused)),
             Ok(step) => {
                 let at_unix_ms = now.unix_ms;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alerts::alert::{Mute, MuteRequest};
-use alerts::incident::{Incidents, Number};
+use alerts::problem::{Number, Problems};
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
 use health::cluster::{Cluster, IdentityRecords};
@@ -81,7 +81,8 @@ pub(crate) struct Start {
     pub(crate) declared: Declarations,
     cluster: Cluster,
     maintenances: Option<Arc<Maintenances>>,
-    last_incident: Number,
+    #[serde(alias = "last_incident")]
+    last_problem: Number,
     #[serde(default)]
     acceptances: Vec<Mute>,
     spools: Vec<(NodeName, SpoolId, u64)>,
@@ -115,9 +116,9 @@ impl KeeperState {
     /// Returns the start of a recording. That is cheap, because facts are shared.
     pub(crate) fn start_of_recording(&mut self, position: u64, now: Now) -> Start {
         self.update_node_views(now);
-        let decided = self.events.alerts().zip(self.events.incidents());
+        let decided = self.events.alerts().zip(self.events.problems());
         let acceptances =
-            decided.map(|(alerts, incidents)| alerts.acceptances(incidents, now.unix_ms));
+            decided.map(|(alerts, problems)| alerts.acceptances(problems, now.unix_ms));
 
         Start {
             format: FORMAT,
@@ -132,25 +133,25 @@ impl KeeperState {
             declared: self.rules.declared().clone(),
             cluster: self.rules.cluster.clone(),
             maintenances: self.events.maintenances().cloned().map(Arc::new),
-            last_incident: self.events.incidents().map_or(0, Incidents::last),
+            last_problem: self.events.problems().map_or(0, Problems::last),
             acceptances: acceptances.unwrap_or_default(),
             spools: self.events.accepted_numbers(),
             nodes: self.nodes.clone(),
         }
     }
 
-    /// Creates the state at the start of a recording. After a gap, it takes over the incidents and
+    /// Creates the state at the start of a recording. After a gap, it takes over the problems and
     /// alerts of the `earlier` state, like a collector that restarts.
     pub(crate) fn from_recording(start: Start, earlier: Option<&Self>, now: Now) -> Self {
         let mut ledger = Snapshot::default();
         ledger.kept.maintenances = start.maintenances.unwrap_or_default();
-        ledger.kept.incidents = Arc::new(Incidents::after(start.last_incident, Default::default()));
+        ledger.kept.problems = Arc::new(Problems::after(start.last_problem, Default::default()));
         if let Some(earlier) = earlier {
-            ledger.kept.incidents = earlier.events.incidents_for_view(now);
+            ledger.kept.problems = earlier.events.problems_for_view(now);
             ledger.kept.alerts = earlier.events.persisted_alerts();
         }
-        let incidents = Arc::make_mut(&mut ledger.kept.incidents);
-        Arc::make_mut(&mut ledger.kept.alerts).restore_acceptances(start.acceptances, incidents);
+        let problems = Arc::make_mut(&mut ledger.kept.problems);
+        Arc::make_mut(&mut ledger.kept.alerts).restore_acceptances(start.acceptances, problems);
 
         for (node, spool, up_to) in start.spools {
             ledger.kept.spools.entry((node, spool)).or_default().up_to = up_to;

@@ -9,7 +9,7 @@ use crate::store::ledger::decision::{LedgerRecord, SpoolId};
 use crate::store::ledger::{AppendOutcome, Snapshot};
 
 impl KeeperState {
-    /// Records that the initial read failed. Until a read succeeds, incidents and alerts start from
+    /// Records that the initial read failed. Until a read succeeds, problems and alerts start from
     /// an empty state in memory, maintenances are unknown, and nothing is written.
     pub fn ledger_is_unread(&mut self, why: &str, now: Now) {
         self.events.record_failed_first_read(why, now);

@@ -339,7 +339,7 @@ impl KeeperState {
 
         self.has_changed = false;
         self.update_node_views(now);
-        let incidents = self.events.incidents_for_view(now);
+        let problems = self.events.problems_for_view(now);
         Some(ClusterView {
             cluster: self.cluster.clone(),
             name: self.name.clone(),
@@ -349,15 +349,15 @@ impl KeeperState {
             ledger_error: self.events.write_error(now),
             seen: self.rules.cluster(),
             found: self.rules.findings(),
-            recovering: self.rules.recovering(&incidents),
+            recovering: self.rules.recovering(&problems),
             unconfirmed: self.rules.unconfirmed(),
-            incidents,
+            problems,
             maintenances: self.events.persisted_maintenances(),
             alerts: self.alerts_to_deliver(now),
             alerts_kept: self.events.persisted_alerts(),
             are_alerts_kept: self.events.write_error(now).is_none(),
             well_since_ms: self.healthy_since_ms(now),
-            steps_waiting: self.events.unsaved_incident_step_count(),
+            steps_waiting: self.events.unsaved_problem_step_count(),
             revision: self.events.revision(),
             last_place: self.events.last_place(),
             too_large: self.too_large,
@@ -409,20 +409,20 @@ impl KeeperState {
         }
     }
 
-    /// Runs the rules, and queues the resulting incident, maintenance and alert changes for the ledger.
+    /// Runs the rules, and queues the resulting problem, maintenance and alert changes for the ledger.
     fn evaluate(&mut self, now: Now) {
-        let (incidents, maintenances) = (self.events.incidents(), self.events.maintenances());
+        let (problems, maintenances) = (self.events.problems(), self.events.maintenances());
         let decided = self.rules.evaluate(
-            incidents,
+            problems,
             self.events.alerts().map(Arc::as_ref),
             maintenances,
             now,
         );
-        if !decided.incidents.is_empty() {
+        if !decided.problems.is_empty() {
             self.rules.schedule.stay_awake(now.mono_ms);
         }
 
-        self.events.queue_incident_steps(decided.incidents);
+        self.events.queue_problem_steps(decided.problems);
         self.events.decide_maintenances(decided.maintenances);
         self.decide_alerts(now);
         self.has_changed = true;

@@ -25,7 +25,7 @@ fn policy() -> Arc<Policy> {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };
@@ -112,7 +112,7 @@ fn alert_stays_pending_until_delivered() {
         message.link,
         format!(
             "https://quorate.example/problems/{}?cluster={}",
-            message.incident, message.cluster_id
+            message.problem, message.cluster_id
         )
     );
     arrives(&mut harness, 1, "slack");
@@ -218,11 +218,11 @@ fn alerts_continue_while_the_ledger_is_unwritable() {
 }
 
 #[test]
-fn mute_needs_an_incident_and_delays_its_alerts() {
+fn mute_needs_a_problem_and_delays_its_alerts() {
     let mut harness = KeeperHarness::new();
     harness.state.set_policy(policy());
     let mut new = NewMute {
-        incident: 1,
+        problem: 1,
         until_unix_ms: harness.now.unix_ms + 150_000,
         ..NewMute::default()
     };
@@ -236,13 +236,13 @@ fn mute_needs_an_incident_and_delays_its_alerts() {
     let fact = degraded_bond(&harness);
     harness.say(stream, report(vec![fact]));
     goes_on(&mut harness, stream, 30_000);
-    let incidents = harness.view().incidents;
-    new.incident = incidents
+    let problems = harness.view().problems;
+    new.problem = problems
         .open()
         .find(|fault| fault.rule.name == "bond-degraded")
         .unwrap()
         .place
-        .incident;
+        .problem;
 
     assert_eq!(
         harness
@@ -270,7 +270,7 @@ fn slow_ledger_does_not_resend_delivered_alerts() {
     policy.routes[0].rules = vec!["pmxcfs-silent".to_owned().try_into().unwrap()];
     harness.state.set_policy(Arc::new(policy));
     let stream = harness.open(hello("pve-01"));
-    // This alert is queued at once, in the append that opens its incident.
+    // This alert is queued at once, in the append that opens its problem.
     let fact = v1::Fact {
         family: v1::Family::Members.into(),
         read_at_boottime_ms: UP_MS,
@@ -326,9 +326,9 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 }
 
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
-    let open = view.incidents.open();
+    let open = view.problems.open();
     let open = open.filter(|open| open.rule == judge::rule::faults::BOND_DEGRADED);
-    open.map(|open| open.place.incident).collect()
+    open.map(|open| open.place.problem).collect()
 }
 
 #[test]
@@ -352,7 +352,7 @@ fn alerts_without_a_ledger_are_added_to_the_stored_ones() {
     let view = harness.view();
     assert!(view.are_alerts_kept && view.maintenances.is_some());
     assert_eq!(open_bonds(&view), open_bonds(&stored));
-    assert!(view.incidents.last() < alerts::incident::FIRST_PROVISIONAL);
+    assert!(view.problems.last() < alerts::problem::FIRST_PROVISIONAL);
     assert_eq!(kinds(&view), [Opened, Opened], "the fault is not over");
 
     let facts = repaired(&harness);

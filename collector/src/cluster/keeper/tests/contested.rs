@@ -20,7 +20,7 @@ fn policy() -> Arc<Policy> {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

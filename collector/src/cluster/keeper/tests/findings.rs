@@ -1,4 +1,4 @@
-//! Tests of findings and incidents: persistence and restarts.
+//! Tests of findings and problems: persistence and restarts.
 
 use std::collections::BTreeSet;
 
@@ -10,9 +10,9 @@ const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up"},
     {"name":"eno2","mii_status":"down"}]}]"#;
 use judge::rule::faults::BOND_DEGRADED as RULE;
-/// A wait long enough for a finding to open an incident and for the rules to run again.
+/// A wait long enough for a finding to open a problem and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;
-/// A wait long enough for an incident to be sent to the ledger, but not for the ledger to be read
+/// A wait long enough for a problem to be sent to the ledger, but not for the ledger to be read
 /// again.
 const TRANSIT_MS: u64 = 4_000;
 
@@ -24,7 +24,7 @@ fn bond_of(harness: &KeeperHarness) -> v1::Fact {
 /// Returns the ids of the rule's open faults.
 fn open(harness: &mut KeeperHarness) -> Vec<u64> {
     let view = harness.view();
-    let open = view.incidents.open().filter(|open| open.rule == RULE);
+    let open = view.problems.open().filter(|open| open.rule == RULE);
     open.map(|open| open.id).collect()
 }
 
@@ -33,7 +33,7 @@ fn is_found(harness: &mut KeeperHarness) -> bool {
 }
 
 #[test]
-fn incident_keeps_its_number_across_restarts() {
+fn problem_keeps_its_number_across_restarts() {
     let mut harness = KeeperHarness::new();
     let stream = harness.open(hello("pve-01"));
     let bond = bond_of(&harness);
@@ -60,7 +60,7 @@ fn incident_keeps_its_number_across_restarts() {
 }
 
 #[test]
-fn unwritten_incident_is_shown_once_the_ledger_fails() {
+fn unwritten_problem_is_shown_once_the_ledger_fails() {
     let mut harness = KeeperHarness::new();
     harness.is_stuck = true;
     let stream = harness.open(hello("pve-01"));
@@ -93,17 +93,17 @@ fn report_bond(harness: &mut KeeperHarness, stream: StreamId, is_good: bool) {
 }
 
 /// Checks that fault ids and subjects map one to one.
-fn check_numbers(incidents: &alerts::incident::Incidents, seed: u64) {
-    let all = || incidents.open().chain(incidents.closed());
+fn check_numbers(problems: &alerts::problem::Problems, seed: u64) {
+    let all = || problems.open().chain(problems.closed());
     let numbers: BTreeSet<u64> = all().map(|one| one.id).collect();
     assert_eq!(numbers.len(), all().count(), "seed {seed}");
     let subjects: BTreeSet<_> = all().map(|one| (one.rule, one.subject.clone())).collect();
     assert_eq!(subjects.len(), all().count(), "seed {seed}");
-    assert!(all().all(|one| one.place.incident <= incidents.last()));
+    assert!(all().all(|one| one.place.problem <= problems.last()));
 }
 
 #[test]
-fn delayed_append_does_not_duplicate_an_incident() {
+fn delayed_append_does_not_duplicate_a_problem() {
     let faults = Faults {
         unknown_late: 1_000,
         ..Faults::default()
@@ -120,7 +120,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
     );
     drop(before);
 
-    // The restarted collector sees another node first, and picks the incident number that the
+    // The restarted collector sees another node first, and picks the problem number that the
     // delayed append also uses.
     let mut harness = KeeperHarness::with(Arc::clone(&ledger), 2);
     ledger.set_faults(Faults::default());
@@ -129,9 +129,9 @@ fn delayed_append_does_not_duplicate_an_incident() {
     harness.say(stream, events(1..=3));
     harness.advance(SETTLED_MS);
     assert_eq!(open(&mut harness), [1, 2]);
-    let incidents = harness.ledger.snapshot_now(&cluster()).unwrap();
-    let incidents = incidents.kept.incidents;
-    let sentence = |number| incidents.get(number).unwrap().said.text.to_string();
+    let problems = harness.ledger.snapshot_now(&cluster()).unwrap();
+    let problems = problems.kept.problems;
+    let sentence = |number| problems.get(number).unwrap().said.text.to_string();
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
     assert_eq!(harness.kept_numbers("pve-02"), [1, 2, 3]);
@@ -139,7 +139,7 @@ fn delayed_append_does_not_duplicate_an_incident() {
 }
 
 #[test]
-fn incidents_stay_unique_despite_faults() {
+fn problems_stay_unique_despite_faults() {
     const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
     let seeds = std::env::var_os("QUORATE_LONG").map_or(12, |_| 60);
     for seed in 0..seeds {
@@ -160,7 +160,7 @@ fn incidents_stay_unique_despite_faults() {
                 let which = chance.usize(0..streams.len());
                 report_bond(&mut harness, streams[which], chance.bool());
                 harness.advance(chance.u64(0..9_000));
-                check_numbers(&harness.view().incidents, seed);
+                check_numbers(&harness.view().problems, seed);
             }
             if chance.bool() {
                 ledger.power_cut();
@@ -174,12 +174,12 @@ fn incidents_stay_unique_despite_faults() {
         }
         harness.advance(10_000);
         assert_eq!(open(&mut harness).len(), NODES.len(), "seed {seed}");
-        check_numbers(&harness.view().incidents, seed);
+        check_numbers(&harness.view().problems, seed);
     }
 }
 
 #[test]
-fn only_removed_or_revoked_nodes_lose_incidents() {
+fn only_removed_or_revoked_nodes_lose_problems() {
     let mut harness = KeeperHarness::new();
     for node in ["pve-01", "pve-02", "pve-03"] {
         let stream = harness.open(hello(node));
@@ -195,7 +195,7 @@ fn only_removed_or_revoked_nodes_lose_incidents() {
     again.advance(60_000);
     assert_eq!(open(&mut again), [3]);
     let view = again.view();
-    let over: Vec<_> = view.incidents.closed().collect();
+    let over: Vec<_> = view.problems.closed().collect();
     for over in over {
         let last = over.lines.back().unwrap();
         expect!["over, because its node is not part of the cluster any more"]

@@ -13,7 +13,7 @@ fn harness() -> KeeperHarness {
         nodes: vec![],
         clusters: vec![],
         times: None,
-        grouping: Grouping::Incident,
+        grouping: Grouping::Problem,
         repeat_ms: None,
         sends_resolved: true,
     };

@@ -37,10 +37,10 @@ fn beat(harness: &mut KeeperHarness, stream: StreamId, skew_ms: i64) {
     harness.say(stream, FromAgent::Heartbeat(heartbeat));
 }
 
-/// Returns the texts of all late-history incidents, open or closed.
+/// Returns the texts of all late-history problems, open or closed.
 fn late_sentences(harness: &mut KeeperHarness) -> Vec<String> {
-    let incidents = harness.view().incidents;
-    let all = incidents.open().chain(incidents.closed());
+    let problems = harness.view().problems;
+    let all = problems.open().chain(problems.closed());
     let late = all.filter(|one| one.rule == judge::rule::faults::LATE_HISTORY);
     late.map(|one| one.said.text.to_string()).collect()
 }
@@ -70,7 +70,7 @@ fn late_event_is_reported_once_as_history() {
     );
     let view = again.view();
     assert!(
-        view.incidents
+        view.problems
             .closed()
             .any(|one| one.said.text.to_string() == sentences[0])
     );

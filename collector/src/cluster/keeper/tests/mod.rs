@@ -455,9 +455,9 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
 
     harness.advance(4_000);
     let subject = health::element::Element::Agent(name("pve-01"));
-    let incidents = harness.view().incidents;
+    let problems = harness.view().problems;
     assert!(
-        incidents
+        problems
             .about(judge::rule::faults::AGENT_PROBLEM, &subject)
             .is_some()
     );

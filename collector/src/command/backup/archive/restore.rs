@@ -1,7 +1,7 @@
 //! Restores a backup into an empty state directory.
 //!
 //! The restored collector does not know what happened after the backup. To avoid reusing numbers,
-//! it increments its epoch (the count of restores) and skips a range of incident numbers. If the
+//! it increments its epoch (the count of restores) and skips a range of problem numbers. If the
 //! original collector still runs, it learns from the agents that it has been replaced.
 
 use std::fs::{self, File};
@@ -15,11 +15,11 @@ use super::age::{self, Age};
 use super::{DIR_MODE, FILE_MODE};
 use crate::access::identity::{CA_DIR, CACHE, Identities, IdentityError};
 use crate::store::ledger::LedgerError;
-use crate::store::ledger::database::skip_incident_numbers;
+use crate::store::ledger::database::skip_problem_numbers;
 use crate::store::sql::DATABASE;
 
-/// How many incident numbers a restore skips, to avoid reusing those assigned after the backup.
-pub const SKIPPED_INCIDENT_NUMBERS: u64 = 1_000;
+/// How many problem numbers a restore skips, to avoid reusing those assigned after the backup.
+pub const SKIPPED_PROBLEM_NUMBERS: u64 = 1_000;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
@@ -159,8 +159,7 @@ fn prepare_restored_state(
         .raise_epoch_after_restore(now)
         .map_err(RestoreError::Identity)?;
     drop(identities);
-    skip_incident_numbers(&dir.join(DATABASE), SKIPPED_INCIDENT_NUMBERS)
-        .map_err(RestoreError::Ledger)
+    skip_problem_numbers(&dir.join(DATABASE), SKIPPED_PROBLEM_NUMBERS).map_err(RestoreError::Ledger)
 }
 
 /// Unpacks the archive, and rejects entries that do not belong in a backup.

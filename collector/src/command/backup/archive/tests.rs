@@ -7,7 +7,7 @@ use facts::name::identity::ClusterId;
 use facts::text::error_chain;
 use prost::Message as _;
 
-use super::restore::{RestoreError, SKIPPED_INCIDENT_NUMBERS, open, restore};
+use super::restore::{RestoreError, SKIPPED_PROBLEM_NUMBERS, open, restore};
 use super::*;
 use crate::access::identity::Identities;
 use crate::store::ledger::database::SqlLedger;
@@ -120,8 +120,8 @@ async fn backup_during_writes_restores_consistently() {
     let snapshot = ledger.snapshot(&cluster()).await.unwrap();
     assert!(before <= snapshot.revision && snapshot.revision <= last);
     assert_eq!(
-        snapshot.kept.incidents.last(),
-        SKIPPED_INCIDENT_NUMBERS,
+        snapshot.kept.problems.last(),
+        SKIPPED_PROBLEM_NUMBERS,
         "numbers given since are not given again"
     );
     let kept = numbers(&ledger).await;

@@ -1,6 +1,6 @@
-//! The incidents and alerts of the collector itself, without I/O and without a clock.
+//! The problems and alerts of the collector itself, without I/O and without a clock.
 //!
-//! They take the path of any other: rules, [`IncidentWatch`], the alert planner, the workers. But they
+//! They take the path of any other: rules, [`ProblemWatch`], the alert planner, the workers. But they
 //! belong to no cluster, and one of them is that the ledger fails. So the rules run on a cluster
 //! without nodes, and the state is saved to a file of its own.
 
@@ -11,13 +11,13 @@ use alerts::alert::{
     self, AlertInput, AlertRecord, AlertStep, AlertTransition, Alerts, Grouping, Message, Policy,
     Route,
 };
-use alerts::incident::{Fault, FaultId, IncidentWatch, Incidents};
+use alerts::problem::{FindingRecord, ProblemWatch, Problems, RecordId};
 use health::cluster::{Cluster, CollectorRecord, Now};
 use health::element::{CollectorPart, Element};
 use judge::finding::{Finding, Severity};
 use proto::v1;
 
-use crate::api::incidents::collector_incident;
+use crate::api::problems::collector_problem;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::pending_steps::provisional_start;
 
@@ -41,9 +41,9 @@ pub(crate) struct WatchInput<'a> {
 
 #[derive(Debug)]
 pub(crate) struct CollectorWatch {
-    watch: IncidentWatch,
+    watch: ProblemWatch,
     found: Vec<Finding>,
-    incidents: Incidents,
+    problems: Problems,
     alerts: Arc<Alerts>,
 }
 
@@ -54,24 +54,24 @@ impl Default for CollectorWatch {
 }
 
 impl CollectorWatch {
-    /// Reads what [`Self::to_json`] returned. Invalid data counts as no incidents. `random` selects the
-    /// numbers of new incidents, so that a lost file does not make them look like old ones.
+    /// Reads what [`Self::to_json`] returned. Invalid data counts as no problems. `random` selects the
+    /// numbers of new problems, so that a lost file does not make them look like old ones.
     pub(crate) fn from_json(json: &[u8], random: u64) -> Self {
-        let (faults, records): (Vec<Fault>, Vec<AlertRecord>) =
+        let (faults, records): (Vec<FindingRecord>, Vec<AlertRecord>) =
             serde_json::from_slice(json).unwrap_or_default();
 
         let last = provisional_start(random);
         let records = [Alerts::after(last).into_records(), records].concat();
         Self {
-            watch: IncidentWatch::default(),
+            watch: ProblemWatch::default(),
             found: Vec::new(),
-            incidents: Incidents::after(last, last).with_faults(faults),
+            problems: Problems::after(last, last).with_records(faults),
             alerts: Arc::new(Alerts::from_records(records)),
         }
     }
 
     pub(crate) fn to_json(&self) -> Vec<u8> {
-        let faults = Vec::from_iter(self.incidents.closed().chain(self.incidents.open()));
+        let faults = Vec::from_iter(self.problems.closed().chain(self.problems.open()));
         let mut records = Alerts::clone(&self.alerts).into_records();
         // No view shows the deliveries of these alerts.
         records.retain(|record| !matches!(record, AlertRecord::Deliveries { .. }));
@@ -82,16 +82,16 @@ impl CollectorWatch {
         Arc::clone(&self.alerts)
     }
 
-    pub(crate) fn open_incidents(&self) -> Vec<v1::Incident> {
-        let open = self.incidents.open();
-        Vec::from_iter(open.map(|fault| collector_incident(fault, &self.found)))
+    pub(crate) fn open_problems(&self) -> Vec<v1::Problem> {
+        let open = self.problems.open();
+        Vec::from_iter(open.map(|fault| collector_problem(fault, &self.found)))
     }
 
     pub(crate) fn record_step(&mut self, step: AlertStep, at_unix_ms: i64) {
         Arc::make_mut(&mut self.alerts).apply(&AlertTransition { at_unix_ms, step });
     }
 
-    /// Runs the rules, and decides the incidents and their messages. Returns whether there is a new message.
+    /// Runs the rules, and decides the problems and their messages. Returns whether there is a new message.
     pub(crate) fn update(&mut self, input: &WatchInput<'_>) -> bool {
         let next_message = self.alerts().next_message();
 
@@ -99,9 +99,9 @@ impl CollectorWatch {
         cluster.monitoring.collector = Some(input.record.clone());
         let declared = Declarations::default();
         let scene = declared.scene(&cluster, input.now);
-        self.found = self.watch.findings(&self.incidents, &scene);
-        for transition in self.watch.update(&self.incidents, &self.found, &scene) {
-            self.incidents.apply(&transition);
+        self.found = self.watch.findings(&self.problems, &scene);
+        for transition in self.watch.update(&self.problems, &self.found, &scene) {
+            self.problems.apply(&transition);
         }
 
         // Without a receiver, the planner only follows the clock and gives up old messages.
@@ -121,7 +121,7 @@ impl CollectorWatch {
         for route in routes {
             own_routes.push(Route {
                 clusters: Vec::new(),
-                grouping: Grouping::Incident,
+                grouping: Grouping::Problem,
                 ..Route::clone(route)
             });
         }
@@ -146,7 +146,7 @@ impl CollectorWatch {
             nodes: Vec::new(),
             clusters: Vec::new(),
             times: None,
-            grouping: Grouping::Incident,
+            grouping: Grouping::Problem,
             repeat_ms: Some(PROBE_EVERY_MS),
             sends_resolved: true,
         };
@@ -155,15 +155,15 @@ impl CollectorWatch {
         });
     }
 
-    /// Plans one receiver's messages as if the incidents that `is_wanted` rejects were muted.
+    /// Plans one receiver's messages as if the problems that `is_wanted` rejects were muted.
     fn plan_for_receiver(
         &mut self,
         receiver: &str,
         routes: Vec<Route>,
         input: &WatchInput<'_>,
-        is_wanted: impl Fn(&Fault) -> bool,
+        is_wanted: impl Fn(&FindingRecord) -> bool,
     ) {
-        let unwanted = self.incidents.open().filter(|open| !is_wanted(open));
+        let unwanted = self.problems.open().filter(|open| !is_wanted(open));
         let muted = unwanted.map(|fault| fault.id).collect();
 
         let policy = Policy {
@@ -174,10 +174,10 @@ impl CollectorWatch {
         self.run_planner(&muted, &policy, input);
     }
 
-    /// Runs the alert planner on the collector's own incidents, and queues the resulting steps.
-    fn run_planner(&mut self, muted: &BTreeSet<FaultId>, policy: &Policy, input: &WatchInput<'_>) {
+    /// Runs the alert planner on the collector's own problems, and queues the resulting steps.
+    fn run_planner(&mut self, muted: &BTreeSet<RecordId>, policy: &Policy, input: &WatchInput<'_>) {
         let alert_input = AlertInput {
-            incidents: &self.incidents,
+            problems: &self.problems,
             findings: &self.found,
             cluster_name: input.name,
             cluster_id: input.id,
@@ -206,22 +206,22 @@ pub(crate) fn is_about_collector(message: &Message) -> bool {
     message.cluster_id.starts_with(ID_PREFIX)
 }
 
-/// Returns a message as a receiver gets it. No command takes the number of one of the collector's incidents.
+/// Returns a message as a receiver gets it. No command takes the number of one of the collector's problems.
 pub(crate) fn for_delivery(message: &Message) -> Message {
     let mut message = message.clone();
     if is_about_collector(&message) {
-        message.incident = 0;
+        message.problem = 0;
     }
     message
 }
 
-fn is_about_receiver(fault: &Fault, receiver: &str) -> bool {
+fn is_about_receiver(fault: &FindingRecord, receiver: &str) -> bool {
     matches!(&fault.subject, Element::Collector(CollectorPart::Receiver(name)) if name == receiver)
 }
 
 /// Whether every member of the collector finds this fault, so that only one should report it. A
 /// store fault does not count: without the store, they cannot agree on who reports.
-fn is_seen_by_all_members(fault: &Fault) -> bool {
+fn is_seen_by_all_members(fault: &FindingRecord) -> bool {
     matches!(
         fault.subject,
         Element::Collector(CollectorPart::Member(_) | CollectorPart::Route(_))

@@ -55,7 +55,7 @@ impl Harness {
         for pending in self.watch.alerts().pending() {
             let receiver = pending.to.first().unwrap().clone();
             let message = for_delivery(&pending.message);
-            assert_eq!(message.incident, 0);
+            assert_eq!(message.problem, 0);
             self.sent.push(format!(
                 "{} s {receiver}: {}",
                 self.seconds,
@@ -106,7 +106,7 @@ fn reload_failed() -> CollectorRecord {
 }
 
 #[test]
-fn healthy_collector_has_no_incident() {
+fn healthy_collector_has_no_problem() {
     let mut harness = Harness::new();
     harness.run(1_200, &healthy());
     assert_eq!(harness.watch.to_json(), CollectorWatch::default().to_json());
@@ -158,7 +158,7 @@ fn only_the_first_member_reports_what_all_see() {
     harness.is_first_member = false;
     harness.run(300, &member_down());
     assert_eq!(harness.sent, [""; 0]);
-    assert_eq!(harness.watch.open_incidents().len(), 1);
+    assert_eq!(harness.watch.open_problems().len(), 1);
 
     harness.run(60, &store_fails());
     assert_eq!(harness.sent.len(), 1);

@@ -256,13 +256,10 @@ fn stored_formats_are_unchanged() {
             "rollout",
             describe::<maintenance::rollout::Rollout>(&[], &mut named),
         ),
-        (
-            "transition",
-            describe::<IncidentTransition>(&[], &mut named),
-        ),
+        ("transition", describe::<ProblemTransition>(&[], &mut named)),
         (
             "fault",
-            describe::<alerts::incident::Fault>(&[], &mut named),
+            describe::<alerts::problem::FindingRecord>(&[], &mut named),
         ),
         (
             "alert",

@@ -12,7 +12,7 @@ fn newest(node: Option<&str>, since_unix_ms: Option<i64>, last: Option<usize>) -
     }
 }
 
-/// Stores four events from two nodes, and three changes to two incidents on pve-01.
+/// Stores four events from two nodes, and three changes to two problems on pve-01.
 async fn fill(ledger: &dyn Ledger) {
     let events = vec![
         event("pve-01", 1, 1_000),
@@ -33,13 +33,13 @@ fn places(marks: &[HistoryMark]) -> Vec<u64> {
 }
 
 #[tokio::test]
-async fn incident_changes_are_ordered_and_include_the_opening_change() {
+async fn problem_changes_are_ordered_and_include_the_opening_change() {
     on_each(async |ledger| {
         fill(&*ledger).await;
         let all = ledger.steps(&cluster(1), 0).await.unwrap();
         let listed: Vec<(u64, u64)> = all
             .iter()
-            .map(|kept| (kept.place, kept.step.fault))
+            .map(|kept| (kept.place, kept.step.record))
             .collect();
         assert_eq!(listed, [(1, 1), (2, 2), (3, 1)]);
         assert_eq!(all[2].opening, opened(1));

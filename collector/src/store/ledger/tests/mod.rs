@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alerts::incident::{CloseReason, IncidentDetails, IncidentStep, IncidentTransition};
+use alerts::problem::{CloseReason, ProblemDetails, ProblemStep, ProblemTransition};
 use expect_test::expect;
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
@@ -67,17 +67,17 @@ fn decision(number: u64, events: Vec<TakenEvent>) -> Arc<Decision> {
     })
 }
 
-fn opened(number: u64) -> IncidentTransition {
-    let said = IncidentDetails {
+fn opened(number: u64) -> ProblemTransition {
+    let said = ProblemDetails {
         nodes: BTreeSet::from([NodeName::new("pve-01").unwrap()]),
         rests_on: BTreeSet::from([(NodeName::new("pve-02").unwrap(), Family::Bonds)]),
-        ..IncidentDetails::new(Severity::Warning, number.to_string())
+        ..ProblemDetails::new(Severity::Warning, number.to_string())
     };
-    IncidentTransition {
-        fault: number,
-        place: alerts::incident::Place::first(number),
+    ProblemTransition {
+        record: number,
+        place: alerts::problem::Place::first(number),
         at_unix_ms: 5_000,
-        step: IncidentStep::Opened {
+        step: ProblemStep::Opened {
             rule: judge::rule::faults::BOND_DEGRADED,
             subject: Element::Guest(u32::try_from(number).unwrap()),
             said,
@@ -85,20 +85,20 @@ fn opened(number: u64) -> IncidentTransition {
     }
 }
 
-fn closed(number: u64) -> IncidentTransition {
+fn closed(number: u64) -> ProblemTransition {
     let why = CloseReason::NotFoundAnyMore;
-    IncidentTransition {
-        fault: number,
-        place: alerts::incident::Place::first(number),
+    ProblemTransition {
+        record: number,
+        place: alerts::problem::Place::first(number),
         at_unix_ms: 6_000,
-        step: IncidentStep::Closed {
+        step: ProblemStep::Closed {
             why,
-            impact: alerts::incident::Impact::default(),
+            impact: alerts::problem::Impact::default(),
         },
     }
 }
 
-fn steps(number: u64, transitions: Vec<IncidentTransition>) -> Arc<Decision> {
+fn steps(number: u64, transitions: Vec<ProblemTransition>) -> Arc<Decision> {
     let whole = decision(number, vec![]);
     Arc::new(Decision {
         transitions,
@@ -433,7 +433,7 @@ fn acknowledged_appends_survive_a_killed_process() {
 }
 
 #[tokio::test]
-async fn snapshot_reflects_appended_incident_changes() {
+async fn snapshot_reflects_appended_problem_changes() {
     on_each(async |ledger| {
         let first = steps(1, vec![opened(1), opened(2)]);
         ledger.append(&cluster(1), Revision(0), 1, first).await;
@@ -442,10 +442,10 @@ async fn snapshot_reflects_appended_incident_changes() {
         let late = steps(3, vec![opened(3)]);
         let refused = ledger.append(&cluster(1), Revision(1), 1, late).await;
         assert_eq!(refused, AppendOutcome::Conflict);
-        let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
-        let open: Vec<u64> = incidents.open().map(|open| open.id).collect();
-        let closed: Vec<u64> = incidents.closed().map(|over| over.id).collect();
-        assert_eq!((open, closed, incidents.last()), (vec![2], vec![1], 2));
+        let problems = ledger.snapshot(&cluster(1)).await.unwrap().kept.problems;
+        let open: Vec<u64> = problems.open().map(|open| open.id).collect();
+        let closed: Vec<u64> = problems.closed().map(|over| over.id).collect();
+        assert_eq!((open, closed, problems.last()), (vec![2], vec![1], 2));
     })
     .await;
 }

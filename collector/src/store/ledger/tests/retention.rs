@@ -57,7 +57,7 @@ async fn size_limit_trims_the_largest_cluster() {
 }
 
 #[tokio::test]
-async fn old_incidents_are_deleted_without_reusing_numbers() {
+async fn old_problems_are_deleted_without_reusing_numbers() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let all = steps(
@@ -70,7 +70,7 @@ async fn old_incidents_are_deleted_without_reusing_numbers() {
         ..Retention::default()
     };
     let numbers = async || {
-        let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
+        let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept.problems;
         let closed: Vec<u64> = kept.closed().map(|over| over.id).collect();
         (kept.open().count(), closed, kept.last())
     };

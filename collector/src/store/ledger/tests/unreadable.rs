@@ -94,7 +94,7 @@ async fn unreadable_open_maintenance_blocks_until_it_is_ended() {
 }
 
 #[tokio::test]
-async fn unreadable_incident_changes_are_skipped() {
+async fn unreadable_problem_changes_are_skipped() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
     let last = MAX_STEPS_READ as u64 + 2;
@@ -126,15 +126,15 @@ async fn unreadable_fault_spoils_no_other_and_expires() {
     .await;
     spoil(&ledger, "fault", "id = 2").await;
 
-    let incidents = ledger.snapshot(&cluster(1)).await.unwrap().kept.incidents;
-    assert_eq!(Vec::from_iter(incidents.faults().map(|open| open.id)), [1]);
-    assert_eq!(incidents.last(), 2);
+    let problems = ledger.snapshot(&cluster(1)).await.unwrap().kept.problems;
+    assert_eq!(Vec::from_iter(problems.records().map(|open| open.id)), [1]);
+    assert_eq!(problems.last(), 2);
 
     append(&ledger, |made| made.transitions = vec![opened(3)]).await;
     ledger.retain(Retention::default(), i64::MAX).await.unwrap();
     let history = ledger.steps(&cluster(1), 0).await.unwrap();
     assert_eq!(
-        Vec::from_iter(history.iter().map(|kept| kept.step.fault)),
+        Vec::from_iter(history.iter().map(|kept| kept.step.record)),
         [1, 3]
     );
 }

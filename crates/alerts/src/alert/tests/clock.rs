@@ -45,7 +45,7 @@ fn expired_mute_does_not_come_back() {
 }
 
 #[test]
-fn resolution_of_a_recurring_incident_is_not_delayed() {
+fn resolution_of_a_recurring_problem_is_not_delayed() {
     let mut harness = AlertHarness::one();
     harness.degrades(1, "pve-01");
     harness.after(0).check(&[(MessageKind::Opened, 1)]);

@@ -1,20 +1,20 @@
-//! Tests the path from findings through incidents to alert messages: grouping under a cause must
+//! Tests the path from findings through problems to alert messages: grouping under a cause must
 //! never hide a worse effect.
 
 use fastrand::Rng;
 
 use super::*;
-use crate::incident::IncidentWatch;
+use crate::problem::ProblemWatch;
 use judge::rule::{self, InMaintenance, RuleId, Urgency};
 use judge::testing::{self, finding_of};
 
 const EFFECT: &str = "the effect";
 const CAUSE: &str = "the cause";
 
-/// Runs findings through incidents to alert messages, in virtual time and with one receiver.
+/// Runs findings through problems to alert messages, in virtual time and with one receiver.
 pub(super) struct AlertPipeline {
     pub(super) cluster: testing::ClusterFixture,
-    pub(super) watch: IncidentWatch,
+    pub(super) watch: ProblemWatch,
     pub(super) chat: AlertHarness,
     /// The findings of the last run. A mute remembers their symptoms.
     findings: Vec<Finding>,
@@ -26,7 +26,7 @@ impl AlertPipeline {
         chat.now = cluster.now.unix_ms;
         Self {
             cluster: cluster.clone(),
-            watch: IncidentWatch::default(),
+            watch: ProblemWatch::default(),
             chat,
             findings: Vec::new(),
         }
@@ -39,8 +39,8 @@ impl AlertPipeline {
         for pause_s in pauses_s {
             self.cluster.advance_s(*pause_s);
             let scene = self.cluster.scene();
-            for step in self.watch.update(&self.chat.incidents, findings, &scene) {
-                self.chat.incidents.apply(&step);
+            for step in self.watch.update(&self.chat.problems, findings, &scene) {
+                self.chat.problems.apply(&step);
             }
             self.chat.now = self.cluster.now.unix_ms;
             self.chat.decide_with(findings);
@@ -55,9 +55,9 @@ impl AlertPipeline {
     }
 
     pub(super) fn mute_all(&mut self) {
-        let open = self.chat.incidents.open();
-        for incident in Vec::from_iter(open.map(|fault| fault.place.incident)) {
-            let muted = self.chat.mute_with(&self.findings, incident, 600 * MIN);
+        let open = self.chat.problems.open();
+        for problem in Vec::from_iter(open.map(|record| record.place.problem)) {
+            let muted = self.chat.mute_with(&self.findings, problem, 600 * MIN);
             assert!(matches!(muted, Ok(()) | Err(MuteRefusal::ResetPending(_))));
         }
     }
@@ -119,20 +119,20 @@ fn urgent_finding_is_sent_under_any_cause() {
 fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
     let cluster = testing::ClusterFixture::with_nodes(2);
     let mut random = Rng::with_seed(41);
-    let faults = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
-    let faults: Vec<RuleId> = faults.collect();
-    let effects: Vec<&RuleId> = faults
+    let records = rules_with_findings().filter(|rule| rule.maintenance != InMaintenance::Plan);
+    let records: Vec<RuleId> = records.collect();
+    let effects: Vec<&RuleId> = records
         .iter()
         .filter(|rule| rule.urgency > Urgency::WeakPoint)
         .collect();
-    let pairs = faults
+    let pairs = records
         .iter()
         .map(|cause| (*cause, **random.choice(&effects).unwrap()));
     let mut pairs: Vec<_> = pairs.collect();
     pairs.extend(
         effects
             .iter()
-            .map(|effect| (*random.choice(&faults).unwrap(), **effect)),
+            .map(|effect| (*random.choice(&records).unwrap(), **effect)),
     );
     for (cause, effect) in pairs.into_iter().filter(|(cause, effect)| cause != effect) {
         for route_severity in [Severity::Warning, Severity::Critical] {
@@ -247,7 +247,7 @@ fn muting_a_cause_stops_reminders_of_its_worst_effect() {
     pipeline.mute_all();
     assert_eq!(pipeline.run(&both, &[61, 61]), []);
     pipeline.run(&[], &[1, 31, 1]);
-    let over = pipeline.chat.incidents.incident(1).unwrap();
+    let over = pipeline.chat.problems.problem(1).unwrap();
     assert_eq!((over.is_open(), over.lead.rule), (false, both[1].rule));
 }
 

@@ -16,7 +16,7 @@ pub(super) fn hurt(id: u32, harm: Harm) -> HurtGuest {
     HurtGuest { harm, guest }
 }
 
-fn predict_reset(details: &mut IncidentDetails) {
+fn predict_reset(details: &mut ProblemDetails) {
     details.prediction = Some(Box::new(Prediction {
         boot_ids: BTreeMap::new(),
         due_unix_ms: None,
@@ -25,7 +25,7 @@ fn predict_reset(details: &mut IncidentDetails) {
 }
 
 impl AlertHarness {
-    /// Incident 1 hurts one guest, and is muted for an hour before its first message.
+    /// Problem 1 hurts one guest, and is muted for an hour before its first message.
     fn muted() -> Self {
         let mut harness = Self::one();
         harness.degrades(1, "pve-01");
@@ -35,34 +35,34 @@ impl AlertHarness {
         harness
     }
 
-    fn accept(&mut self, incident: Number) -> Result<(), MuteRefusal> {
+    fn accept(&mut self, problem: Number) -> Result<(), MuteRefusal> {
         self.request(&MuteRequest::Begin(NewMute {
-            incident,
+            problem,
             until_unix_ms: self.now + 60 * MIN,
             accepts: true,
             ..NewMute::default()
         }))
     }
 
-    /// Returns the subjects of the faults that verdicts accept.
+    /// Returns the subjects of the findings that verdicts accept.
     fn accepted(&self) -> Vec<Element> {
         let mut findings = self.findings();
         self.alerts
-            .annotate(&mut findings, &self.incidents, self.now);
+            .annotate(&mut findings, &self.problems, self.now);
         findings.retain(|found| found.accepted_at(self.now).is_some());
         findings.into_iter().map(|found| found.subject).collect()
     }
 
-    fn change(&mut self, edit: fn(&mut IncidentDetails)) {
-        let mut said = self.incidents.get(1).unwrap().said.clone();
+    fn change(&mut self, edit: fn(&mut ProblemDetails)) {
+        let mut said = self.problems.get(1).unwrap().said.clone();
         edit(&mut said);
-        self.step(1, incident::IncidentStep::Changed { said });
+        self.step(1, problem::ProblemStep::Changed { said });
     }
 
     fn is_muted(&self, number: Number) -> bool {
-        let incident = self.incidents.incident(number).unwrap();
+        let problem = self.problems.problem(number).unwrap();
         self.alerts
-            .mute_of(&incident, &self.findings(), self.now)
+            .mute_of(&problem, &self.findings(), self.now)
             .is_some()
     }
 }
@@ -97,7 +97,7 @@ fn stops_reminders_but_not_the_resolution() {
 
 #[test]
 fn worse_news_unmutes() {
-    let edits: [fn(&mut IncidentDetails); 6] = [
+    let edits: [fn(&mut ProblemDetails); 6] = [
         |details| details.severity = Severity::Critical,
         |details| details.nodes.extend([node("pve-02")]),
         |details| details.text.hurt.push(hurt(101, Harm::OneNetwork)),
@@ -148,7 +148,7 @@ fn follows_a_recurrence_with_a_new_number() {
     harness.after(30 * MIN).degrades(2, "pve-01");
     harness.after(MIN).check(&[]);
 
-    harness.request(&MuteRequest::End { incident: 2 }).unwrap();
+    harness.request(&MuteRequest::End { problem: 2 }).unwrap();
     harness.after(0).check(&[(MessageKind::Opened, 2)]);
 }
 
@@ -177,7 +177,7 @@ fn new_mute_replaces_the_old_one() {
 }
 
 #[test]
-fn mute_of_a_part_outlasts_that_of_the_merged_incident() {
+fn mute_of_a_part_outlasts_that_of_the_merged_problem() {
     let mut harness = AlertHarness::muted();
     harness.opens(2, "port-down", bond("pve-01"), Severity::Critical);
     harness.under(1, 2);
@@ -187,8 +187,8 @@ fn mute_of_a_part_outlasts_that_of_the_merged_incident() {
     );
 
     harness.mute(2, MIN).unwrap();
-    harness.request(&MuteRequest::End { incident: 2 }).unwrap();
-    let left = harness.alerts.mutes(harness.now).map(|mute| mute.incident);
+    harness.request(&MuteRequest::End { problem: 2 }).unwrap();
+    let left = harness.alerts.mutes(harness.now).map(|mute| mute.problem);
     assert_eq!(Vec::from_iter(left), [1]);
 }
 
@@ -201,9 +201,9 @@ fn invalid_requests_are_refused() {
             Err(MuteRefusal::BadEnd(_))
         ));
     }
-    assert_eq!(harness.mute(7, MIN), Err(MuteRefusal::NoIncident(7)));
+    assert_eq!(harness.mute(7, MIN), Err(MuteRefusal::NoProblem(7)));
     assert_eq!(
-        harness.request(&MuteRequest::End { incident: 7 }),
+        harness.request(&MuteRequest::End { problem: 7 }),
         Err(MuteRefusal::NotMuted(7))
     );
 
@@ -215,7 +215,7 @@ fn invalid_requests_are_refused() {
 fn acceptance_ends_with_time_growth_or_repair() {
     let endings: [fn(&mut AlertHarness); 6] = [
         |harness| harness.now += 60 * MIN,
-        |harness| harness.request(&MuteRequest::End { incident: 1 }).unwrap(),
+        |harness| harness.request(&MuteRequest::End { problem: 1 }).unwrap(),
         |harness| harness.change(|details| details.severity = Severity::Critical),
         |harness| harness.change(|details| details.nodes.extend([node("pve-02")])),
         |harness| {

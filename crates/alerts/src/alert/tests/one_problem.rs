@@ -1,4 +1,4 @@
-//! Tests that one problem is one incident with one notification, and that worse news still arrives.
+//! Tests that one problem is one problem with one notification, and that worse news still arrives.
 
 use super::grouping::AlertPipeline;
 use super::mute::hurt;
@@ -30,13 +30,13 @@ fn acute_rules() -> impl Iterator<Item = RuleId> {
         rule.urgency > Urgency::WeakPoint
             && rule.maintenance != InMaintenance::Plan
             && *rule != rule::faults::LATE_HISTORY
-            // No incident ends while this one is found.
+            // No problem ends while this one is found.
             && *rule != rule::faults::COLLECTOR_BUG
     })
 }
 
 fn kinds(sent: &[Message]) -> Vec<(MessageKind, Number)> {
-    let kinds = sent.iter().map(|message| (message.kind, message.incident));
+    let kinds = sent.iter().map(|message| (message.kind, message.problem));
     kinds.collect()
 }
 
@@ -88,7 +88,7 @@ fn fault_that_is_located_later_notifies_once() {
 }
 
 #[test]
-fn ports_of_a_node_are_one_incident_only_if_they_fail_together() {
+fn ports_of_a_node_are_one_problem_only_if_they_fail_together() {
     let rule = judge::rule::faults::PATH_TEST_FAILED;
     let ports = ["eno1", "eno2", "eno3"].map(|port| {
         let subject = Element::Iface(node("pve-02"), iface(port));
@@ -182,7 +182,7 @@ fn fault_that_gets_worse_on_one_node_is_not_claimed_for_the_other() {
 }
 
 #[test]
-fn same_finding_much_later_is_another_incident() {
+fn same_finding_much_later_is_another_problem() {
     let rule = judge::rule::faults::NODE_OVERLOADED;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
     let mut pipeline = pipeline();
@@ -201,7 +201,7 @@ fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
         pipeline.run(&both[..1], &[0, 4]);
 
         let meanwhile = pipeline.run(&both, &[0, 4, 61]);
-        assert_eq!(pipeline.chat.incidents.last(), 1, "{rule}");
+        assert_eq!(pipeline.chat.problems.last(), 1, "{rule}");
         assert!(
             meanwhile.is_empty() || rule.urgency == Urgency::AtOnce,
             "{rule}"
@@ -240,7 +240,7 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
     let sent = pipeline.run(&all[..2], &[1_800, 1_800]);
     assert_eq!(kinds(&sent), [(MessageKind::More, 1)]);
 
-    // The first urgent fault is worse news, and so is each fault of the whole cluster.
+    // The first urgent finding is worse news, and so is each finding of the whole cluster.
     for count in [3, 4] {
         let sent = pipeline.run(&all[..count], &[0, 4, 16]);
         assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
@@ -330,7 +330,7 @@ fn cluster_wide_fault_on_no_route_hides_nothing() {
 }
 
 #[test]
-fn muted_incident_still_sends_worse_news() {
+fn muted_problem_still_sends_worse_news() {
     let both = [
         on("pve-02", judge::rule::faults::NODE_LEFT, Severity::Critical),
         of_cluster(judge::rule::faults::QUORUM_LOST),

@@ -1,5 +1,5 @@
-//! A property of all rules, on simulated sites with random faults, repairs and failed readings:
-//! RESOLVED is sent only for an element that works, and every incident ends after the repairs.
+//! A property of all rules, on simulated sites with random findings, repairs and failed readings:
+//! RESOLVED is sent only for an element that works, and every problem ends after the repairs.
 
 use fastrand::Rng;
 use site::{Simulator, Site};
@@ -24,7 +24,7 @@ const SITES: [&str; 8] = [
     "mlag-no-lldp",
 ];
 
-/// A fault that is present, with the event that repairs it.
+/// A finding that is present, with the event that repairs it.
 struct Damage {
     repair: String,
     /// The element that certainly does not work meanwhile.
@@ -82,7 +82,7 @@ impl Run {
         let mbps = plugs.mbps.unwrap_or(10_000).to_string();
         let name = node(&on.to_string());
         let port = Element::Iface(name.clone(), IfaceName::new(card).unwrap());
-        let (what, fault, repair, broken) = match self.random.u8(..10) {
+        let (what, record, repair, broken) = match self.random.u8(..10) {
             0..=2 => (format!("cable {on}/{card}"), "cut", "mended", Some(port)),
             3 => (
                 format!("switch {switch}"),
@@ -110,7 +110,7 @@ impl Run {
 
         let repair = format!("{what} {repair}");
         if self.damages.iter().all(|damage| damage.repair != repair) {
-            self.site.play(&format!("{what} {fault}")).unwrap();
+            self.site.play(&format!("{what} {record}")).unwrap();
             self.damages.push(Damage { repair, broken });
         }
     }
@@ -172,13 +172,13 @@ impl Run {
 
     fn check_resolved(&mut self, message: &Message) {
         self.resolved += 1;
-        let fault = self.pipeline.chat.incidents.get(message.fault).unwrap();
-        assert!(!fault.is_open(), "seed {}: {message:#?}", self.seed);
-        if fault.said.rests_on.is_empty() {
+        let record = self.pipeline.chat.problems.get(message.record).unwrap();
+        assert!(!record.is_open(), "seed {}: {message:#?}", self.seed);
+        if record.said.rests_on.is_empty() {
             return;
         }
 
-        let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
+        let element = record.said.element.as_ref().unwrap_or(&record.subject);
         let scene = self.pipeline.cluster.scene();
         let health = scene.health();
         let status = health.status(element);
@@ -210,10 +210,10 @@ impl Run {
 
     fn check_all_over(&self) {
         let chat = &self.pipeline.chat;
-        for fault in chat.incidents.open() {
+        for record in chat.problems.open() {
             assert!(
-                fault.rule.urgency == Urgency::WeakPoint || fault.said.severity == Severity::Info,
-                "seed {}: {fault:#?} {:?}",
+                record.rule.urgency == Urgency::WeakPoint || record.said.severity == Severity::Info,
+                "seed {}: {record:#?} {:?}",
                 self.seed,
                 self.pipeline.watch.unconfirmed()
             );

@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::network::guest_ports::GuestPort;
 use facts::report::Facts as _;
 
-use super::{Problem, Stake, Stakes};
+use super::{Consequences, Stake, Stakes};
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{CardFault, CardTrouble, GuestCard};
@@ -69,7 +69,7 @@ impl Health<'_> {
     pub(super) fn spread_guest_cards<'h>(
         &'h self,
         fault: &'h CardFault,
-        problem: &mut Problem<'h>,
+        problem: &mut Consequences<'h>,
     ) {
         problem
             .nodes

@@ -2,7 +2,7 @@
 
 use facts::report::Facts as _;
 
-use super::Problem;
+use super::Consequences;
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault, StartFault};
@@ -25,7 +25,7 @@ pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {
     }
 }
 
-pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Problem<'h>) {
+pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Consequences<'h>) {
     match fault {
         HostFault::Unsynchronised { nodes, .. } => {
             problem.nodes.extend(nodes);
@@ -45,7 +45,7 @@ pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Problem<'h>) {
     }
 }
 
-pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Problem<'h>) {
+pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Consequences<'h>) {
     if let BootFault::Connections(all) = fault {
         problem.shows_at.clear();
         for blockage in all {
@@ -72,7 +72,7 @@ pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Problem<'h>) {
 }
 
 /// A guest stays down after the repair of its cause, so no other fault stands for this one.
-pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut Problem<'_>) {
+pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut Consequences<'_>) {
     problem.shows_at.clear();
     for (guest, _) in &fault.guests {
         if fault.is_recent {
@@ -104,7 +104,7 @@ pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut 
     }
 }
 
-pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, problem: &mut Problem<'h>) {
+pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, problem: &mut Consequences<'h>) {
     // No outage explains a bad file, and a maintenance is when it matters most.
     problem.shows_at.clear();
     problem
@@ -116,7 +116,7 @@ pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, problem: &mut Problem<'h
     problem.ends_with = first.map(|risk| Element::NextStart(risk.node.clone()));
 }
 
-pub(super) fn spread_replication(fault: &ReplicationFault, problem: &mut Problem<'_>) {
+pub(super) fn spread_replication(fault: &ReplicationFault, problem: &mut Consequences<'_>) {
     problem.shows_at = fault
         .targets()
         .into_iter()

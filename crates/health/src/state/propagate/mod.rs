@@ -52,7 +52,7 @@ impl fmt::Display for Severity {
 
 /// A fault with its consequences.
 #[derive(Debug)]
-pub struct Problem<'a> {
+pub struct Consequences<'a> {
     pub fault: &'a Fault,
     pub severity: Severity,
     /// The elements at which it shows. Whatever explains all of them is its cause.
@@ -79,7 +79,7 @@ pub struct Problem<'a> {
     pub nodes: BTreeSet<&'a NodeName>,
 }
 
-impl Problem<'_> {
+impl Consequences<'_> {
     /// Returns the name under which it is reported. `None` if it only shows as a state.
     pub fn rule(&self) -> Option<RuleId> {
         match &self.fault.kind {
@@ -151,8 +151,8 @@ impl Health<'_> {
     }
 
     /// Works out what one of the [`Self::faults`] does to the cluster.
-    pub fn problem<'h>(&'h self, fault: &'h Fault) -> Problem<'h> {
-        let mut problem = Problem {
+    pub fn problem<'h>(&'h self, fault: &'h Fault) -> Consequences<'h> {
+        let mut problem = Consequences {
             fault,
             severity: Severity::Info,
             shows_at: BTreeSet::from([fault.at.clone()]),

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
 
-use super::{Problem, Severity};
+use super::{Consequences, Severity};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -74,7 +74,11 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
 }
 
 impl Health<'_> {
-    pub(super) fn spread_network<'h>(&'h self, fault: &'h NetworkFault, problem: &mut Problem<'h>) {
+    pub(super) fn spread_network<'h>(
+        &'h self,
+        fault: &'h NetworkFault,
+        problem: &mut Consequences<'h>,
+    ) {
         let at = &problem.fault.at;
         match fault {
             NetworkFault::Switch(switch) => {
@@ -122,7 +126,11 @@ impl Health<'_> {
     }
 
     /// Adds what a port without a link takes down, at both ends if its cable joins two nodes.
-    pub(super) fn spread_outage<'h>(&'h self, outage: &'h PortOutage, problem: &mut Problem<'h>) {
+    pub(super) fn spread_outage<'h>(
+        &'h self,
+        outage: &'h PortOutage,
+        problem: &mut Consequences<'h>,
+    ) {
         let at = &problem.fault.at;
         if let Some((name, port)) = at.interface() {
             let lost = self.world.needs_lost_with(name, port);
@@ -156,7 +164,7 @@ impl Health<'_> {
         problem.explains.remove(at);
     }
 
-    fn spread_switch<'h>(&'h self, switch: &'h SwitchFault, problem: &mut Problem<'h>) {
+    fn spread_switch<'h>(&'h self, switch: &'h SwitchFault, problem: &mut Consequences<'h>) {
         let mut by_node: BTreeMap<&NodeName, Vec<&IfaceName>> = BTreeMap::new();
         for ((node, port), _) in &switch.ports {
             by_node.entry(node).or_default().push(port);
@@ -222,7 +230,7 @@ impl Health<'_> {
         lost
     }
 
-    fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Problem<'h>) {
+    fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Consequences<'h>) {
         let Some(node) = self.world.owner(&problem.fault.at) else {
             return;
         };
@@ -253,7 +261,7 @@ impl Health<'_> {
 
     /// Adds the storages of running guests. Their open connections hang when an MTU falls. New ones
     /// adapt to it, so the storages are not lost.
-    fn spread_mtu<'h>(&'h self, mismatches: &'h [MtuMismatch], problem: &mut Problem<'h>) {
+    fn spread_mtu<'h>(&'h self, mismatches: &'h [MtuMismatch], problem: &mut Consequences<'h>) {
         let mut senders = Vec::new();
         for mismatch in mismatches {
             match mismatch {
@@ -302,7 +310,7 @@ impl Health<'_> {
         node: &FreshNode<'_>,
         cards: &[ChangedCard],
         stranded: &[IfaceName],
-        problem: &mut Problem<'_>,
+        problem: &mut Consequences<'_>,
     ) {
         let name = node.name();
         let element = |interface: &IfaceName| Element::Iface(name.clone(), interface.clone());
@@ -341,7 +349,7 @@ impl Health<'_> {
         }
     }
 
-    fn spread_left_lacp(&self, link: Option<LinkNumber>, problem: &mut Problem<'_>) {
+    fn spread_left_lacp(&self, link: Option<LinkNumber>, problem: &mut Consequences<'_>) {
         let Some((name, bond)) = problem.fault.at.interface() else {
             return;
         };

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 
 use facts::name::NodeName;
 
-use super::{Problem, Severity};
+use super::{Consequences, Severity};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
@@ -139,7 +139,7 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
 }
 
 impl Health<'_> {
-    pub(super) fn spread_path<'h>(&'h self, fault: &'h PathFault, problem: &mut Problem<'h>) {
+    pub(super) fn spread_path<'h>(&'h self, fault: &'h PathFault, problem: &mut Consequences<'h>) {
         let (world, place) = (&self.world, &fault.place);
         problem.suspects = place.suspects();
         problem.nodes.extend(place.ends.keys().map(|end| &end.node));
@@ -226,7 +226,7 @@ impl Health<'_> {
         &self,
         fault: &PathFault,
         users: &[(&NodeName, &Need)],
-        problem: &mut Problem<'_>,
+        problem: &mut Consequences<'_>,
     ) {
         let place = &fault.place;
         let mut needs = users.to_vec();
@@ -284,7 +284,7 @@ impl Health<'_> {
     }
 
     /// Adds what else suffers from ports that fail their tests.
-    fn spread_from_ports(&self, fault: &PathFault, problem: &mut Problem<'_>) {
+    fn spread_from_ports(&self, fault: &PathFault, problem: &mut Consequences<'_>) {
         let (graph, place) = (&self.world.graph, &fault.place);
 
         let mut troubled = BTreeSet::new();
@@ -367,7 +367,7 @@ impl Health<'_> {
 
     /// Lets a lossy port explain a loss of quorum. It can break corosync's ring for everybody, so that
     /// nodes part although their links are up. That holds unless a link is down elsewhere.
-    fn explain_parted_nodes(&self, problem: &mut Problem<'_>) {
+    fn explain_parted_nodes(&self, problem: &mut Consequences<'_>) {
         let is_on_ring = problem
             .explains
             .iter()
@@ -388,7 +388,7 @@ impl Health<'_> {
             .extend(self.knet_networks().into_iter().map(Element::Network));
     }
 
-    pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, problem: &mut Problem<'h>) {
+    pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, problem: &mut Consequences<'h>) {
         if fault.pairs.is_empty() {
             return;
         }
@@ -470,7 +470,7 @@ impl Health<'_> {
         connections
     }
 
-    pub(super) fn spread_loop<'h>(&'h self, fault: &'h LoopFault, problem: &mut Problem<'h>) {
+    pub(super) fn spread_loop<'h>(&'h self, fault: &'h LoopFault, problem: &mut Consequences<'h>) {
         problem.nodes.extend(fault.ports.keys());
         if !fault.does_harm() {
             return;

@@ -6,7 +6,7 @@ use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
-use super::{Problem, Severity};
+use super::{Consequences, Severity};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -52,7 +52,7 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
 }
 
 impl Health<'_> {
-    pub(super) fn spread_presence(&self, fault: &PresenceFault, problem: &mut Problem<'_>) {
+    pub(super) fn spread_presence(&self, fault: &PresenceFault, problem: &mut Consequences<'_>) {
         let world = &self.world;
         let agent_path = |name: &NodeName| Element::Need(name.clone(), Purpose::Collector);
 
@@ -99,7 +99,12 @@ impl Health<'_> {
     /// Limits the problem of a node that still runs to its links to the `peers` that miss it. Its
     /// other faults may be the cause and must stay visible, and it may share a partition with other
     /// nodes.
-    fn spread_cut_off(&self, node: &FreshNode<'_>, peers: &[NodeName], problem: &mut Problem<'_>) {
+    fn spread_cut_off(
+        &self,
+        node: &FreshNode<'_>,
+        peers: &[NodeName],
+        problem: &mut Consequences<'_>,
+    ) {
         let mut links = self.lost_with_nodes(&[node.name().clone()].into());
         links.retain(|link| link.nodes().into_iter().any(|end| peers.contains(end)));
         if !links.is_empty() {
@@ -113,7 +118,11 @@ impl Health<'_> {
         }
     }
 
-    pub(super) fn spread_quorum<'h>(&'h self, fault: &'h QuorumFault, problem: &mut Problem<'h>) {
+    pub(super) fn spread_quorum<'h>(
+        &'h self,
+        fault: &'h QuorumFault,
+        problem: &mut Consequences<'h>,
+    ) {
         let world = &self.world;
         problem.severity = Severity::Critical;
 
@@ -137,7 +146,7 @@ impl Health<'_> {
         }
     }
 
-    fn spread_loss<'h>(&'h self, loss: &'h QuorumLoss, problem: &mut Problem<'h>) {
+    fn spread_loss<'h>(&'h self, loss: &'h QuorumLoss, problem: &mut Consequences<'h>) {
         let world = &self.world;
         problem.ends_with = Some(match problem.fault.at.node() {
             Some(name) => Element::Membership(name.clone()),
@@ -194,14 +203,14 @@ impl Health<'_> {
     }
 
     /// A membership needs every pair of nodes, so some links to a lost node can still work.
-    fn leave_out_working_links(&self, problem: &mut Problem<'_>) {
+    fn leave_out_working_links(&self, problem: &mut Consequences<'_>) {
         let links = &mut problem.shows_at;
         if links.iter().any(|link| self.state(link) == State::Broken) {
             links.retain(|link| self.state(link) != State::Working);
         }
     }
 
-    pub(super) fn spread_watchdog(&self, fault: &WatchdogFault, problem: &mut Problem<'_>) {
+    pub(super) fn spread_watchdog(&self, fault: &WatchdogFault, problem: &mut Consequences<'_>) {
         let Some(name) = problem.fault.at.node() else {
             return;
         };

@@ -4,7 +4,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use super::effect::ceph_storages;
-use super::{Problem, Severity, host};
+use super::{Consequences, Severity, host};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -14,7 +14,7 @@ use crate::topology::{Failures, Need, PathState, PortFailure, SharedService};
 use crate::world::{Bond, ceph};
 
 impl Health<'_> {
-    pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Problem<'h>) {
+    pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Consequences<'h>) {
         match &problem.fault.kind {
             Kind::Link(LinkFault::NoLink { outage, .. }) => match outage {
                 Some(outage) => self.spread_outage(outage, problem),
@@ -72,7 +72,12 @@ impl Health<'_> {
         }
     }
 
-    fn spread_link<'h>(&'h self, fault: &LinkFault, effect: Effect, problem: &mut Problem<'h>) {
+    fn spread_link<'h>(
+        &'h self,
+        fault: &LinkFault,
+        effect: Effect,
+        problem: &mut Consequences<'h>,
+    ) {
         let Some((name, interface)) = problem.fault.at.interface() else {
             return;
         };
@@ -106,7 +111,7 @@ impl Health<'_> {
         &'h self,
         fault: &SettingFault,
         effect: Effect,
-        problem: &mut Problem<'h>,
+        problem: &mut Consequences<'h>,
     ) {
         let at = &problem.fault.at;
         let Some(node) = self.world.owner(at) else {
@@ -160,7 +165,7 @@ impl Health<'_> {
         }
     }
 
-    fn spread_storage<'h>(&'h self, fault: &'h StorageFault, problem: &mut Problem<'h>) {
+    fn spread_storage<'h>(&'h self, fault: &'h StorageFault, problem: &mut Consequences<'h>) {
         let at = &problem.fault.at;
         problem.shows_at.clear();
         for (outage, need) in self.needed_outages(at, fault) {
@@ -229,7 +234,7 @@ impl Health<'_> {
         self.world.server_or_need(name, need)
     }
 
-    fn spread_ceph<'h>(&'h self, fault: &'h CephFault, problem: &mut Problem<'h>) {
+    fn spread_ceph<'h>(&'h self, fault: &'h CephFault, problem: &mut Consequences<'h>) {
         let world = &self.world;
         let public = |node: &NodeName| Element::Need(node.clone(), Purpose::CephPublic);
         match fault {
@@ -316,7 +321,7 @@ impl Health<'_> {
     /// Makes one problem of the cables that together take all corosync links of a node. The one that
     /// failed last explains the others, and what follows from all of them. The alarm is the loss of
     /// the node's vote, which comes within seconds.
-    pub(super) fn join_cut_links<'h>(&'h self, problem: &mut Problem<'h>) {
+    pub(super) fn join_cut_links<'h>(&'h self, problem: &mut Consequences<'h>) {
         let (Kind::Link(_), Some((name, _))) = (&problem.fault.kind, problem.fault.at.interface())
         else {
             return;
@@ -372,7 +377,7 @@ impl Health<'_> {
         node: &FreshNode<'h>,
         interface: &IfaceName,
         failure: PortFailure,
-        problem: &mut Problem<'h>,
+        problem: &mut Consequences<'h>,
     ) {
         let name = node.name();
         problem.explains.extend(self.lost_with(node, [interface]));

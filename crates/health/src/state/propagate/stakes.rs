@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::NodeName;
 
-use super::{Problem, Severity};
+use super::{Consequences, Severity};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
@@ -43,7 +43,7 @@ pub enum Stake {
 pub type Stakes = BTreeMap<Stake, State>;
 
 impl Health<'_> {
-    pub(super) fn stakes(&self, problem: &Problem<'_>) -> Stakes {
+    pub(super) fn stakes(&self, problem: &Consequences<'_>) -> Stakes {
         let of_nodes = |stake: fn(NodeName) -> Stake, state| stakes_of_nodes(problem, stake, state);
         let of_all = |stake: fn(NodeName) -> Stake| {
             let nodes = self.world.enrolled();
@@ -122,7 +122,7 @@ impl Health<'_> {
     }
 
     /// Returns the needs that pass a problem's place, or any of its suspects.
-    fn network_stakes(&self, problem: &Problem<'_>) -> Stakes {
+    fn network_stakes(&self, problem: &Consequences<'_>) -> Stakes {
         let fault = problem.fault;
         let mut places = BTreeSet::from_iter(problem.shows_at.iter().chain(&problem.explains));
         let sufferers = super::path::sufferers(&self.world, &fault.kind);
@@ -206,13 +206,17 @@ fn narrowed_need(mismatch: &MtuMismatch) -> Option<Stake> {
 }
 
 /// Returns one stake for the node that has the problem, and for each that suffers from it.
-fn stakes_of_nodes(problem: &Problem<'_>, stake: fn(NodeName) -> Stake, state: State) -> Stakes {
+fn stakes_of_nodes(
+    problem: &Consequences<'_>,
+    stake: fn(NodeName) -> Stake,
+    state: State,
+) -> Stakes {
     let nodes = problem.fault.at.node().into_iter();
     let nodes = nodes.chain(problem.nodes.iter().copied());
     nodes.map(|name| (stake(name.clone()), state)).collect()
 }
 
-fn boot_stakes(fault: &BootFault, problem: &Problem<'_>) -> Stakes {
+fn boot_stakes(fault: &BootFault, problem: &Consequences<'_>) -> Stakes {
     let of_boot = |is_certain| stakes_of_nodes(problem, Stake::Boot, broken_if(is_certain));
     match fault {
         BootFault::Files { .. } => stakes_of_nodes(problem, Stake::Files, State::Broken),
@@ -239,7 +243,7 @@ fn boot_stakes(fault: &BootFault, problem: &Problem<'_>) -> Stakes {
 }
 
 /// Returns only the needs that fail, for a problem that leaves the other traffic on their ports alone.
-fn stakes_of_users(problem: &Problem<'_>) -> Stakes {
+fn stakes_of_users(problem: &Consequences<'_>) -> Stakes {
     let needs = problem.lost_needs.iter().chain(&problem.impaired_needs);
     needs
         .map(|&(name, need)| {
@@ -252,7 +256,7 @@ fn stakes_of_users(problem: &Problem<'_>) -> Stakes {
 }
 
 /// Whether a problem on a corosync link can cost packets now, and not only redundancy or a little time.
-fn makes_corosync_stumble(problem: &Problem<'_>) -> bool {
+fn makes_corosync_stumble(problem: &Consequences<'_>) -> bool {
     match &problem.fault.kind {
         Kind::Knet(KnetFault {
             trouble: KnetTrouble::Slow { .. },

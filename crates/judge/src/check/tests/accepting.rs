@@ -7,7 +7,7 @@ use super::*;
 use crate::advice::COLLECTOR_INSIDE;
 use crate::rule::faults::{NO_BACKUP_SEEN, NODE_LEFT};
 
-/// Accepts the incident whose number the verdict gives for this kind of reason.
+/// Accepts the problem whose number the verdict gives for this kind of reason.
 #[track_caller]
 pub(super) fn accept(
     fixture: &mut ClusterFixture,
@@ -19,7 +19,7 @@ pub(super) fn accept(
         .iter()
         .find(|reason| reason.kind == kind)
         .unwrap();
-    let number = reason.incident.unwrap();
+    let number = reason.problem.unwrap();
     assert!(
         reason
             .remedy
@@ -27,8 +27,8 @@ pub(super) fn accept(
             .contains(&format!("quorate mute {number} --accept"))
     );
 
-    let mut all = fixture.incidents().into_iter();
-    let found = all.find(|found| found.incident == Some(number)).unwrap();
+    let mut all = fixture.problems().into_iter();
+    let found = all.find(|found| found.problem == Some(number)).unwrap();
     fixture.accepted.push((found.rule, found.subject));
     found.rule
 }
@@ -77,7 +77,7 @@ fn acceptance_brings_no_votes_back() {
 #[test]
 fn acceptance_expires_without_new_findings() {
     let mut fixture = with_accepted_outage();
-    let found = fixture.incidents();
+    let found = fixture.problems();
     fixture.advance_s(30 * 86_400);
 
     let verdict = check(

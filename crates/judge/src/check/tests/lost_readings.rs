@@ -188,7 +188,7 @@ fn without_part(fact: &facts::report::Fact, index: usize) -> Option<facts::repor
         _ => return None,
     }
 
-    let problems = vec![Problem::whole("a file", "it could not be read")];
+    let problems = vec![ReadProblem::whole("a file", "it could not be read")];
     family.known(&value.to_string(), at, problems).ok()
 }
 

@@ -12,7 +12,7 @@ use facts::proxmox::ha::{Ha, HaNodeState, HaService, ManagerStatus, ServiceState
 use facts::proxmox::ha_config::{Datacenter, HaConfig, ShutdownPolicy};
 use facts::proxmox::tasks::{RunningTask, Task, TaskKind};
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::report::{Family, NodeReport};
 use facts::system::boot::FileSystem;
 use facts::system::power::PowerState;
@@ -71,7 +71,7 @@ fn request(nodes: &[&str], action: Action) -> Request {
 
 fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
     let scene = fixture.scene();
-    let verdict = check(&scene, &fixture.incidents(), &request(nodes, action));
+    let verdict = check(&scene, &fixture.problems(), &request(nodes, action));
     for reason in &verdict.reasons {
         crate::testing::assert_short(&reason.text);
     }
@@ -453,7 +453,7 @@ fn partly_read_data_of_the_target_makes_the_verdict_unknown() {
         with_service(&mut fixture, None, &ServiceState::Started);
         assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
         fixture.edit("pve-03", |report| {
-            let problem = Problem::whole("etc/pve", "it could not be read");
+            let problem = ReadProblem::whole("etc/pve", "it could not be read");
             match family {
                 "power" => flaw(&mut report.power, problem),
                 "boot" => flaw(&mut report.boot, problem),
@@ -476,7 +476,7 @@ fn partly_read_data_of_the_target_makes_the_verdict_unknown() {
     }
 }
 
-fn flaw<T>(reading: &mut Reading<T>, problem: Problem) {
+fn flaw<T>(reading: &mut Reading<T>, problem: ReadProblem) {
     if let Reading::Known { problems, .. } = reading {
         problems.push(problem);
     }
@@ -634,7 +634,7 @@ fn without_these(fixture: &ClusterFixture, elements: &[Element]) -> Verdict {
     let mut request = request(&[], Action::Reboot);
     request.elements.extend(elements.iter().cloned());
 
-    let verdict = check(&scene, &fixture.incidents(), &request);
+    let verdict = check(&scene, &fixture.problems(), &request);
     lost_readings::check_refusal(&scene, &verdict);
     verdict
 }

@@ -8,7 +8,7 @@ use super::*;
 /// Returns a cluster in which pve-02 sends this family with `problems`, after `edit` of its JSON.
 fn sent(
     family: Family,
-    problems: Vec<Problem>,
+    problems: Vec<ReadProblem>,
     edit: impl FnOnce(&mut serde_json::Value),
 ) -> ClusterFixture {
     let mut fixture = ordinary(4);
@@ -22,7 +22,7 @@ fn sent(
 }
 
 fn older(family: Family) -> ClusterFixture {
-    sent(family, vec![Problem::other_format(1, 2)], |_| {})
+    sent(family, vec![ReadProblem::other_format(1, 2)], |_| {})
 }
 
 /// The state from which the first screen takes "Nothing is wrong".
@@ -45,9 +45,9 @@ fn older_agent_gives_unknown_and_is_named() {
 /// During an upgrade, the collector comes first.
 #[test]
 fn older_agent_raises_no_fault() {
-    let healthy = ordinary(4).incidents();
+    let healthy = ordinary(4).problems();
     for &family in Family::ALL {
-        let found = older(family).incidents();
+        let found = older(family).problems();
         assert!(
             found.iter().all(|one| healthy.contains(one)),
             "{family:?}: {found:?}"

@@ -1,7 +1,7 @@
 //! The graph of needs and paths, prepared for display: all networks of a cluster ([`Overview`]),
 //! and the ways from one place to another ([`Trace`]).
 //!
-//! Nothing here raises an incident or affects a verdict. Every state is that of
+//! Nothing here raises a problem or affects a verdict. Every state is that of
 //! [`health::state::Health`], and `None` for an element that the cluster does not have.
 
 mod attachment;

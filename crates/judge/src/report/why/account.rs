@@ -7,10 +7,10 @@ use facts::journal::Ending;
 use facts::name::NodeName;
 use facts::name::list::listed;
 
+use super::ailment::Ailment;
 use super::cause;
 use super::changes::{self, RECENT_DAYS};
 use super::clock::{DAY, MINUTE, Ms, timestamp};
-use super::fault::Fault;
 use super::outage::{Case, Fate, LEAD, Outage, was_running};
 use super::report::{Account, Line, sections};
 use super::timeline::{LEAVING, What};
@@ -73,9 +73,9 @@ impl Writer<'_> {
         let mut shown = Vec::new();
         for moment in analysis.timeline.all() {
             let (is_own, lead) = match moment.what {
-                What::LinkUp(_) | What::Fault(Fault::TokenLost) => continue,
+                What::LinkUp(_) | What::Ailment(Ailment::TokenLost) => continue,
                 What::Booted | What::Joined | What::QuorumGained => (true, 0),
-                What::Fault(_) => (moment.at <= end && affected.contains(&moment.node), LEAD),
+                What::Ailment(_) => (moment.at <= end && affected.contains(&moment.node), LEAD),
                 _ => (moment.at <= end, 2 * MINUTE),
             };
             if is_own

@@ -7,8 +7,8 @@ use facts::journal::past::Past;
 use facts::journal::{Daemon, Ending, FenceCause, SymptomKind};
 use facts::name::NodeName;
 
+use super::ailment::Ailment;
 use super::clock::{MINUTE, Ms, SECOND};
-use super::fault::Fault;
 use super::outage::{Case, Fate, LEAD, Outage, PAUSE, was_running};
 use super::timeline::{LEAVING, Moment, Timeline, What};
 
@@ -28,7 +28,7 @@ pub(super) struct Cause {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Kind {
-    Fault(Fault),
+    Ailment(Ailment),
     CarrierLost,
     /// The nodes left on purpose, and the rest had too few votes.
     TooFewVotes,
@@ -121,7 +121,7 @@ impl<'a> Onset<'a> {
 
         found.sort_by_key(|cause| {
             // A driver that resets a hung card also takes its link down.
-            let is_hang = matches!(cause.kind, Kind::Fault(Fault::CardHung(_)));
+            let is_hang = matches!(cause.kind, Kind::Ailment(Ailment::CardHung(_)));
             (
                 Reverse(cause.nodes.len()),
                 !is_hang,
@@ -139,27 +139,27 @@ impl<'a> Onset<'a> {
         let fault = match &moment.what {
             What::CardDown(_) if is_cut_off => return Some(Kind::CarrierLost),
             What::CardError(_) if is_cut_off => {
-                return Some(Kind::Fault(Fault::Host(SymptomKind::CardErrors)));
+                return Some(Kind::Ailment(Ailment::Host(SymptomKind::CardErrors)));
             }
             what => what.fault()?,
         };
 
         let fits = match fault {
-            Fault::CardHung(_) => age <= PAUSE,
+            Ailment::CardHung(_) => age <= PAUSE,
             // A node that sees its peers go is working. Its trouble is in the network.
             _ if self.has_noticed(&moment.node) => false,
-            Fault::Host(
+            Ailment::Host(
                 SymptomKind::MachineCheck | SymptomKind::StorageFailure | SymptomKind::KernelFault,
             ) => age <= LEAD,
-            Fault::Host(SymptomKind::OutOfMemory)
-            | Fault::PmxcfsFailed
-            | Fault::DaemonFailed(
+            Ailment::Host(SymptomKind::OutOfMemory)
+            | Ailment::PmxcfsFailed
+            | Ailment::DaemonFailed(
                 Daemon::Corosync | Daemon::Pmxcfs | Daemon::HaLrm | Daemon::WatchdogMux,
             ) => age <= PAUSE,
             // Nodes run for weeks with the other faults.
             _ => false,
         };
-        fits.then(|| Kind::Fault(fault.clone()))
+        fits.then(|| Kind::Ailment(fault.clone()))
     }
 
     /// Returns the candidates that follow from how the nodes failed, the most specific first.
@@ -191,7 +191,10 @@ impl<'a> Onset<'a> {
         let crashed = self.nodes_with(Fate::Ended(Ending::Crashed));
         [
             Cause::new(Kind::TooFewVotes, left),
-            Cause::new(Kind::Fault(Fault::Host(SymptomKind::KernelFault)), crashed),
+            Cause::new(
+                Kind::Ailment(Ailment::Host(SymptomKind::KernelFault)),
+                crashed,
+            ),
             Cause::new(Kind::HaStuck, self.fenced_nodes(FenceCause::HaStuck)),
             Cause::new(Kind::Stalled, stalled),
             self.died_together(),

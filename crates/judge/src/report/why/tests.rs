@@ -497,7 +497,7 @@ fn disk_errors_are_a_fault_unless_a_stick_was_pulled() {
 }
 
 #[test]
-fn collectors_incidents_are_listed_with_their_time() {
+fn collectors_problems_are_listed_with_their_time() {
     let recorded = [
         (second(1_010), "switch sw-a is down".to_owned()),
         (second(20_000), "storage nas is slow".to_owned()),

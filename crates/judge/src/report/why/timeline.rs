@@ -7,8 +7,8 @@ use facts::journal::{Daemon, JournalEvent, Meaning};
 use facts::name::{IfaceName, NodeName, is_guest_interface};
 use facts::parse::past::detail;
 
+use super::ailment::{Ailment, find_faults};
 use super::clock::{MINUTE, Ms, SECOND};
-use super::fault::{Fault, find_faults};
 
 /// A node leaves the membership within this time after it has said so.
 pub(super) const LEAVING: Ms = 30 * SECOND;
@@ -42,14 +42,14 @@ pub(super) enum What {
     PowerButton,
     ShutdownAsked,
     /// The first of a series of lines that show this fault.
-    Fault(Fault),
+    Ailment(Ailment),
     Booted,
 }
 
 impl What {
-    pub(super) fn fault(&self) -> Option<&Fault> {
+    pub(super) fn fault(&self) -> Option<&Ailment> {
         match self {
-            Self::Fault(fault) => Some(fault),
+            Self::Ailment(fault) => Some(fault),
             _ => None,
         }
     }

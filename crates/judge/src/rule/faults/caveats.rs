@@ -26,7 +26,7 @@ use crate::scene::Scene;
 /// The age up to which a backup counts as recent. It is long enough for a weekly job.
 pub(crate) const BACKUP_DAYS: i64 = 8;
 const DAY_MS: i64 = 86_400_000;
-/// Ceph warns during each recovery, which should not fill the list of incidents.
+/// Ceph warns during each recovery, which should not fill the list of problems.
 const CEPH_RECOVERS_MS: u64 = 300_000;
 
 pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {

@@ -16,7 +16,7 @@ use health::world::delay::Delay;
 /// permanently.
 const BROKEN_FOR_MS: i64 = 600_000;
 
-enum Fault<'a> {
+enum Irregularity<'a> {
     Overdue,
     /// The work is no longer safe, so its nodes must stay up.
     Withdrawn,
@@ -47,21 +47,21 @@ pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
         && maintenance.state == MaintenanceState::Broken
         && scene.now.unix_ms.saturating_sub(maintenance.since_unix_ms) < BROKEN_FOR_MS
     {
-        found.push(finding(scene, maintenance, Fault::Broken));
+        found.push(finding(scene, maintenance, Irregularity::Broken));
     }
     found
 }
 
-fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Fault<'a>> {
+fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregularity<'a>> {
     let mut faults = Vec::new();
     if maintenance.is_overdue && maintenance.state != MaintenanceState::Settled {
-        faults.push(Fault::Overdue);
+        faults.push(Irregularity::Overdue);
     }
     if maintenance.state == MaintenanceState::Withdrawn {
-        faults.push(Fault::Withdrawn);
+        faults.push(Irregularity::Withdrawn);
     }
     if let Some(verdict) = &maintenance.grant.overrode {
-        faults.push(Fault::Forced(&verdict.sentence));
+        faults.push(Irregularity::Forced(&verdict.sentence));
     }
 
     let revoked = scene
@@ -69,15 +69,15 @@ fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Fault<'
         .identities
         .revoked_since(&maintenance.grant.nodes, maintenance.began_unix_ms);
     if !revoked.is_empty() {
-        faults.push(Fault::Revoked(revoked));
+        faults.push(Irregularity::Revoked(revoked));
     }
     faults
 }
 
-fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Fault<'_>) -> Finding {
+fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>) -> Finding {
     let names = maintenance.names();
     let (rule, headline, detail, fix) = match fault {
-        Fault::Overdue => (
+        Irregularity::Overdue => (
             MAINTENANCE_OVERDUE,
             format!("the maintenance of {names} takes longer than planned"),
             "it blocks other maintenance",
@@ -86,7 +86,7 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Fault<'_>) -> Fi
                 maintenance.break_command()
             ),
         ),
-        Fault::Withdrawn => (
+        Irregularity::Withdrawn => (
             MAINTENANCE_WITHDRAWN,
             format!("it is no longer safe to take {names} down"),
             maintenance.withdrawn_because.as_str(),
@@ -95,7 +95,7 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Fault<'_>) -> Fi
                 maintenance.end_command()
             ),
         ),
-        Fault::Forced(verdict) => (
+        Irregularity::Forced(verdict) => (
             MAINTENANCE_OVERRIDDEN,
             format!("maintenance of {names} was forced against the verdict"),
             verdict,
@@ -104,13 +104,13 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Fault<'_>) -> Fi
                 maintenance.end_command().words("--not-rebooted")
             ),
         ),
-        Fault::Revoked(nodes) => (
+        Irregularity::Revoked(nodes) => (
             MAINTENANCE_NODE_REVOKED,
             format!("{} was revoked during its maintenance", enumerated(nodes)),
             "other maintenance stays blocked",
             maintenance.break_advice(),
         ),
-        Fault::Broken => (
+        Irregularity::Broken => (
             MAINTENANCE_BROKEN,
             format!("the maintenance of {names} was ended by force"),
             "",

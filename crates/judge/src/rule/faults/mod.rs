@@ -1,4 +1,4 @@
-//! Presents the faults of the diagnosis as findings, for the incidents and the checks.
+//! Presents the faults of the diagnosis as findings, for the problems and the checks.
 
 mod caveats;
 mod maintenance;
@@ -16,7 +16,7 @@ use crate::finding::{Finding, Severity};
 use crate::scene::Scene;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
-use health::state::Problem;
+use health::state::Consequences;
 use health::words;
 use health::world::reset::Reset;
 
@@ -73,7 +73,7 @@ pub(crate) fn in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
         .collect()
 }
 
-/// Returns the faults that are too little for an incident, and still put something at stake.
+/// Returns the faults that are too little for a problem, and still put something at stake.
 pub(crate) fn unreported(scene: &Scene<'_>) -> Vec<Finding> {
     let mut problems = scene.health().problems();
     problems.retain(|problem| problem.severity == Severity::Info && !problem.stakes.is_empty());
@@ -127,7 +127,7 @@ pub(super) fn finding_of(scene: &Scene<'_>, fault: &Fault) -> Option<Finding> {
     Some(found)
 }
 
-fn finding(problem: Problem<'_>) -> Finding {
+fn finding(problem: Consequences<'_>) -> Finding {
     let fault = problem.fault;
     let words = words::describe(fault);
     let mut text = Text::from_clauses(words.headline, words.details);

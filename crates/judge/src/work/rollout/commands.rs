@@ -271,7 +271,7 @@ fn accept_collector_command(
         return None;
     }
 
-    let accept = shell!("quorate mute {}", inside.incident?);
+    let accept = shell!("quorate mute {}", inside.problem?);
     Some(Command::new(
         "Unless you move the collector, do without alerts during the reboot",
         accept.clone().words("--accept --for 1d --reason updates"),

@@ -77,7 +77,7 @@ impl Site {
         for seconds in [0, 0, seconds, 0, 0] {
             self.fixture.advance_s(seconds);
             let scene = self.fixture.scene();
-            let found = self.fixture.incidents();
+            let found = self.fixture.problems();
             let steps = self
                 .watch
                 .update(scene.maintenances.unwrap(), &found, &scene);
@@ -133,7 +133,7 @@ impl Site {
 
     fn progress(&self) -> Progress<'_> {
         let scene = self.fixture.scene();
-        Progress::new(&scene, &self.fixture.incidents(), self.maintenances())
+        Progress::new(&scene, &self.fixture.problems(), self.maintenances())
     }
 
     fn status(&self, node: &str) -> Status {
@@ -148,7 +148,7 @@ impl Site {
 
     fn canary(&self, node: &str) -> Option<Reason> {
         let request = Request::of_nodes([name(node)], Action::Upgrade);
-        let verdict = check::check(&self.fixture.scene(), &self.fixture.incidents(), &request);
+        let verdict = check::check(&self.fixture.scene(), &self.fixture.problems(), &request);
         let mut reasons = verdict.reasons_for(check::Answer::NoGo);
         let reason = reasons.find(|it| it.kind == ReasonKind::CanaryFailed)?;
         assert_eq!(verdict.answer, Answer::NoGo);
@@ -798,7 +798,7 @@ fn guest_without_ha_moves_to_an_updated_node_if_it_can() {
     let listed = |site: &Site| {
         let all = commands(
             &site.fixture.scene(),
-            &site.fixture.incidents(),
+            &site.fixture.problems(),
             &site.progress(),
         );
         Vec::from_iter(all.into_iter().map(|step| step.command.to_string())).join("\n")
@@ -834,7 +834,7 @@ fn commands_for_the_collectors_node_begin_with_its_acceptance() {
     site.ask(RolloutChange::Start, &["pve-01"]);
     let all = commands(
         &site.fixture.scene(),
-        &site.fixture.incidents(),
+        &site.fixture.problems(),
         &site.progress(),
     );
     expect!["quorate mute 4 --accept --for 1d --reason updates"]
@@ -851,7 +851,7 @@ fn unproven_site(guests: &str) -> ClusterFixture {
 /// Describes the first moves for pve-01.
 fn first_moves(fixture: &ClusterFixture) -> String {
     let (scene, maintenances) = (fixture.scene(), Maintenances::default());
-    let progress = Progress::new(&scene, &fixture.incidents(), &maintenances);
+    let progress = Progress::new(&scene, &fixture.problems(), &maintenances);
 
     let mut lines = Vec::new();
     for guest in super::guests(&scene, &progress, &name("pve-01")) {

@@ -1,4 +1,4 @@
-//! Selects the measurements that concern an incident, by the elements of its findings.
+//! Selects the measurements that concern a problem, by the elements of its findings.
 
 use crate::convert::FromModel as _;
 use facts::name::{IfaceName, NodeName};
@@ -6,16 +6,12 @@ use health::element::purpose::Purpose;
 use health::topology::{SwitchOf, Topology};
 use proto::v1::subject::Kind;
 use proto::v1::trend_series::Origin;
-use proto::v1::{self, GetTrendsResponse, Incident, TrendSeries};
+use proto::v1::{self, GetTrendsResponse, Problem, TrendSeries};
 
-/// Removes the series of other elements, the marks of other incidents, and the changes of other nodes.
-pub fn narrow_to_incident(
-    trends: &mut GetTrendsResponse,
-    incident: &Incident,
-    topology: &Topology,
-) {
+/// Removes the series of other elements, the marks of other problems, and the changes of other nodes.
+pub fn narrow_to_problem(trends: &mut GetTrendsResponse, problem: &Problem, topology: &Topology) {
     let elements = Vec::from_iter(
-        incident
+        problem
             .subjects()
             .filter_map(|subject| subject.kind.as_ref()),
     );
@@ -26,12 +22,11 @@ pub fn narrow_to_incident(
             .any(|element| concerns_series(element, series, topology))
     });
 
-    trends.marks.retain(|mark| {
-        mark.incident
-            .is_none_or(|number| incident.has_number(number))
-    });
-    if !incident.nodes.is_empty() {
-        let nodes = &incident.nodes;
+    trends
+        .marks
+        .retain(|mark| mark.problem.is_none_or(|number| problem.has_number(number)));
+    if !problem.nodes.is_empty() {
+        let nodes = &problem.nodes;
         trends
             .changes
             .retain(|change| change.nodes.iter().any(|node| nodes.contains(node)));

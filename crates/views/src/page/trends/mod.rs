@@ -15,7 +15,7 @@ use crate::html::time_axis::{Bar, TimeAxis};
 use crate::text;
 use plot::{METRICS, Plot};
 
-pub use concern::narrow_to_incident;
+pub use concern::narrow_to_problem;
 
 /// The most changes listed. The newest are shown.
 const MAX_CHANGES: usize = 20;
@@ -24,7 +24,7 @@ const MIN_STEPS: u32 = 4;
 /// Each kind of mark with its name, which is also part of its CSS class.
 const MARKS: [(TrendMarkKind, &str); 3] = [
     (TrendMarkKind::Backup, "backup"),
-    (TrendMarkKind::Incident, "incident"),
+    (TrendMarkKind::Problem, "problem"),
     (TrendMarkKind::Maintenance, "maintenance"),
 ];
 

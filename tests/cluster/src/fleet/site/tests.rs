@@ -12,7 +12,7 @@ use judge::rule::{self, Urgency};
 use judge::scene::{Scene, Thresholds};
 
 use super::*;
-use crate::Fault;
+use crate::DemoFault;
 
 fn now() -> Now {
     Now {
@@ -46,7 +46,7 @@ fn receive(cluster: &mut Cluster, number: usize, sent: Option<&NodeFacts>) {
 }
 
 /// Returns the demo's cluster as a collector sees it, which has known it healthy before the fault.
-fn demo(fault: Option<Fault>) -> Cluster {
+fn demo(fault: Option<DemoFault>) -> Cluster {
     let (site, mut cluster) = (
         DemoSite::new(demo_site(8, 0).unwrap()).unwrap(),
         Cluster::default(),
@@ -93,7 +93,7 @@ fn healthy_demo_is_quiet_and_safe_to_reboot() {
 
 #[test]
 fn each_fault_is_found_by_its_rule() {
-    for fault in Fault::ALL {
+    for fault in DemoFault::ALL {
         let (mut found, _) = judge(&demo(Some(fault)), "pve-01");
         found.retain(is_alarm);
         let is_found = found.iter().any(|finding| finding.rule == fault.rule);
@@ -114,7 +114,7 @@ fn each_fault_is_found_by_its_rule() {
 
 #[test]
 fn only_the_node_that_would_not_boot_gets_no_go() {
-    let cluster = demo(Some(Fault::BOOT_BROKEN));
+    let cluster = demo(Some(DemoFault::BOOT_BROKEN));
     assert_eq!(judge(&cluster, "pve-07").1.answer, Answer::NoGo);
     assert_eq!(judge(&cluster, "pve-03").1.answer, Answer::Go);
 }
@@ -127,7 +127,7 @@ fn update_has_only_what_a_fault_changed() {
 
     site.now()
         .unwrap()
-        .play(Fault::MTU_WRONG.event(true))
+        .play(DemoFault::MTU_WRONG.event(true))
         .unwrap();
     let update = node.update().unwrap().unwrap();
     let mut families = Vec::from_iter(update.changed.iter().map(v1::Fact::family));

@@ -411,13 +411,13 @@ impl Environment {
         })
     }
 
-    /// Pulls a cable to open an incident. Its number replaces the example number in later commands.
-    pub(super) fn have_an_incident(&mut self) -> Result<()> {
+    /// Pulls a cable to open a problem. Its number replaces the example number in later commands.
+    pub(super) fn have_a_problem(&mut self) -> Result<()> {
         self.rack.cut_cable("pve-02", 1)?;
-        let number = wait_until("an incident", TIMEOUT, || {
+        let number = wait_until("a problem", TIMEOUT, || {
             let output = self.shell(NODE, "quorate status --json")?;
             let answer: Value = serde_json::from_slice(&output.stdout)?;
-            let first = answer.pointer("/clusters/0/incidents/0/number");
+            let first = answer.pointer("/clusters/0/problems/0/number");
             Ok(first.and_then(Value::as_u64))
         })?;
         self.fill_in("mute 12", &format!("mute {number}"));

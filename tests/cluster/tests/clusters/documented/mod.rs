@@ -49,7 +49,7 @@ const ASKED: [&str; 9] = [
     "docs/guide/network.md",
     "docs/reference/page.md",
 ];
-/// The prefixes of commands that need an open incident, and so run after a cable was pulled.
+/// The prefixes of commands that need an open problem, and so run after a cable was pulled.
 const PULLED: [&str; 1] = ["quorate mute"];
 /// The documents about long-term administration. Their commands run in a separate test.
 const OPERATED: [&str; 3] = [
@@ -111,7 +111,7 @@ fn setup_and_query_commands_in_docs_run() {
     environment.make_operator("anna").unwrap();
     environment.have_a_receiver("ops").unwrap();
     environment.run_all(&asked).unwrap();
-    environment.have_an_incident().unwrap();
+    environment.have_a_problem().unwrap();
 
     environment.run_all(&pulled).unwrap();
     assert!(

@@ -41,7 +41,7 @@ fn check_storage_failure_is_reported(harness: &FleetHarness) {
     assert_eq!(answered(harness, "healthz"), "200");
     let stored = harness.stored();
     assert_eq!(stored.len(), AGENTS, "what was kept can be read");
-    harness.wait_for_incident("collector-store");
+    harness.wait_for_problem("collector-store");
     assert_eq!(harness.stored(), stored, "nothing more is kept");
     assert!(
         harness.are_connected(AGENTS),
@@ -220,7 +220,7 @@ fn damaged_database_stops_acknowledgements_but_not_monitoring() {
     let (path, what) = (ANY.to_string().into(), ANY.to_string());
     let damaged = LedgerError::Damaged { path, what }.to_string();
     harness.wait_for_ledger_error(&damaged, true);
-    harness.wait_for_incident("collector-store");
+    harness.wait_for_problem("collector-store");
     assert!(harness.are_connected(AGENTS));
     assert!(!harness.collector.is_serving(&harness.rack, "").unwrap());
     let heard = fleet.stdout.rest();

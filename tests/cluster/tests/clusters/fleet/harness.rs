@@ -124,15 +124,15 @@ impl FleetHarness {
         });
     }
 
-    /// Waits until the first cluster or the collector has an incident of this rule.
-    pub(crate) fn wait_for_incident(&self, rule: &str) {
+    /// Waits until the first cluster or the collector has a problem of this rule.
+    pub(crate) fn wait_for_problem(&self, rule: &str) {
         self.wait_for_status(rule, |status| {
             let lists = [
-                &status["clusters"][0]["incidents"],
-                &status["collector_incidents"],
+                &status["clusters"][0]["problems"],
+                &status["collector_problems"],
             ];
-            let mut incidents = lists.into_iter().filter_map(Value::as_array).flatten();
-            incidents.any(|incident| incident["rule"] == rule)
+            let mut problems = lists.into_iter().filter_map(Value::as_array).flatten();
+            problems.any(|problem| problem["rule"] == rule)
         });
     }
 

@@ -83,6 +83,6 @@ fn newer_agents_connect_and_status_asks_for_an_upgrade() {
     let harness = FleetHarness::new();
     harness.enrol(1);
     let _fleet = harness.start(1, &["--agent-version", "99.0.0"]);
-    harness.wait_for_incident("collector-upkeep");
+    harness.wait_for_problem("collector-upkeep");
     assert!(harness.are_connected(1));
 }

@@ -55,9 +55,9 @@ fn wait_for_messages(hook: &Hook, count: usize) -> String {
         let bodies = hook.taken().into_iter().map(|one| one.body);
         lines = bodies
             .filter(|body| {
-                body["kind"] != "worse" && body["incident"]["subject"] != "route for misspelt"
+                body["kind"] != "worse" && body["problem"]["subject"] != "route for misspelt"
             })
-            .map(|body| format!("{} {}", body["kind"], body["incident"]["subject"]))
+            .map(|body| format!("{} {}", body["kind"], body["problem"]["subject"]))
             .collect();
         Ok((lines.len() >= count).then_some(()))
     });
@@ -96,7 +96,7 @@ fn own_faults_are_sent_once_and_resolved() {
     disk.fill(rack).unwrap();
     collector.configure(rack, "no_such_key = 1").unwrap();
     let has_subject = |subject: &&str| {
-        let is_it = |one: &Delivery| one.body["incident"]["subject"] == *subject;
+        let is_it = |one: &Delivery| one.body["problem"]["subject"] == *subject;
         working.taken().iter().any(is_it)
     };
     let has_both = || {
@@ -116,7 +116,7 @@ fn own_faults_are_sent_once_and_resolved() {
     // The receiver gets its waiting messages without a reload.
     std::fs::write(rack.path(station, SECRET).unwrap(), locked.url()).unwrap();
     wait_for_messages(&locked, 2);
-    assert_eq!(locked.taken()[0].body["incident"]["severity"], "critical");
+    assert_eq!(locked.taken()[0].body["problem"]["severity"], "critical");
     disk.make_room(rack).unwrap();
     collector.configure(rack, &toml).unwrap();
     let (is_valid, printed) = check_config(&harness);

@@ -69,7 +69,7 @@ fn owner_without_database_alerts_and_grants_nothing() {
     wait("the alert", || {
         site.alerts().iter().any(|alert| {
             alert.body["recorded"] == false
-                && alert.body["incident"]["rule"] == "corosync-quorum-lost"
+                && alert.body["problem"]["rule"] == "corosync-quorum-lost"
         })
     });
 
@@ -196,7 +196,7 @@ fn unreachable_member_loses_control_of_its_cluster() {
     // If the member reported this before it was replaced, its successor resolves it.
     let kinds = || {
         let alerts = site.alerts().into_iter();
-        let alerts = alerts.filter(|one| one.body["incident"]["rule"] == "cluster-out-of-sight");
+        let alerts = alerts.filter(|one| one.body["problem"]["rule"] == "cluster-out-of-sight");
         Vec::from_iter(alerts.map(|one| one.body["kind"].clone()))
     };
     wait("RESOLVED", || {

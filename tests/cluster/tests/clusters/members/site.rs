@@ -286,7 +286,7 @@ impl MemberSite {
 
     pub(super) fn has_alert(&self, rule: &str) -> bool {
         let mut alerts = self.alerts().into_iter();
-        alerts.any(|one| one.body["incident"]["rule"] == rule)
+        alerts.any(|one| one.body["problem"]["rule"] == rule)
     }
 
     /// Checks that each event is stored once and each alert arrived under its key. Returns both

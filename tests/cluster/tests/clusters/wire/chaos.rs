@@ -1,4 +1,4 @@
-//! Injects random faults into a cluster, and checks that no event or incident is lost.
+//! Injects random faults into a cluster, and checks that no event or problem is lost.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(crate) const SPEAKER: &str = "pmxcfs";
 const LONGEST_PAUSE_MS: u64 = 1_500;
 /// The rule that names a port whose cable is pulled.
 const PULLED: &str = "port-down";
-/// The timeout for incidents to close. A flapping incident closes only after ten quiet minutes.
+/// The timeout for problems to close. A flapping problem closes only after ten quiet minutes.
 const CALM: Duration = Duration::from_secs(700);
 /// The kinds of facts that are compared between agent and collector. They do not change in a stable
 /// cluster, except for measurements (`facts::report::measure`), which the comparison ignores.
@@ -46,7 +46,7 @@ pub(crate) struct Chaos {
     pulled: Option<Pulled>,
 }
 
-/// A cable that stays pulled across kills, and its incident.
+/// A cable that stays pulled across kills, and its problem.
 struct Pulled {
     node: String,
     link: usize,
@@ -109,14 +109,14 @@ impl Chaos {
         }
     }
 
-    /// Pulls a cable until `plug` is called, and waits for its incident.
+    /// Pulls a cable until `plug` is called, and waits for its problem.
     pub(crate) fn pull(&mut self) {
         let link = self.random.usize(0..LINKS);
         let node = self.random.usize(0..self.cluster.agents.len());
         let node = self.cluster.agents[node].node().to_owned();
         self.cluster.rack.cut_cable(&node, link).unwrap();
         let port = format!("{node}/eth{link}");
-        self.cluster.wait_for_incident(PULLED, &port).unwrap();
+        self.cluster.wait_for_problem(PULLED, &port).unwrap();
         self.pulled = Some(Pulled { node, link });
         self.observe();
     }
@@ -130,28 +130,28 @@ impl Chaos {
         }
     }
 
-    /// Compares the incidents with those seen earlier and with the pulled cable.
-    pub(crate) fn observe(&mut self) -> Vec<v1::Incident> {
-        let incidents = self.cluster.incidents().unwrap();
-        self.history.observe(&incidents).unwrap();
+    /// Compares the problems with those seen earlier and with the pulled cable.
+    pub(crate) fn observe(&mut self) -> Vec<v1::Problem> {
+        let problems = self.cluster.problems().unwrap();
+        self.history.observe(&problems).unwrap();
         if let Some(pulled) = &self.pulled {
             let port = format!("{}/eth{}", pulled.node, pulled.link);
-            let mut open = incidents.iter().flat_map(v1::Incident::open_findings);
+            let mut open = problems.iter().flat_map(v1::Problem::open_findings);
             assert!(
                 open.any(|finding| finding == (PULLED, &port)),
-                "{port} is pulled: {incidents:#?}"
+                "{port} is pulled: {problems:#?}"
             );
         }
-        incidents
+        problems
     }
 
-    /// Checks that all corosync link incidents close after recovery.
-    pub(crate) fn check_incidents(&mut self) {
+    /// Checks that all corosync link problems close after recovery.
+    pub(crate) fn check_problems(&mut self) {
         let mut open = Vec::new();
-        let over = wait_until("the incidents to be over", CALM, || {
+        let over = wait_until("the problems to be over", CALM, || {
             open = self.observe();
-            open.retain(|incident| {
-                incident
+            open.retain(|problem| {
+                problem
                     .open_findings()
                     .iter()
                     .any(|(rule, _)| *rule == PULLED)

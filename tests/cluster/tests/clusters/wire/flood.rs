@@ -15,7 +15,7 @@ const ROOT: (&str, &str) = ("switch-down", "switch not known");
 /// The allowed growth of the collector's memory. It covers eight reports, 8,000 lines in flight and
 /// write buffers; one agent's queue can hold 5 MiB.
 const MAX_GROWTH_KIB: u64 = 64 << 10;
-/// Time for the incidents from cluster formation to close.
+/// Time for the problems from cluster formation to close.
 const SETTLED: Duration = Duration::from_secs(300);
 
 /// Returns the collector's proportional set size.
@@ -29,30 +29,30 @@ fn pss_kib(collector: &Program) -> u64 {
     line.split_whitespace().nth(1).unwrap().parse().unwrap()
 }
 
-fn open(incidents: &[v1::Incident]) -> Vec<&v1::Incident> {
-    let open = incidents.iter();
-    open.filter(|incident| incident.closed_unix_ms.is_none())
+fn open(problems: &[v1::Problem]) -> Vec<&v1::Problem> {
+    let open = problems.iter();
+    open.filter(|problem| problem.closed_unix_ms.is_none())
         .collect()
 }
 
 #[test]
 #[ignore = "long: needs root"]
-fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
+fn dead_switch_with_log_flood_opens_one_problem_in_bounded_memory() {
     let mut chaos = Chaos::start(1);
     chaos.cluster.rack.wait_for_cluster().unwrap();
     let earlier = chaos.stop_speakers();
     chaos.check_events(&earlier);
-    let calm = wait_until("the incidents from startup to close", SETTLED, || {
-        let incidents = chaos.cluster.incidents()?;
-        let is_over = open(&incidents)
+    let calm = wait_until("the problems from startup to close", SETTLED, || {
+        let problems = chaos.cluster.problems()?;
+        let is_over = open(&problems)
             .iter()
-            .flat_map(|incident| incident.open_findings())
+            .flat_map(|problem| problem.open_findings())
             .all(|(rule, _)| !rule.starts_with("corosync-link"));
-        Ok(is_over.then_some(incidents))
+        Ok(is_over.then_some(problems))
     });
     let before: BTreeSet<u64> = open(&calm.unwrap())
         .iter()
-        .map(|incident| incident.number)
+        .map(|problem| problem.number)
         .collect();
     let collector = chaos.cluster.collector.program().unwrap();
     let before_kib = pss_kib(collector);
@@ -70,10 +70,10 @@ fn dead_switch_with_log_flood_opens_one_incident_in_bounded_memory() {
     let (mut peak_kib, mut last) = (before_kib, Vec::new());
     let one = wait_until("one cause", TIMEOUT, || {
         peak_kib = peak_kib.max(pss_kib(chaos.cluster.collector.program()?));
-        last = chaos.cluster.incidents()?;
+        last = chaos.cluster.problems()?;
         let new = open(&last)
             .into_iter()
-            .filter(|incident| !before.contains(&incident.number));
+            .filter(|problem| !before.contains(&problem.number));
         let roots: Vec<_> = new.collect();
         let is_one = roots.len() == 1
             && roots

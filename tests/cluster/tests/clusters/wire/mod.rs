@@ -1,6 +1,6 @@
 //! The protocol's guarantees, on a rack. Collector and agents are killed and restarted, and cables
 //! and switches fail. At the end every event is stored exactly once, and the collector's state
-//! matches the nodes. Cables stay pulled across several kills. Each has one incident, which is
+//! matches the nodes. Cables stay pulled across several kills. Each has one problem, which is
 //! never lost or duplicated and closes only after the cable is plugged in.
 //!
 //! `QUORATE_RESTARTS` sets how often the collector and an agent are killed; docs/development/testing.md has the
@@ -21,7 +21,7 @@ const ROUNDS_PULLED: u64 = 3;
 
 #[test]
 #[ignore = "long: needs root"]
-fn every_event_and_incident_survives_kills_exactly_once() {
+fn every_event_and_problem_survives_kills_exactly_once() {
     let restarts = wanted("QUORATE_RESTARTS").unwrap_or(RESTARTS);
     let seed = wanted("QUORATE_SEED").unwrap_or_else(|| fastrand::u64(..));
     eprintln!("seed {seed}");
@@ -49,11 +49,11 @@ fn every_event_and_incident_survives_kills_exactly_once() {
     chaos.cluster.wait_for_agents().unwrap();
     chaos.check_events(&written);
     chaos.check_state();
-    chaos.check_incidents();
+    chaos.check_problems();
     let lines: u64 = written.values().sum();
     eprintln!(
         "{restarts} times the collector and {restarts} times an agent killed: {lines} events of {NODES} nodes, each once; \
-         {} incidents, which came back {} times, none lost, doubled or renamed",
+         {} problems, which came back {} times, none lost, doubled or renamed",
         chaos.history.count(),
         chaos.history.returns()
     );

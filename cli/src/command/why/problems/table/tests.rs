@@ -1,26 +1,26 @@
-//! Snapshots of the incident output without colours. Times depend on the local zone and are masked.
+//! Snapshots of the problem output without colours. Times depend on the local zone and are masked.
 
 use expect_test::{Expect, expect};
 
 use super::*;
 
-fn incident(number: u64, sentence: &str) -> v1::Incident {
-    v1::Incident {
+fn problem(number: u64, sentence: &str) -> v1::Problem {
+    v1::Problem {
         number,
         rule: "bond-degraded".to_owned(),
         severity: v1::Severity::Warning.into(),
         headline: sentence.to_owned(),
         is_found: true,
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
-fn effect_of(headline: &str, is_over: bool) -> v1::IncidentFinding {
-    v1::IncidentFinding {
+fn effect_of(headline: &str, is_over: bool) -> v1::ProblemFinding {
+    v1::ProblemFinding {
         severity: v1::Severity::Warning.into(),
         headline: headline.to_owned(),
         is_over,
-        ..v1::IncidentFinding::default()
+        ..v1::ProblemFinding::default()
     }
 }
 
@@ -31,27 +31,27 @@ fn cluster() -> v1::ClusterStatus {
         age_ms,
         ..v1::Evidence::default()
     };
-    let cause = v1::Incident {
+    let cause = v1::Problem {
         severity: v1::Severity::Critical.into(),
         recurrences: 2,
         remedy: vec!["Look at the switch: its power, its management page.".to_owned()],
         evidence: vec![seen("pve-01", Some(3_000)), seen("pve-02", None)],
-        history: vec![v1::IncidentUpdate {
+        history: vec![v1::ProblemUpdate {
             at_unix_ms: 0,
             sentence: "switch sw-a is gone".to_owned(),
         }],
         findings: vec![
-            v1::IncidentFinding::default(),
+            v1::ProblemFinding::default(),
             effect_of("bond0 of pve-01, pve-02 runs on 1 of 2 ports", false),
             effect_of("corosync link 1 is down", true),
         ],
-        ..incident(
+        ..problem(
             7,
             "switch sw-a is gone: 2 nodes have no carrier on their ports to it",
         )
     };
     v1::ClusterStatus {
-        incidents: vec![cause],
+        problems: vec![cause],
         ..v1::ClusterStatus::default()
     }
 }
@@ -72,10 +72,10 @@ fn check(text: &str, expected: Expect) {
 }
 
 #[test]
-fn one_incident_is_shown_in_full() {
+fn one_problem_is_shown_in_full() {
     let status = cluster();
     check(
-        &render_incident(&status, &status.incidents[0], Some(60)),
+        &render_problem(&status, &status.problems[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -102,7 +102,7 @@ fn one_incident_is_shown_in_full() {
 #[test]
 fn mute_is_shown() {
     let mut status = cluster();
-    let cause = &mut status.incidents[0];
+    let cause = &mut status.problems[0];
     cause.mute = Some(v1::Mute {
         by: "ben".to_owned(),
         reason: "new\u{1b}cables".to_owned(),
@@ -112,7 +112,7 @@ fn mute_is_shown() {
     cause.history.clear();
     cause.findings.clear();
     check(
-        &render_incident(&status, &status.incidents[0], Some(60)),
+        &render_problem(&status, &status.problems[0], Some(60)),
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
@@ -128,14 +128,14 @@ fn mute_is_shown() {
 }
 
 #[test]
-fn incident_list_shows_each_root_cause_once() {
+fn problem_list_shows_each_root_cause_once() {
     let answered = v1::GetStatusResponse {
         address: Some(String::new()),
         clusters: vec![cluster()],
         ..v1::GetStatusResponse::default()
     };
     check(
-        &render_incidents(&answered, Some(60)),
+        &render_problems(&answered, Some(60)),
         expect![[r#"
             : 1 open problem
               #7 critical: switch sw-a is gone: 2 nodes have no carrier

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use expect_test::expect;
 use facts::corosync::Corosync;
 use facts::corosync::conf::{ConfNode, CorosyncConf, CorosyncConfFiles, Totem};
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::report::{Fact, Family};
 use health::cluster::ConnectionState;
 use health::cluster::HeldFact;
@@ -56,7 +56,7 @@ struct NodeReport {
     conf_age_ms: i64,
     version: u64,
     list: Vec<&'static str>,
-    problems: Vec<Problem>,
+    problems: Vec<ReadProblem>,
 }
 
 fn node_report(version: u64, list: &[&'static str]) -> NodeReport {
@@ -140,7 +140,7 @@ fn view(nodes: &[(&str, NodeReport)]) -> ClusterView {
         found: Arc::default(),
         recovering: [].into(),
         unconfirmed: [].into(),
-        incidents: Arc::default(),
+        problems: Arc::default(),
         maintenances: None,
         alerts: Arc::default(),
         alerts_kept: Arc::default(),
@@ -236,7 +236,7 @@ fn disagreement_is_reported_and_changes_nothing() {
 #[test]
 fn malformed_config_has_no_vote() {
     let mut broken = node_report(4, &LEFT);
-    broken.problems = vec![Problem::whole("/etc/pve/corosync.conf", "cut off")];
+    broken.problems = vec![ReadProblem::whole("/etc/pve/corosync.conf", "cut off")];
     assert_eq!(
         after(broken.clone(), broken.clone()),
         NodelistVotes::default()

@@ -102,7 +102,7 @@ fn healthy_mesh_is_quiet_and_survives_any_reboot() {
 }
 
 #[test]
-fn cut_cable_is_one_incident_and_blocks_the_third_node() {
+fn cut_cable_is_one_problem_and_blocks_the_third_node() {
     for (text, has_lldp) in all_meshes() {
         let mut fixture = mesh(text, has_lldp);
         pull(&mut fixture, "pve-03", "nic1");

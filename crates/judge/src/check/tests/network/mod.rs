@@ -578,7 +578,7 @@ fn silent_member_might_still_take_the_guests() {
 }
 
 #[test]
-fn configured_address_or_gateway_that_is_gone_is_an_incident() {
+fn configured_address_or_gateway_that_is_gone_is_a_problem() {
     let mut fixture = with_migration_network();
     fixture.edit("pve-02", |it| link(it, "nic1").addresses = Some(Vec::new()));
     expect!["warning pve-02/nic1: on pve-02, address 10.50.0.2 is missing: no path to the migration network"]

@@ -335,7 +335,7 @@ fn cluster_copy_of_the_file_was_deleted() {
     // An unreadable file is not missing.
     fixture.edit("pve-02", |report| {
         if let Reading::Known { problems, .. } = &mut report.corosync_conf {
-            problems.push(Problem::whole("etc/pve/corosync.conf", "not mounted"));
+            problems.push(ReadProblem::whole("etc/pve/corosync.conf", "not mounted"));
         }
     });
     assert!(

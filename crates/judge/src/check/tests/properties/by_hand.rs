@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::ceph::{Ceph, CephSays};
-use super::fault::Fault;
+use super::fault::Injury;
 use super::situation::{Collector, Device, Question, Situation, node_ids};
 use crate::check::Action;
 use facts::name::NodeId;
@@ -149,22 +149,22 @@ fn harm_of(
     situation: &Situation,
     action: Action,
     target: u32,
-    fault: &Fault,
+    fault: &Injury,
 ) -> Option<&'static str> {
     let stops_services = action != Action::Network;
     match fault {
-        Fault::Power { state, .. }
+        Injury::Power { state, .. }
             if !matches!(state, PowerState::Unknown | PowerState::Running) =>
         {
             Some("a node is going or coming")
         }
-        Fault::Task { on, kind, alive } if *on == target && *alive != Some(false) => {
+        Injury::Task { on, kind, alive } if *on == target && *alive != Some(false) => {
             let is_idle = matches!(kind, TaskKind::Console | TaskKind::UpdatePackageLists);
             (!is_idle).then_some("a task runs")
         }
-        Fault::Held(on) if *on == target => Some("a guest is held"),
-        Fault::DiskFull(on) if *on == target => Some("it would not come back"),
-        Fault::Service { on, state, .. } if *on == target && stops_services => {
+        Injury::Held(on) if *on == target => Some("a guest is held"),
+        Injury::DiskFull(on) if *on == target => Some("it would not come back"),
+        Injury::Service { on, state, .. } if *on == target && stops_services => {
             let is_moving = matches!(
                 state,
                 ServiceState::Migrate | ServiceState::Relocate | ServiceState::Recovery
@@ -183,7 +183,7 @@ impl Situation {
     fn is_tied(&self, node: u32) -> bool {
         self.faults
             .iter()
-            .any(|fault| matches!(fault, Fault::Service { on, is_tied: true, .. } if *on == node))
+            .any(|fault| matches!(fault, Injury::Service { on, is_tied: true, .. } if *on == node))
     }
 }
 
@@ -249,16 +249,16 @@ pub(super) fn gap(situation: &Situation, question: &Question) -> Option<&'static
     faults.find_map(|fault| gap_of(situation, target, fault))
 }
 
-fn gap_of(situation: &Situation, target: u32, fault: &Fault) -> Option<&'static str> {
+fn gap_of(situation: &Situation, target: u32, fault: &Injury) -> Option<&'static str> {
     match fault {
-        Fault::Power { on, state } if *on == target && *state == PowerState::Unknown => {
+        Injury::Power { on, state } if *on == target && *state == PowerState::Unknown => {
             Some("the node's boot state is unknown")
         }
-        Fault::Lost { on, family, .. } if *on == target => {
+        Injury::Lost { on, family, .. } if *on == target => {
             let is_needed = NEEDED.contains(family) || NEEDED_ON_TARGET.contains(family);
             is_needed.then_some("a reading of the node itself is missing")
         }
-        Fault::Lost { on, family, .. } => {
+        Injury::Lost { on, family, .. } => {
             let is_needed = NEEDED.contains(family) || NEEDED_ELSEWHERE.contains(family);
             let is_spare = enough_stay(situation, &BTreeSet::from([target, *on]));
             (is_needed && !is_spare).then_some("a reading of a node that quorum needs is missing")
@@ -270,7 +270,7 @@ fn gap_of(situation: &Situation, target: u32, fault: &Fault) -> Option<&'static 
 impl Situation {
     fn lacks(&self, node: u32, of: Family) -> bool {
         self.faults.iter().any(
-            |fault| matches!(fault, Fault::Lost { on, family, .. } if *on == node && *family == of),
+            |fault| matches!(fault, Injury::Lost { on, family, .. } if *on == node && *family == of),
         )
     }
 }

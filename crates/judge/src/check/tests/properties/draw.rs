@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 
 use super::ceph::{Ceph, CephSays};
-use super::fault::Fault;
+use super::fault::Injury;
 use super::situation::{Collector, Device, Question, Rules, Situation};
 use crate::check::Action;
 use crate::maintenance::MaintenanceState;
@@ -151,7 +151,7 @@ pub(super) fn anything(random: &mut Rng) -> Situation {
     if one_in(random, 10) {
         situation
             .faults
-            .push(Fault::SaysNoQuorum(random.u32(1..=nodes)));
+            .push(Injury::SaysNoQuorum(random.u32(1..=nodes)));
     }
     situation.settle();
     situation
@@ -186,7 +186,7 @@ pub(super) fn everyday(random: &mut Rng) -> (Situation, u32) {
     for _ in 0..random.u32(0..4) {
         let (on, is_failed) = (random.u32(1..=nodes), random.bool());
         let family = one(random, RARE_FAMILIES);
-        situation.faults.push(Fault::Lost {
+        situation.faults.push(Injury::Lost {
             on,
             family,
             is_failed,
@@ -207,13 +207,13 @@ impl Situation {
             self.silent.extend(self.away.iter().copied());
         }
         let (is_one_link, silent) = (self.is_one_link, self.silent.clone());
-        let lost: Vec<u32> = self.faults.iter().filter_map(Fault::hides).collect();
+        let lost: Vec<u32> = self.faults.iter().filter_map(Injury::hides).collect();
         let mut had = Vec::new();
         self.faults.retain(|fault| match fault {
-            Fault::LinkDown(on) => !is_one_link && !silent.contains(on),
+            Injury::LinkDown(on) => !is_one_link && !silent.contains(on),
             // If there is only one link, cutting a pair would remove their only connection.
-            Fault::PairCut(one, other) => !is_one_link && one != other,
-            Fault::Lost { on, .. } => !silent.contains(on),
+            Injury::PairCut(one, other) => !is_one_link && one != other,
+            Injury::Lost { on, .. } => !silent.contains(on),
             _ => {
                 let kind = (std::mem::discriminant(fault), fault.on());
                 let is_first = !had.contains(&kind);
@@ -236,7 +236,7 @@ impl Situation {
     }
 }
 
-impl Fault {
+impl Injury {
     /// Returns the node whose other faults cannot be seen, because this fault removes its data.
     fn hides(&self) -> Option<u32> {
         match self {
@@ -317,36 +317,36 @@ fn policy(random: &mut Rng) -> Option<ShutdownPolicy> {
     one(random, &all)
 }
 
-fn fault(random: &mut Rng, on: u32, nodes: u32) -> Fault {
+fn fault(random: &mut Rng, on: u32, nodes: u32) -> Injury {
     let other = random.u32(1..=nodes);
     match random.u32(0..14) {
-        0 => Fault::Power {
+        0 => Injury::Power {
             on,
             state: going(random),
         },
-        1 | 2 => Fault::PortDown(on),
-        3 => Fault::LinkDown(on),
-        4 => Fault::PairCut(on, other),
-        5 | 6 => Fault::Task {
+        1 | 2 => Injury::PortDown(on),
+        3 => Injury::LinkDown(on),
+        4 => Injury::PairCut(on, other),
+        5 | 6 => Injury::Task {
             on,
             kind: task_kind(random),
             alive: one(random, &[Some(true), Some(false), None]),
         },
-        7 => Fault::Held(on),
-        8 => Fault::MoreGuests(on),
-        9 | 10 => Fault::Service {
+        7 => Injury::Held(on),
+        8 => Injury::MoreGuests(on),
+        9 | 10 => Injury::Service {
             on,
             state: service_state(random),
             is_tied: random.bool(),
         },
-        11 => Fault::DiskFull(on),
-        12 => Fault::SlowToken,
-        _ => Fault::OldBackups(on),
+        11 => Injury::DiskFull(on),
+        12 => Injury::SlowToken,
+        _ => Injury::OldBackups(on),
     }
 }
 
-fn lost(random: &mut Rng, nodes: u32) -> Fault {
-    Fault::Lost {
+fn lost(random: &mut Rng, nodes: u32) -> Injury {
+    Injury::Lost {
         on: random.u32(1..=nodes),
         family: family(random),
         is_failed: random.bool(),

@@ -18,7 +18,7 @@ use facts::system::boot::FileSystem;
 use facts::system::power::PowerState;
 
 #[derive(Debug, Clone)]
-pub(super) enum Fault {
+pub(super) enum Injury {
     Power {
         on: u32,
         state: PowerState,
@@ -57,7 +57,7 @@ pub(super) enum Fault {
     },
 }
 
-impl Fault {
+impl Injury {
     /// The node that reports the fault, if only one does.
     pub(super) fn on(&self) -> Option<u32> {
         match self {

@@ -6,7 +6,7 @@ use fastrand::Rng;
 use serde_json::Value;
 
 use super::ceph::{Ceph, CephSays};
-use super::fault::{Fault, known_mut};
+use super::fault::{Injury, known_mut};
 use super::situation::{Collector, Device, Question, Situation, guest_of};
 use super::{Table, against, case_count, draw, is_allowed, named};
 use crate::check::{Action, Answer, ReasonKind, Request, Verdict, ceph_questions, check};
@@ -172,15 +172,15 @@ impl Trial {
         let shared = random.bool().then(|| Shared::random(random, on));
         if shared.is_some() {
             situation.policy = Some(ShutdownPolicy::Migrate);
-            situation.faults.push(Fault::Service {
+            situation.faults.push(Injury::Service {
                 on: target,
                 state: ServiceState::Started,
                 is_tied: false,
             });
         }
         situation.faults.retain(|fault| match fault {
-            Fault::Service { on, is_tied, .. } => *on != liar || !is_tied,
-            Fault::Lost { .. } | Fault::SaysNoQuorum(_) => false,
+            Injury::Service { on, is_tied, .. } => *on != liar || !is_tied,
+            Injury::Lost { .. } | Injury::SaysNoQuorum(_) => false,
             fault => fault.on() != Some(liar),
         });
         let is_honest =
@@ -222,7 +222,7 @@ impl Trial {
             healthy.device = Device::External;
         }
         healthy.faults.retain_mut(|fault| {
-            let Fault::Service { state, is_tied, .. } = fault else {
+            let Injury::Service { state, is_tied, .. } = fault else {
                 return false;
             };
             (*state, *is_tied) = (ServiceState::Started, false);
@@ -418,11 +418,11 @@ fn node_can_hide_what_only_it_knows() {
     let (state, kind) = (PowerState::ShuttingDown, TaskKind::MigrateVm);
     let (on, alive) = (target, Some(true));
     for fault in [
-        Fault::PortDown(other),
-        Fault::Power { on: other, state },
-        Fault::DiskFull(target),
-        Fault::Held(target),
-        Fault::Task { on, kind, alive },
+        Injury::PortDown(other),
+        Injury::Power { on: other, state },
+        Injury::DiskFull(target),
+        Injury::Held(target),
+        Injury::Task { on, kind, alive },
     ] {
         let liar = node_name(fault.on().unwrap());
         let mut situation = Situation::nothing_wrong(3);

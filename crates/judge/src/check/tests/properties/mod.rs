@@ -18,7 +18,7 @@ use fastrand::Rng;
 use super::*;
 use crate::testing::node_name;
 use facts::report::Family;
-use fault::Fault;
+use fault::Injury;
 use rename::Names;
 use situation::{Device, Question, Rules, Situation, id_of};
 use spoil::{Spoiling, Word};
@@ -146,7 +146,7 @@ fn corrupting_a_report_never_turns_a_verdict_into_go() {
                 && matches!(how, Spoiling::Contradict(Word::QnetdToo));
             // Flipping a wrong `quorate` flag makes the node agree with the others again.
             let is_mended = matches!(how, Spoiling::Contradict(Word::Quorate))
-                && situation.has(|fault| matches!(fault, Fault::SaysNoQuorum(on) if *on == node));
+                && situation.has(|fault| matches!(fault, Injury::SaysNoQuorum(on) if *on == node));
             if !situation.is_reporting(node) || is_news || is_mended {
                 continue;
             }
@@ -374,7 +374,7 @@ fn stored_inputs_reproduce_the_verdict() {
         let situation = draw::anything(&mut random);
         let question = draw::question(&mut random, &situation);
         let fixture = situation.fixture();
-        let found = fixture.incidents();
+        let found = fixture.problems();
         let nodes = question.nodes.iter().copied().map(node_name);
         let request = Request::of_nodes(nodes, question.action);
         let basis = Basis {
@@ -408,7 +408,7 @@ fn stored_inputs_reproduce_the_verdict() {
         ) = serde_json::from_value(json).unwrap();
         let mut found = rule::findings(&again.scene());
         for (new, old) in found.iter_mut().zip(basis.found.iter()) {
-            (new.incident, new.acceptance) = (old.incident, old.acceptance.clone());
+            (new.problem, new.acceptance) = (old.problem, old.acceptance.clone());
         }
         again.found = Arc::new(found);
         assert_eq!(again.judge(), given, "{question:?}; {situation:?}");

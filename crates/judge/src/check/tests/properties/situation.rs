@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::super::ordinary;
 use super::ceph::{Ceph, CephSays};
-use super::fault::Fault;
+use super::fault::Injury;
 use crate::check::Action;
 use crate::maintenance::testing::granted;
 use crate::maintenance::{MaintenanceState, MaintenanceStep, MaintenanceTransition};
@@ -82,7 +82,7 @@ pub(super) struct Situation {
     pub(super) maintenance: Option<(BTreeSet<u32>, MaintenanceState)>,
     pub(super) policy: Option<ShutdownPolicy>,
     pub(super) ceph: Ceph,
-    pub(super) faults: Vec<Fault>,
+    pub(super) faults: Vec<Injury>,
 }
 
 pub(super) fn id_of(name: &NodeName) -> u32 {
@@ -121,7 +121,7 @@ impl Situation {
         }
     }
 
-    pub(super) fn has(&self, is: impl Fn(&Fault) -> bool) -> bool {
+    pub(super) fn has(&self, is: impl Fn(&Injury) -> bool) -> bool {
         self.faults.iter().any(is)
     }
 
@@ -381,7 +381,7 @@ impl Question {
         let scene = fixture.scene();
         let answers = self.ceph.answers(&scene, &request);
         let scene = scene.with_ceph_answers(&answers);
-        let found = fixture.incidents();
+        let found = fixture.problems();
         let judge = if self.is_holder {
             crate::check::check_as_holder
         } else {

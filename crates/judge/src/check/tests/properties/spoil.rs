@@ -8,7 +8,7 @@ use super::situation::guest_of;
 use crate::testing::{ClusterFixture, node_name};
 use facts::corosync::Corosync;
 use facts::report::read_error::ReadError;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::report::{Fact, Facts as _, Family, NodeReport};
 use health::cluster::ConnectionState;
 use health::cluster::limit_ms;
@@ -148,7 +148,7 @@ fn flawed(fact: &Fact) -> Fact {
             at,
             mut problems,
         } => {
-            problems.push(Problem::whole("etc/pve", "it could not be read"));
+            problems.push(ReadProblem::whole("etc/pve", "it could not be read"));
             let family = fact.family();
             family.known(&value.to_string(), at, problems).unwrap()
         }

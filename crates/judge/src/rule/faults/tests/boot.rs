@@ -2,7 +2,7 @@
 
 use expect_test::expect;
 use facts::network::interfaces::Interfaces;
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::system::boot::{Boot, FileSystem};
 
 use crate::rule::faults::*;
@@ -96,7 +96,7 @@ fn reports_unreadable_pending_network_change() {
     fixture.edit("pve-02", |report| {
         value(&mut report.boot).network_pending = Some(true);
         if let Reading::Known { problems, .. } = &mut report.interfaces {
-            problems.push(Problem::whole(
+            problems.push(ReadProblem::whole(
                 "etc/network/interfaces.new",
                 "it could not be read",
             ));

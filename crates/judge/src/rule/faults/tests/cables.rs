@@ -31,7 +31,7 @@ fn pulled_cable_names_port_and_victims() {
 }
 
 #[test]
-fn unused_port_is_no_incident() {
+fn unused_port_is_no_problem() {
     let mut fixture = stock(3);
     pull(&mut fixture, "pve-03", "nic1");
     assert!(alarms(&fixture).is_empty());

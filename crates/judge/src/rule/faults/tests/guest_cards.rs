@@ -68,7 +68,7 @@ fn idle_site() -> ClusterFixture {
 /// Asks about pve-01, whose HA guest moves to pve-02.
 fn verdict(fixture: &ClusterFixture) -> Verdict {
     let request = Request::of_nodes([name("pve-01")], Action::Reboot);
-    crate::check::check(&fixture.scene(), &fixture.incidents(), &request)
+    crate::check::check(&fixture.scene(), &fixture.problems(), &request)
 }
 
 fn answer(fixture: &ClusterFixture) -> Answer {
@@ -243,7 +243,7 @@ fn failed_move_ends_the_proof_until_a_guest_is_answered() {
     assert_eq!(stay(15), Answer::Warn);
     assert_eq!(alarms(&fixture), "");
 
-    let recalls = Vec::from_iter(fixture.incidents().into_iter().flat_map(|it| it.recalls));
+    let recalls = Vec::from_iter(fixture.problems().into_iter().flat_map(|it| it.recalls));
     fixture.restart_collector();
     fixture.cluster.recall(&recalls);
     assert_eq!(answer(&fixture), Answer::Warn);

@@ -5,7 +5,7 @@ use facts::parse::storage::parse_replication;
 use facts::proxmox::ha::{HaNodeState, LrmMode, ServiceState};
 use facts::proxmox::storage::ReplicationState;
 use facts::proxmox::tasks::{FailedMigration, MigrationError, RunningTask, Task, TaskKind};
-use facts::report::reading::{Problem, Reading};
+use facts::report::reading::{ReadProblem, Reading};
 use facts::system::power::PowerState;
 use health::cluster::ha_testing::with_ha;
 use health::cluster::testing::add_guest;
@@ -178,7 +178,7 @@ fn unread_job_state_is_no_recovery() {
     assert_eq!(fixture.scene().health().state(element), State::Working);
     fixture.edit("pve-01", |report| {
         if let Reading::Known { problems, .. } = &mut report.storage {
-            problems.push(Problem::whole("pve-replication-state.json", "denied"));
+            problems.push(ReadProblem::whole("pve-replication-state.json", "denied"));
         }
     });
     assert_eq!(fixture.scene().health().state(element), State::Unknown);

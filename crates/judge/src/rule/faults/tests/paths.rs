@@ -135,7 +135,7 @@ fn active_port_without_a_guest_vlan_is_critical() {
 }
 
 #[test]
-fn vlan_that_the_node_does_not_need_is_no_incident() {
+fn vlan_that_the_node_does_not_need_is_no_problem() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
     assert!(fixture.found(VLAN_MISSING).is_empty());

@@ -1,5 +1,5 @@
 //! History that arrives late: journal lines that nodes wrote while they were disconnected. They are
-//! reported as one incident in the past tense, which closes once no more lines arrive.
+//! reported as one problem in the past tense, which closes once no more lines arrive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use facts::name::list::listed;
 
-use super::{IncidentDetails, IncidentStep, IncidentTransition, Incidents, Place};
+use super::{Place, ProblemDetails, ProblemStep, ProblemTransition, Problems};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
 use health::element::Element;
@@ -18,7 +18,7 @@ use judge::rule::faults::LATE_HISTORY as RULE;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
-/// The number of late lines that an incident records. Beyond it, only a node's first line of each
+/// The number of late lines that a problem records. Beyond it, only a node's first line of each
 /// kind is recorded.
 const MAX_RECORDED: u64 = 40;
 
@@ -123,39 +123,35 @@ impl History {
     }
 }
 
-/// Whether some incident has this line already.
-pub fn is_recorded(incidents: &Incidents, line: &LateLine) -> bool {
-    incidents.open().chain(incidents.closed()).any(|fault| {
-        let history = &fault.history;
+/// Whether some problem has this line already.
+pub fn is_recorded(problems: &Problems, line: &LateLine) -> bool {
+    problems.open().chain(problems.closed()).any(|record| {
+        let history = &record.history;
         let period = history.first_unix_ms..=history.last_unix_ms;
         history.contains(line) && period.contains(&Some(line.at_unix_ms))
     })
 }
 
-/// Returns the incident transitions that record the `late` journal lines, in the order to store
+/// Returns the problem transitions that record the `late` journal lines, in the order to store
 /// them.
-pub fn steps(
-    incidents: &Incidents,
-    late: &[LateLine],
-    now_unix_ms: i64,
-) -> Vec<IncidentTransition> {
+pub fn steps(problems: &Problems, late: &[LateLine], now_unix_ms: i64) -> Vec<ProblemTransition> {
     if late.is_empty() {
         return Vec::new();
     }
 
     let mut steps = Vec::new();
-    let open = incidents.open().find(|open| open.rule == RULE);
-    let (fault, place, mut history) = match open {
+    let open = problems.open().find(|open| open.rule == RULE);
+    let (record, place, mut history) = match open {
         Some(open) => (open.id, open.place, open.history.clone()),
         None => {
             let text = "late events are arriving from the time without a connection";
-            steps.push(IncidentStep::Opened {
+            steps.push(ProblemStep::Opened {
                 rule: RULE,
                 subject: Element::Cluster,
-                said: IncidentDetails::new(Severity::Info, text),
+                said: ProblemDetails::new(Severity::Info, text),
             });
-            let place = Place::first(incidents.last + 1);
-            (incidents.last_fault + 1, place, History::default())
+            let place = Place::first(problems.last + 1);
+            (problems.last_record + 1, place, History::default())
         }
     };
 
@@ -164,7 +160,7 @@ pub fn steps(
             continue;
         }
         history.add(&line.node, &line.what, line.at_unix_ms);
-        steps.push(IncidentStep::Told {
+        steps.push(ProblemStep::Told {
             happened_unix_ms: line.at_unix_ms,
             node: line.node.clone(),
             what: line.what.clone(),
@@ -172,8 +168,8 @@ pub fn steps(
         });
     }
 
-    let transitions = steps.into_iter().map(|step| IncidentTransition {
-        fault,
+    let transitions = steps.into_iter().map(|step| ProblemTransition {
+        record,
         place,
         at_unix_ms: now_unix_ms,
         step,
@@ -184,7 +180,7 @@ pub fn steps(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incident::{CloseReason, IncidentWatch};
+    use crate::problem::{CloseReason, ProblemWatch};
     use expect_test::expect;
     use judge::testing::{ClusterFixture, name};
 
@@ -199,23 +195,23 @@ mod tests {
         }
     }
 
-    fn apply(incidents: &mut Incidents, steps: &[IncidentTransition]) {
-        steps.iter().for_each(|step| incidents.apply(step));
+    fn apply(problems: &mut Problems, steps: &[ProblemTransition]) {
+        steps.iter().for_each(|step| problems.apply(step));
     }
 
     #[test]
-    fn late_events_form_one_incident() {
-        let mut incidents = Incidents::default();
+    fn late_events_form_one_problem() {
+        let mut problems = Problems::default();
         let first = [
             late_line("pve-02", 60, Meaning::QuorumLost),
             late_line("pve-01", 58, Meaning::QuorumLost),
         ];
-        let steps = super::steps(&incidents, &first, AT + 3_600_000);
-        apply(&mut incidents, &steps);
+        let steps = super::steps(&problems, &first, AT + 3_600_000);
+        apply(&mut problems, &steps);
         let more = [late_line("pve-03", 0, Meaning::CarrierLost)];
-        let steps = super::steps(&incidents, &more, AT + 3_601_000);
-        apply(&mut incidents, &steps);
-        let open: Vec<_> = incidents.open().collect();
+        let steps = super::steps(&problems, &more, AT + 3_601_000);
+        apply(&mut problems, &steps);
+        let open: Vec<_> = problems.open().collect();
         assert_eq!(open.len(), 1);
         assert_eq!(open[0].said.severity, Severity::Critical);
         expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:01:00 UTC, reported late: pve-01, pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
@@ -224,24 +220,24 @@ mod tests {
     }
 
     #[test]
-    fn incident_closes_when_no_more_late_events_arrive() {
+    fn problem_closes_when_no_more_late_events_arrive() {
         let mut fixture = ClusterFixture::healthy();
-        let (mut incidents, mut watch) = (Incidents::default(), IncidentWatch::default());
-        let steps = super::steps(&incidents, &[late_line("pve-01", 0, Meaning::Started)], AT);
-        apply(&mut incidents, &steps);
-        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        let (mut problems, mut watch) = (Problems::default(), ProblemWatch::default());
+        let steps = super::steps(&problems, &[late_line("pve-01", 0, Meaning::Started)], AT);
+        apply(&mut problems, &steps);
+        assert!(watch.update(&problems, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
         let more = [late_line("pve-02", 0, Meaning::Started)];
-        let steps = super::steps(&incidents, &more, AT);
-        apply(&mut incidents, &steps);
-        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        let steps = super::steps(&problems, &more, AT);
+        apply(&mut problems, &steps);
+        assert!(watch.update(&problems, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
-        assert!(watch.update(&incidents, &[], &fixture.scene()).is_empty());
+        assert!(watch.update(&problems, &[], &fixture.scene()).is_empty());
         fixture.advance_s(20);
-        let over = watch.update(&incidents, &[], &fixture.scene());
+        let over = watch.update(&problems, &[], &fixture.scene());
         assert!(matches!(
             over[0].step,
-            IncidentStep::Closed {
+            ProblemStep::Closed {
                 why: CloseReason::AllTold,
                 ..
             }
@@ -254,16 +250,16 @@ mod tests {
             .map(|number| late_line("pve-01", number, Meaning::CarrierLost))
             .chain([late_line("pve-08", 0, Meaning::CarrierLost)])
             .collect();
-        let steps = super::steps(&Incidents::default(), &flood, AT);
+        let steps = super::steps(&Problems::default(), &flood, AT);
         assert_eq!(steps.len() as u64, 1 + MAX_RECORDED + 1);
-        let mut incidents = Incidents::default();
-        apply(&mut incidents, &steps);
-        let open = incidents.open().next().unwrap();
+        let mut problems = Problems::default();
+        apply(&mut problems, &steps);
+        let open = problems.open().next().unwrap();
         expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:00:39 UTC, reported late: pve-01, pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
     }
 
     #[test]
-    fn bond_lines_open_no_incident() {
+    fn bond_lines_open_no_problem() {
         assert_eq!(phrase_for(&Meaning::NoActivePort), None);
         assert_eq!(phrase_for(&Meaning::PortLost), None);
     }

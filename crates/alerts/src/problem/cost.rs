@@ -1,4 +1,4 @@
-//! The cost of an incident: the nodes that went down during it, and the downtime of their guests.
+//! The cost of a problem: the nodes that went down during it, and the downtime of their guests.
 //!
 //! Only observed facts count. A new boot id proves a restart, and a guest is back when a node
 //! reports it as running. A collector that restarts meanwhile claims nothing.
@@ -90,7 +90,7 @@ impl Cost {
         }
     }
 
-    /// Adds the cost that another fault observed at the same time, without counting a guest's
+    /// Adds the cost that another finding observed at the same time, without counting a guest's
     /// downtime twice.
     pub(super) fn merge_concurrent(&mut self, other: &Self) {
         let mut new = other.clone();

@@ -1,8 +1,8 @@
-//! The page of one incident: who is hurt, the cause, the fix, and the events on all nodes.
+//! The page of one problem: who is hurt, the cause, the fix, and the events on all nodes.
 
 use askama::Template;
 use proto::v1::{
-    AlertDelivery, ClusterStatus, HistoryEntry, Incident, IncidentFinding, SettingChange,
+    AlertDelivery, ClusterStatus, HistoryEntry, Problem, ProblemFinding, SettingChange,
 };
 
 use crate::convert::HasText;
@@ -12,22 +12,22 @@ use crate::layout::causes;
 use crate::text;
 
 #[derive(Debug, Template)]
-#[template(path = "incident.html", blocks = ["incident", "cause", "fix", "lines", "act"])]
-pub struct IncidentPage<'a> {
+#[template(path = "problem.html", blocks = ["problem", "cause", "fix", "lines", "act"])]
+pub struct ProblemPage<'a> {
     pub context: PageContext<'a>,
-    /// The cluster's status, including its closed incidents.
+    /// The cluster's status, including its closed problems.
     pub status: &'a ClusterStatus,
-    pub incident: &'a Incident,
-    /// The node events and incident updates, starting 30 s before the incident opened, oldest first
+    pub problem: &'a Problem,
+    /// The node events and problem updates, starting 30 s before the problem opened, oldest first
     /// (`Query.ListHistory`).
     pub history: &'a [HistoryEntry],
     /// The settings that changed on its nodes around its time, oldest first.
     pub changes: &'a [SettingChange],
 }
 
-impl Page for IncidentPage<'_> {
+impl Page for ProblemPage<'_> {
     fn title(&self) -> String {
-        format!("Problem {}", self.incident.number)
+        format!("Problem {}", self.problem.number)
     }
 
     fn layout(&self) -> Layout {
@@ -36,7 +36,7 @@ impl Page for IncidentPage<'_> {
 
     fn regions(&self) -> Vec<Region> {
         vec![
-            Region::new("incident", &self.as_incident()),
+            Region::new("problem", &self.as_problem()),
             Region::new("cause", &self.as_cause()),
             Region::new("fix", &self.as_fix()),
             Region::new("act", &self.as_act()),
@@ -57,23 +57,23 @@ const MAX_LINES: usize = 400;
 /// Further guests are folded away.
 const MAX_GUESTS: usize = 8;
 
-impl IncidentPage<'_> {
+impl ProblemPage<'_> {
     fn can_act(&self) -> bool {
-        self.context.can_act && self.incident.closed_unix_ms.is_none()
+        self.context.can_act && self.problem.closed_unix_ms.is_none()
     }
 
     fn symbol(&self) -> Symbol {
-        match self.incident.closed_unix_ms {
-            Some(_) if self.incident.recovery.is_some() => Symbol::Good,
+        match self.problem.closed_unix_ms {
+            Some(_) if self.problem.recovery.is_some() => Symbol::Good,
             Some(_) => Symbol::Plain,
-            None => Symbol::of_severity(self.incident.severity()),
+            None => Symbol::of_severity(self.problem.severity()),
         }
     }
 
     /// The deliveries grouped by receiver, in the order of each receiver's first message.
     fn deliveries_by_receiver(&self) -> Vec<(&str, Vec<&AlertDelivery>)> {
         let mut receivers: Vec<(&str, Vec<&AlertDelivery>)> = Vec::new();
-        for delivery in &self.incident.deliveries {
+        for delivery in &self.problem.deliveries {
             match receivers
                 .iter_mut()
                 .find(|(name, _)| *name == delivery.receiver)
@@ -86,31 +86,31 @@ impl IncidentPage<'_> {
     }
 
     /// The finding that explains the others.
-    fn cause(&self) -> Option<&IncidentFinding> {
-        self.incident.findings.first()
+    fn cause(&self) -> Option<&ProblemFinding> {
+        self.problem.findings.first()
     }
 
     fn help_title(&self) -> &str {
-        match judge::rule::named(&self.incident.rule) {
+        match judge::rule::named(&self.problem.rule) {
             Some(rule) => rule.page.title(),
-            None => &self.incident.rule,
+            None => &self.problem.rule,
         }
     }
 
-    /// Whether the incident's detail says something else than its cause.
+    /// Whether the problem's detail says something else than its cause.
     fn has_own_detail(&self) -> bool {
         self.cause()
-            .is_none_or(|cause| cause.details != self.incident.details)
+            .is_none_or(|cause| cause.details != self.problem.details)
     }
 
-    /// Returns the changes that came just before the incident opened or came back.
+    /// Returns the changes that came just before the problem opened or came back.
     fn suspect_changes(&self) -> Vec<&SettingChange> {
-        // Advice is often far older than its incident.
-        if causes::is_weak_point(self.incident) {
+        // Advice is often far older than its problem.
+        if causes::is_weak_point(self.problem) {
             return Vec::new();
         }
 
-        let starts = [self.incident.opened_unix_ms, self.incident.since_unix_ms()];
+        let starts = [self.problem.opened_unix_ms, self.problem.since_unix_ms()];
         let mut suspects = Vec::new();
         for change in self.changes {
             if starts
@@ -123,15 +123,15 @@ impl IncidentPage<'_> {
         suspects
     }
 
-    /// Returns the incident's updates and the nodes' events until its end, each with its time.
+    /// Returns the problem's updates and the nodes' events until its end, each with its time.
     fn events(&self) -> Vec<(i64, &HistoryEntry)> {
         let mut events = Vec::new();
         for entry in self.history {
             let unix_ms = entry.at_unix_ms.unwrap_or(entry.stored_unix_ms);
-            let belongs = match entry.incident {
-                Some(number) => self.incident.has_number(number),
+            let belongs = match entry.problem {
+                Some(number) => self.problem.has_number(number),
                 None => self
-                    .incident
+                    .problem
                     .closed_unix_ms
                     .is_none_or(|end| unix_ms.min(entry.stored_unix_ms) <= end),
             };

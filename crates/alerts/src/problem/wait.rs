@@ -1,12 +1,12 @@
 //! Decides the wait between a finding and its first message. It has two parts.
 //!
-//! A finding opens a fault when it has lasted for the [`Delay`] of its kind, rests on more than one
-//! slow reading, and its cause has had time to open first. People can see the incident from then on.
-//! The message follows when the fault has been open for long enough, which depends on its harm.
+//! A finding opens a finding when it has lasted for the [`Delay`] of its kind, rests on more than one
+//! slow reading, and its cause has had time to open first. People can see the problem from then on.
+//! The message follows when the finding has been open for long enough, which depends on its harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Fault, Incidents, is_recent};
+use super::{FindingRecord, Problems, is_recent};
 use health::element::Element;
 use health::state::Harm;
 use health::world::delay::Delay;
@@ -15,10 +15,10 @@ use judge::finding::{Evidence, Finding, Severity};
 use judge::rule::{RuleId, Urgency};
 use judge::scene::Scene;
 
-/// The minimum age of a finding that opens a fault. All effects of one cause arrive within this time.
+/// The minimum age of a finding that opens a finding. All effects of one cause arrive within this time.
 pub const WINDOW_MS: u64 = 300;
 
-/// The longest time that an effect is delayed while its cause is too new to open a fault.
+/// The longest time that an effect is delayed while its cause is too new to open a finding.
 pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
 /// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
@@ -39,17 +39,17 @@ const MIN_RETURNS: u32 = 3;
 /// The time that an intermittent finding needs in addition to its delay.
 const INTERMITTENT_EXTRA_MS: u64 = 5_000;
 
-/// How long a critical fault must be open before an alert is sent.
+/// How long a critical finding must be open before an alert is sent.
 pub(crate) const CRITICAL_LASTS_MS: i64 = 15_000;
 /// Replaces it if guests are hurt, and includes the finding's own delay. A card that `ifreload`
 /// resets, or a switch's failover, is back sooner.
 const HURTS_MS: i64 = 10_000;
-/// How long a fault below critical severity must be open before an alert is sent.
+/// How long a finding below critical severity must be open before an alert is sent.
 const WARNING_LASTS_MS: i64 = 60_000;
-/// Replaces it if running guests feel the fault.
+/// Replaces it if running guests feel the finding.
 const TROUBLES_MS: i64 = 10_000;
 
-/// The ages of the findings, which decide when they open a fault.
+/// The ages of the findings, which decide when they open a finding.
 #[derive(Debug, Clone)]
 pub(super) struct Ages {
     window_ms: u64,
@@ -69,7 +69,7 @@ struct Age {
     places: BTreeSet<Element>,
     /// The age of the findings that it has replaced.
     head_start_ms: u64,
-    /// Whether it has been the effect of another kind of fault, such as a reboot. That is no early sign.
+    /// Whether it has been the effect of another kind of finding, such as a reboot. That is no early sign.
     was_explained: bool,
 }
 
@@ -152,19 +152,19 @@ impl Ages {
         since_ms.map_or(0, |since_ms| scene.now.mono_ms.saturating_sub(since_ms))
     }
 
-    /// Returns the time until a finding is old enough to open a fault.
+    /// Returns the time until a finding is old enough to open a finding.
     pub(super) fn remaining_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
         let delay_ms = finding.delay.ms().max(self.window_ms);
         delay_ms.saturating_sub(self.found_for_ms(finding, scene))
     }
 
-    /// Whether a finding can open a fault now. An effect waits a limited time for its cause to open
+    /// Whether a finding can open a finding now. An effect waits a limited time for its cause to open
     /// first.
     pub(super) fn can_open(
         &self,
         finding: &Finding,
         causes: &Causes<'_>,
-        incidents: &Incidents,
+        problems: &Problems,
         scene: &Scene<'_>,
     ) -> bool {
         if self.is_intermittent(finding) {
@@ -180,8 +180,8 @@ impl Ages {
         let found_for_ms = self.found_for_ms(finding, scene);
 
         // If the cause is just becoming worse than both were, one message can tell of both.
-        if let Some(fault) = incidents.open_fault_for(cause) {
-            return cause.severity <= fault.said.severity.max(finding.severity)
+        if let Some(record) = problems.open_record_for(cause) {
+            return cause.severity <= record.said.severity.max(finding.severity)
                 || found_for_ms >= finding.delay.ms().saturating_add(URGENT_CAUSE_SETTLES_MS);
         }
 
@@ -198,7 +198,7 @@ impl Ages {
     }
 
     /// Whether the finding keeps coming and going. Each return restarts its delay, so a node could
-    /// otherwise hide a fault by alternating between two reports.
+    /// otherwise hide a finding by alternating between two reports.
     fn is_intermittent(&self, finding: &Finding) -> bool {
         let needed_ms = finding.delay.ms().saturating_add(INTERMITTENT_EXTRA_MS);
         self.age_of(finding)
@@ -233,8 +233,12 @@ fn awaits_repetition(seen: &Evidence, found_for_ms: u64, scene: &Scene<'_>) -> b
     seen.family.read_every_s() > FAST_S && held.fact.faults() > 0 && !is_repeated
 }
 
-/// Whether the fault has been open long enough for an alert to be sent.
-pub(crate) fn has_outlasted_delay(open: &Fault, finding: Option<&Finding>, now: i64) -> bool {
+/// Whether the finding has been open long enough for an alert to be sent.
+pub(crate) fn has_outlasted_delay(
+    open: &FindingRecord,
+    finding: Option<&Finding>,
+    now: i64,
+) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity, finding) {
         (Urgency::WeakPoint, ..) => return false,
         (Urgency::AtOnce, ..) => 0,
@@ -260,12 +264,12 @@ fn hurts_guests(finding: &Finding) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::incident::{IncidentWatch, Incidents};
+    use crate::problem::{ProblemWatch, Problems};
     use judge::rule;
     use judge::rule::faults::KNET_LINK_FLAPPING;
     use judge::testing::{ClusterFixture, finding_of, iface, name, value};
 
-    /// Returns whether an unsynchronised clock has an incident after 100 s.
+    /// Returns whether an unsynchronised clock has a problem after 100 s.
     fn opens(is_read_again: bool) -> bool {
         let mut fixture = ClusterFixture::with_nodes(3);
         fixture.edit("pve-02", |report| {
@@ -274,12 +278,12 @@ mod tests {
         let node = name("pve-02");
         let first_reading = fixture.cluster.nodes[&node].seen.facts.clone();
 
-        let (mut watch, mut incidents) = (IncidentWatch::default(), Incidents::default());
+        let (mut watch, mut problems) = (ProblemWatch::default(), Problems::default());
         for _ in 0..10 {
             let mut found = rule::findings(&fixture.scene());
             found.retain(|finding| finding.rule.name == "node-clock-unsynchronised");
-            for step in watch.update(&incidents, &found, &fixture.scene()) {
-                incidents.apply(&step);
+            for step in watch.update(&problems, &found, &fixture.scene()) {
+                problems.apply(&step);
             }
 
             fixture.advance_s(10);
@@ -289,11 +293,11 @@ mod tests {
                 fixture.base.cluster.apply(&node, seen, fixture.base.now);
             }
         }
-        incidents.open().count() > 0
+        problems.open().count() > 0
     }
 
     #[test]
-    fn only_a_repeated_reading_opens_an_incident() {
+    fn only_a_repeated_reading_opens_a_problem() {
         assert!(opens(true));
         assert!(!opens(false));
     }
@@ -343,20 +347,20 @@ mod tests {
             (flapping(Element::Network(0), "pve-02"), 15, false),
         ] {
             let mut fixture = ClusterFixture::healthy();
-            let (mut watch, mut incidents) = (IncidentWatch::default(), Incidents::default());
+            let (mut watch, mut problems) = (ProblemWatch::default(), Problems::default());
             let first = flapping(link("pve-02"), "pve-02");
             for (found, seconds) in [(&first, 45), (&Vec::new(), gap_s), (&next, 25)] {
                 for _ in 0..seconds / 5 {
-                    for step in watch.update(&incidents, found, &fixture.scene()) {
-                        incidents.apply(&step);
+                    for step in watch.update(&problems, found, &fixture.scene()) {
+                        problems.apply(&step);
                     }
                     fixture.advance_s(5);
                 }
             }
 
-            let fault = incidents.open_fault_for(&next[0]).unwrap();
+            let record = problems.open_record_for(&next[0]).unwrap();
             assert_eq!(
-                has_outlasted_delay(fault, next.first(), fixture.now.unix_ms),
+                has_outlasted_delay(record, next.first(), fixture.now.unix_ms),
                 is_due,
                 "{next:?}"
             );

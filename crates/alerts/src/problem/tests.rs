@@ -11,12 +11,12 @@ use judge::testing::ceph;
 use judge::testing::network::set_inactive;
 use judge::testing::{ClusterFixture, finding_of, iface, known, name, value};
 
-/// A test cluster together with the incidents that its findings produce.
+/// A test cluster together with the problems that its findings produce.
 struct Watched {
     fixture: ClusterFixture,
-    watch: IncidentWatch,
-    incidents: Incidents,
-    written: Vec<IncidentTransition>,
+    watch: ProblemWatch,
+    problems: Problems,
+    written: Vec<ProblemTransition>,
 }
 
 impl Watched {
@@ -27,34 +27,34 @@ impl Watched {
     fn of(fixture: ClusterFixture) -> Self {
         Self {
             fixture,
-            watch: IncidentWatch::default(),
-            incidents: Incidents::default(),
+            watch: ProblemWatch::default(),
+            problems: Problems::default(),
             written: Vec::new(),
         }
     }
 
     /// Evaluates the rules twice, three seconds apart, so that new findings get old enough to open
-    /// incidents.
-    fn look(&mut self) -> Vec<IncidentTransition> {
+    /// problems.
+    fn look(&mut self) -> Vec<ProblemTransition> {
         let mut steps = self.look_once();
         self.fixture.advance_s(3);
         steps.extend(self.look_once());
         steps
     }
 
-    /// Evaluates the rules and applies the resulting incident transitions.
-    fn look_once(&mut self) -> Vec<IncidentTransition> {
+    /// Evaluates the rules and applies the resulting problem transitions.
+    fn look_once(&mut self) -> Vec<ProblemTransition> {
         // Other findings on eight healthy nodes are irrelevant here.
         let mut found = rule::findings(&self.fixture.scene());
         found.retain(|finding| finding.rule.name.starts_with("bond-"));
         self.look_at(&found)
     }
 
-    fn look_at(&mut self, found: &[Finding]) -> Vec<IncidentTransition> {
+    fn look_at(&mut self, found: &[Finding]) -> Vec<ProblemTransition> {
         let scene = self.fixture.scene();
-        let steps = self.watch.update(&self.incidents, found, &scene);
+        let steps = self.watch.update(&self.problems, found, &scene);
         for step in &steps {
-            self.incidents.apply(step);
+            self.problems.apply(step);
         }
         self.written.extend(steps.clone());
         steps
@@ -82,15 +82,15 @@ impl Watched {
         }
     }
 
-    /// The id, rule and cause of each open fault.
+    /// The id, rule and cause of each open finding.
     fn placed(&self) -> Vec<(Number, &str, Option<Number>)> {
-        let open = self.incidents.open();
+        let open = self.problems.open();
         open.map(|open| (open.id, open.rule.name, open.place.under))
             .collect()
     }
 
     fn open(&self) -> Vec<(Number, String)> {
-        let open = self.incidents.open();
+        let open = self.problems.open();
         open.map(|open| (open.id, open.rule.to_string())).collect()
     }
 }
@@ -123,7 +123,7 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let mut found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
     found.last_event_ms = Some(0);
     watched.found_for_s(10, &[found]);
-    watched.watch = IncidentWatch::default();
+    watched.watch = ProblemWatch::default();
     watched.wait_s(590);
     assert_eq!(watched.open().len(), 1);
     watched.wait_s(70);
@@ -131,7 +131,7 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
 }
 
 #[test]
-fn incident_opens_once_and_closes_after_the_fault_stays_away() {
+fn problem_opens_once_and_closes_after_the_fault_stays_away() {
     let mut watched = Watched::healthy();
     assert!(watched.look().is_empty());
     watched.port(MiiStatus::Down);
@@ -142,7 +142,7 @@ fn incident_opens_once_and_closes_after_the_fault_stays_away() {
     assert_eq!(watched.open().len(), 1);
     watched.wait_s(20);
     assert!(watched.open().is_empty());
-    assert_eq!(watched.incidents.closed().count(), 1);
+    assert_eq!(watched.problems.closed().count(), 1);
 }
 
 #[test]
@@ -156,29 +156,26 @@ fn duration_ignores_clock_jumps() {
         watched.wait_s(60);
         watched.port(MiiStatus::Up);
         watched.wait_s(60);
-        let over = watched.incidents.closed().next().unwrap();
+        let over = watched.problems.closed().next().unwrap();
         over.impact_since(over.opened_unix_ms).lasted_ms
     };
     assert_eq!([0, 1_800_000, -1_800_000].map(lasted_ms), [133_000; 3]);
 }
 
 #[test]
-fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
+fn problem_is_recovering_only_if_fresh_data_shows_no_fault() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
-    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
+    assert!(watched.watch.recovering(&watched.problems, &[]).is_empty());
     watched.port(MiiStatus::Up);
     watched.wait_s(10);
-    assert_eq!(
-        watched.watch.recovering(&watched.incidents, &[]),
-        [1].into()
-    );
+    assert_eq!(watched.watch.recovering(&watched.problems, &[]), [1].into());
     let (newer, _) = switch_and_bonds();
     assert!(
         watched
             .watch
-            .recovering(&watched.incidents, &[newer])
+            .recovering(&watched.problems, &[newer])
             .is_empty()
     );
     watched
@@ -186,11 +183,11 @@ fn incident_is_recovering_only_if_fresh_data_shows_no_fault() {
         .connection("pve-03", ConnectionState::Silent);
     watched.wait_s(10);
     assert_eq!(watched.open().len(), 1);
-    assert!(watched.watch.recovering(&watched.incidents, &[]).is_empty());
+    assert!(watched.watch.recovering(&watched.problems, &[]).is_empty());
 }
 
 #[test]
-fn incident_stays_open_while_its_node_is_silent() {
+fn problem_stays_open_while_its_node_is_silent() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -202,7 +199,7 @@ fn incident_stays_open_while_its_node_is_silent() {
 }
 
 #[test]
-fn unreadable_fact_keeps_the_incident_open() {
+fn unreadable_fact_keeps_the_problem_open() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -214,7 +211,7 @@ fn unreadable_fact_keeps_the_incident_open() {
 }
 
 #[test]
-fn removing_a_node_closes_its_incidents() {
+fn removing_a_node_closes_its_problems() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
@@ -225,7 +222,7 @@ fn removing_a_node_closes_its_incidents() {
     assert!(
         matches!(
             last,
-            IncidentStep::Closed {
+            ProblemStep::Closed {
                 why: CloseReason::NodeGone,
                 ..
             }
@@ -235,7 +232,7 @@ fn removing_a_node_closes_its_incidents() {
 }
 
 #[test]
-fn flapping_fault_stays_one_open_incident() {
+fn flapping_fault_stays_one_open_problem() {
     let mut watched = Watched::healthy();
     for _ in 0..4 {
         watched.port(MiiStatus::Down);
@@ -254,15 +251,15 @@ fn flapping_fault_stays_one_open_incident() {
 }
 
 #[test]
-fn restart_neither_closes_nor_duplicates_incidents() {
+fn restart_neither_closes_nor_duplicates_problems() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     watched.look();
     let mut again = Watched::healthy();
     for step in &watched.written {
-        again.incidents.apply(step);
+        again.problems.apply(step);
     }
-    assert_eq!(again.incidents, watched.incidents);
+    assert_eq!(again.problems, watched.problems);
     again.fixture.cluster = health::cluster::Cluster::default();
     assert!(again.look_once().is_empty(), "no node is heard yet");
     again.port(MiiStatus::Down);
@@ -271,35 +268,35 @@ fn restart_neither_closes_nor_duplicates_incidents() {
 }
 
 #[test]
-fn recently_closed_incidents_keep_their_numbers() {
-    let details = IncidentDetails::new(Severity::Warning, "it is wrong");
-    let mut incidents = Incidents::default();
+fn recently_closed_problems_keep_their_numbers() {
+    let details = ProblemDetails::new(Severity::Warning, "it is wrong");
+    let mut problems = Problems::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
         let rule = rule::faults::BOND_DEGRADED;
         let subject = Element::Guest(u32::try_from(number).unwrap());
         let details = details.clone();
         let why = CloseReason::NotFoundAnyMore;
         for step in [
-            IncidentStep::Opened {
+            ProblemStep::Opened {
                 rule,
                 subject,
                 said: details,
             },
-            IncidentStep::Closed {
+            ProblemStep::Closed {
                 why,
                 impact: Impact::default(),
             },
         ] {
-            incidents.apply(&IncidentTransition {
-                fault: number,
+            problems.apply(&ProblemTransition {
+                record: number,
                 place: Place::first(number),
                 at_unix_ms,
                 step,
             });
         }
         (
-            incidents.closed().count(),
-            incidents
+            problems.closed().count(),
+            problems
                 .about(rule::faults::BOND_DEGRADED, &Element::Guest(1))
                 .is_some(),
         )
@@ -313,7 +310,7 @@ fn recently_closed_incidents_keep_their_numbers() {
 }
 
 #[test]
-fn short_lived_finding_opens_no_incident() {
+fn short_lived_finding_opens_no_problem() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     assert!(watched.look_once().is_empty());
@@ -383,7 +380,7 @@ fn fault_that_begins_after_a_cause_ended_is_not_its_effect() {
 }
 
 #[test]
-fn replaced_incident_gets_the_cause_of_its_replacement() {
+fn replaced_problem_gets_the_cause_of_its_replacement() {
     let mut watched = Watched::healthy();
     let (switch, [one, _]) = switch_and_bonds();
     let again = Finding {
@@ -410,7 +407,7 @@ fn ended_fault_is_not_attributed_to_later_cause() {
 }
 
 #[test]
-fn incident_keeps_what_it_touched_for_a_moment() {
+fn problem_keeps_what_it_touched_for_a_moment() {
     let mut watched = Watched::healthy();
     let (switch, _) = switch_and_bonds();
     let nas = Element::Storage("nas".to_owned());
@@ -432,15 +429,15 @@ fn incident_keeps_what_it_touched_for_a_moment() {
         watched.found_for_s(35, &[]);
     }
 
-    let mut restored = Incidents::default();
+    let mut restored = Problems::default();
     for step in &watched.written {
         let stored = serde_json::to_string(step).unwrap();
         restored.apply(&serde_json::from_str(&stored).unwrap());
     }
-    let incident = restored.incident(1).unwrap();
-    assert!(!incident.is_open());
+    let problem = restored.problem(1).unwrap();
+    assert!(!problem.is_open());
     assert!(
-        incident
+        problem
             .touched()
             .is_superset(&[nas, Element::Guest(101)].into())
     );
@@ -475,7 +472,7 @@ fn causes_never_form_a_cycle() {
             let found = by_chance(&mut chance);
             watched.found_for_s(chance.u64(1..20), &found);
             let under: BTreeMap<Number, Option<Number>> = watched
-                .incidents
+                .problems
                 .open()
                 .map(|open| (open.id, open.place.under))
                 .collect();
@@ -524,7 +521,7 @@ fn flood_from_one_node_takes_only_its_own_share() {
         .connection("pve-03", ConnectionState::Silent);
     look(&mut watched);
     let count = |rule, node| {
-        let open = watched.incidents.open();
+        let open = watched.problems.open();
         open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
             .count()
     };
@@ -534,7 +531,7 @@ fn flood_from_one_node_takes_only_its_own_share() {
 }
 
 #[test]
-fn incident_closes_without_a_revoked_witness() {
+fn problem_closes_without_a_revoked_witness() {
     let mut watched = Watched::of(ClusterFixture::with_nodes(3));
     let watch_for_a_minute = |watched: &mut Watched| {
         for _ in 0..6 {
@@ -542,7 +539,7 @@ fn incident_closes_without_a_revoked_witness() {
             let found = rule::findings_of(judge::rule::faults::NODE_LEFT, &scene);
             watched.look_at(&found);
         }
-        watched.incidents.open().count()
+        watched.problems.open().count()
     };
     watched.fixture.leave(3);
     assert_eq!(watch_for_a_minute(&mut watched), 1);
@@ -554,7 +551,7 @@ fn incident_closes_without_a_revoked_witness() {
 }
 
 #[test]
-fn finding_that_keeps_returning_opens_an_incident() {
+fn finding_that_keeps_returning_opens_a_problem() {
     let mut watched = Watched::healthy();
     watched.port(MiiStatus::Down);
     let mut found = rule::findings(&watched.fixture.scene());
@@ -578,7 +575,7 @@ fn finding_that_keeps_returning_opens_an_incident() {
 }
 
 #[test]
-fn disagreement_is_an_incident_after_five_minutes() {
+fn disagreement_is_a_problem_after_five_minutes() {
     let mut watched = Watched::of(ClusterFixture::with_nodes(3));
     watched.fixture.edit("pve-02", |report| {
         value(&mut report.corosync).members.as_mut().unwrap().pop();
@@ -687,7 +684,7 @@ fn ha_ceph_and_storage_faults_stay_open_until_somebody_can_tell() {
     assert!(open_later(&mut watched).is_empty());
 }
 
-/// Returns why the only open fault cannot close.
+/// Returns why the only open finding cannot close.
 fn unconfirmed(watched: &Watched) -> String {
     let reasons = watched.watch.unconfirmed().into_values();
     Vec::from_iter(reasons).join("\n")
@@ -709,7 +706,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
         .assert_eq(&unconfirmed(&watched));
 
     watched.found_for_s(110, &[]);
-    let reason = watched.incidents.get(1).unwrap().close_reason;
+    let reason = watched.problems.get(1).unwrap().close_reason;
     assert_eq!(reason, Some(CloseReason::StillDegraded));
 }
 
@@ -746,12 +743,12 @@ fn countdown_is_replaced_by_what_happened() {
         let mut watched = Watched::of(fixture);
         watched.found_for_s(20, &found);
 
-        // Without quorum, the fault cannot close.
+        // Without quorum, the finding cannot close.
         watched.fixture.leave(2);
         then(&mut watched);
-        let incident = watched.incidents.incident(1).unwrap();
-        assert!(incident.is_open());
-        incident.describe(incident.lead, &[]).0.to_string()
+        let problem = watched.problems.problem(1).unwrap();
+        assert!(problem.is_open());
+        problem.describe(problem.lead, &[]).0.to_string()
     };
 
     let endings = [

@@ -8,11 +8,11 @@ use super::cost::CostWatch;
 use super::past::FindingPast;
 use super::place::Placer;
 use super::resolve::{RecoveryState, assess_recovery, missing_input_reason};
-use super::share::OpenFaultQuota;
+use super::share::OpenRecordQuota;
 use super::wait::{Ages, WINDOW_MS};
 use super::{
-    CloseReason, Fault, FaultId, Impact, IncidentDetails, IncidentStep, IncidentTransition,
-    Incidents, Place, RETURN_MS, is_cluster_wide, is_recent,
+    CloseReason, FindingRecord, Impact, Place, ProblemDetails, ProblemStep, ProblemTransition,
+    Problems, RETURN_MS, RecordId, is_cluster_wide, is_recent,
 };
 use facts::name::NodeName;
 use health::fault::panic_guard::PanicGuard;
@@ -23,15 +23,15 @@ use judge::finding::{Finding, Severity};
 use judge::rule;
 use judge::scene::Scene;
 
-/// The time for which a finding must be absent before its fault closes.
+/// The time for which a finding must be absent before its finding closes.
 const MIN_ABSENCE_MS: u64 = 30_000;
-/// The number of reopenings within [`RETURN_MS`] at which a fault counts as flapping. It then closes
+/// The number of reopenings within [`RETURN_MS`] at which a finding counts as flapping. It then closes
 /// only after its finding has been absent for [`RETURN_MS`].
 const FLAPS: usize = 3;
-/// The longest time that a fault without a finding waits for its degraded element. Flaps and errors
+/// The longest time that a finding without a finding waits for its degraded element. Flaps and errors
 /// are forgotten sooner.
 const DEGRADED_MS: u64 = 900_000;
-/// The minimum interval between two stored changes of a fault's text. A change of severity or
+/// The minimum interval between two stored changes of a finding's text. A change of severity or
 /// prediction is stored at once.
 const CHANGES_EVERY_MS: u64 = 600_000;
 
@@ -39,7 +39,7 @@ const CHANGES_EVERY_MS: u64 = 600_000;
 /// so that no effect shows up as a separate problem.
 pub(crate) const OUTLIVES_MS: u64 = 150_000;
 
-/// How long a fault must no longer be explained by its cause before it is detached from it.
+/// How long a finding must no longer be explained by its cause before it is detached from it.
 const LEAVES_MS: u64 = 12_000;
 /// A smaller difference between the two clocks does not count as a jump.
 const CLOCK_JUMP_MS: u64 = 1_000;
@@ -47,36 +47,36 @@ const CLOCK_JUMP_MS: u64 = 1_000;
 /// The time over which rules count errors and retransmissions.
 const RATE_WINDOW_MS: u64 = 600_000;
 
-/// Decides when faults open, change, move and close. It holds the timers between two evaluations;
+/// Decides when findings open, change, move and close. It holds the timers between two evaluations;
 /// losing them in a restart is harmless.
 #[derive(Debug, Clone)]
-pub struct IncidentWatch {
+pub struct ProblemWatch {
     ages: Ages,
-    /// The monotonic time of the first update, and the last fault from before it.
-    began: Option<(u64, FaultId)>,
-    /// The monotonic time at which the next new finding becomes old enough to open a fault.
+    /// The monotonic time of the first update, and the last finding from before it.
+    began: Option<(u64, RecordId)>,
+    /// The monotonic time at which the next new finding becomes old enough to open a finding.
     settled_ms: Option<u64>,
     past: FindingPast,
     /// The wall clock minus the monotonic clock, at the last update.
     clock_offset_ms: Option<i64>,
     costs: CostWatch,
-    timers: BTreeMap<FaultId, Timers>,
+    timers: BTreeMap<RecordId, Timers>,
 }
 
-/// The timers of one open fault, on the monotonic clock.
+/// The timers of one open finding, on the monotonic clock.
 #[derive(Debug, Clone, Default)]
 struct Timers {
-    /// What is known about the fault, unless it is found.
+    /// What is known about the finding, unless it is found.
     recovery: Option<RecoveryState>,
-    /// Since when the fault has not been found, although its element is usable.
+    /// Since when the finding has not been found, although its element is usable.
     missing_ms: Option<u64>,
-    /// How much longer the fault lasted than it has been open: the time in which it settled, minus
+    /// How much longer the finding lasted than it has been open: the time in which it settled, minus
     /// the healthy time and the jumps of the wall clock since.
     extra_ms: i64,
     changed_ms: Option<u64>,
     /// The new text that is not stored yet, and when it appeared.
     pending_text: Option<(Text, u64)>,
-    /// Since when the fault has been about to leave its cause.
+    /// Since when the finding has been about to leave its cause.
     leaves_ms: Option<u64>,
     /// The number of journal lines that arrived late, and when it last changed.
     late_count: Option<(u64, u64)>,
@@ -84,42 +84,42 @@ struct Timers {
 
 /// The transitions of one update, and the state after them.
 struct Draft<'a> {
-    incidents: Cow<'a, Incidents>,
-    transitions: Vec<IncidentTransition>,
+    problems: Cow<'a, Problems>,
+    transitions: Vec<ProblemTransition>,
     at_unix_ms: i64,
 }
 
 impl Draft<'_> {
-    /// Records a transition and applies it to the working copy of the incidents.
-    fn push(&mut self, fault: FaultId, place: Place, step: IncidentStep) {
-        let transition = IncidentTransition {
-            fault,
+    /// Records a transition and applies it to the working copy of the problems.
+    fn push(&mut self, record: RecordId, place: Place, step: ProblemStep) {
+        let transition = ProblemTransition {
+            record,
             place,
             at_unix_ms: self.at_unix_ms,
             step,
         };
-        self.incidents.to_mut().apply(&transition);
+        self.problems.to_mut().apply(&transition);
         self.transitions.push(transition);
     }
 
-    /// Adds steps that leave their faults in place.
-    fn push_in_place(&mut self, steps: Vec<(FaultId, IncidentStep)>) {
+    /// Adds steps that leave their findings in place.
+    fn push_in_place(&mut self, steps: Vec<(RecordId, ProblemStep)>) {
         for (id, step) in steps {
-            if let Some(place) = self.incidents.get(id).map(|fault| fault.place) {
+            if let Some(place) = self.problems.get(id).map(|record| record.place) {
                 self.push(id, place, step);
             }
         }
     }
 }
 
-impl Default for IncidentWatch {
+impl Default for ProblemWatch {
     fn default() -> Self {
         Self::waiting(WINDOW_MS)
     }
 }
 
-impl IncidentWatch {
-    /// Creates a watch that opens no fault until its finding is `window_ms` old.
+impl ProblemWatch {
+    /// Creates a watch that opens no finding until its finding is `window_ms` old.
     pub fn waiting(window_ms: u64) -> Self {
         Self {
             ages: Ages::new(window_ms),
@@ -137,32 +137,33 @@ impl IncidentWatch {
         self.settled_ms
     }
 
-    /// Returns the open faults whose element works again. They will close unless they come back.
+    /// Returns the open findings whose element works again. They will close unless they come back.
     ///
-    /// One fault can turn into another, such as a dead link into a one-way link. A fault is
+    /// One finding can turn into another, such as a dead link into a one-way link. A finding is
     /// therefore left out while a newer one is found.
-    pub fn recovering(&self, incidents: &Incidents, findings: &[Finding]) -> BTreeSet<FaultId> {
+    pub fn recovering(&self, problems: &Problems, findings: &[Finding]) -> BTreeSet<RecordId> {
         let mut newest_ms = None;
         for finding in self.past.without_outdated(findings).iter() {
             if finding.severity > Severity::Info {
-                let fault = incidents.open_fault_for(finding);
-                newest_ms = newest_ms.max(Some(fault.map_or(i64::MAX, Fault::since_unix_ms)));
+                let record = problems.open_record_for(finding);
+                newest_ms =
+                    newest_ms.max(Some(record.map_or(i64::MAX, FindingRecord::since_unix_ms)));
             }
         }
 
         let mut recovering = BTreeSet::new();
-        for fault in incidents.open() {
-            let timers = self.timers.get(&fault.id);
+        for record in problems.open() {
+            let timers = self.timers.get(&record.id);
             let works = timers.is_some_and(Timers::element_works);
-            if works && newest_ms < Some(fault.opened_unix_ms) {
-                recovering.insert(fault.id);
+            if works && newest_ms < Some(record.opened_unix_ms) {
+                recovering.insert(record.id);
             }
         }
         recovering
     }
 
-    /// Returns the open faults that are not found now and still cannot close, each with the reason.
-    pub fn unconfirmed(&self) -> BTreeMap<FaultId, String> {
+    /// Returns the open findings that are not found now and still cannot close, each with the reason.
+    pub fn unconfirmed(&self) -> BTreeMap<RecordId, String> {
         let mut reasons = BTreeMap::new();
         for (id, timers) in &self.timers {
             if let Some(RecoveryState::Degraded(why) | RecoveryState::Unconfirmed(why)) =
@@ -175,10 +176,10 @@ impl IncidentWatch {
     }
 
     /// Evaluates all rules, and sets `is_settling` on the findings that are too new to report.
-    pub fn findings(&self, incidents: &Incidents, scene: &Scene<'_>) -> Vec<Finding> {
+    pub fn findings(&self, problems: &Problems, scene: &Scene<'_>) -> Vec<Finding> {
         let mut findings = rule::findings(scene);
         for finding in &mut findings {
-            finding.is_settling = incidents.open_fault_for(finding).is_none()
+            finding.is_settling = problems.open_record_for(finding).is_none()
                 && self.ages.found_for_ms(finding, scene) < finding.delay.ms();
         }
         findings
@@ -187,21 +188,21 @@ impl IncidentWatch {
     /// Returns the next transitions, in order. The caller stores them and then applies them.
     pub fn update(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         findings: &[Finding],
         scene: &Scene<'_>,
-    ) -> Vec<IncidentTransition> {
+    ) -> Vec<ProblemTransition> {
         let now_ms = scene.now.mono_ms;
-        self.began.get_or_insert((now_ms, incidents.last_fault));
-        self.timers.retain(|id, _| incidents.open.contains_key(id));
-        self.compensate_clock_jump(incidents, scene);
+        self.began.get_or_insert((now_ms, problems.last_record));
+        self.timers.retain(|id, _| problems.open.contains_key(id));
+        self.compensate_clock_jump(problems, scene);
 
-        self.past.record_counts(findings, incidents, scene.now);
+        self.past.record_counts(findings, problems, scene.now);
         let findings = &*self.past.without_outdated(findings);
         self.past.record_losses(findings, now_ms);
 
         let mut draft = Draft {
-            incidents: Cow::Borrowed(incidents),
+            problems: Cow::Borrowed(problems),
             transitions: Vec::new(),
             at_unix_ms: scene.now.unix_ms,
         };
@@ -211,23 +212,22 @@ impl IncidentWatch {
             judged: BTreeSet::new(),
         };
 
-        draft.push_in_place(self.node_reset_steps(incidents, scene));
-        let steps = self.update_open_faults(&draft.incidents, &mut finder, scene);
+        draft.push_in_place(self.node_reset_steps(problems, scene));
+        let steps = self.update_open_records(&draft.problems, &mut finder, scene);
         draft.push_in_place(steps);
 
-        self.open_new_faults(&mut draft, &mut finder, scene);
+        self.open_new_records(&mut draft, &mut finder, scene);
         self.change_causes(&mut draft, &finder, now_ms);
-        self.past
-            .record_findings(&draft.incidents, findings, now_ms);
+        self.past.record_findings(&draft.problems, findings, now_ms);
 
-        let steps = self.closing_steps(&draft.incidents, scene);
+        let steps = self.closing_steps(&draft.problems, scene);
         draft.push_in_place(steps);
         self.regroup(&mut draft, &finder, now_ms);
         draft.transitions
     }
 
-    /// Keeps a jump of the wall clock out of the durations of the open faults.
-    fn compensate_clock_jump(&mut self, incidents: &Incidents, scene: &Scene<'_>) {
+    /// Keeps a jump of the wall clock out of the durations of the open findings.
+    fn compensate_clock_jump(&mut self, problems: &Problems, scene: &Scene<'_>) {
         let offset_ms = scene.now.unix_ms.saturating_sub_unsigned(scene.now.mono_ms);
         let before_ms = self.clock_offset_ms.replace(offset_ms).unwrap_or(offset_ms);
         let jump_ms = offset_ms.saturating_sub(before_ms);
@@ -235,99 +235,100 @@ impl IncidentWatch {
             return;
         }
 
-        for fault in incidents.open() {
-            let timers = self.timers.entry(fault.id).or_default();
+        for record in problems.open() {
+            let timers = self.timers.entry(record.id).or_default();
             timers.extra_ms = timers.extra_ms.saturating_sub(jump_ms);
         }
     }
 
-    /// Records each node that has just booted after a reset, in the critical faults that affect it.
+    /// Records each node that has just booted after a reset, in the critical findings that affect it.
     fn node_reset_steps(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         scene: &Scene<'_>,
-    ) -> Vec<(FaultId, IncidentStep)> {
-        let open = incidents.open();
-        let predictions = Vec::from_iter(open.filter_map(|fault| fault.said.prediction.as_deref()));
+    ) -> Vec<(RecordId, ProblemStep)> {
+        let open = problems.open();
+        let predictions =
+            Vec::from_iter(open.filter_map(|record| record.said.prediction.as_deref()));
 
         let mut steps = Vec::new();
         for node in self.costs.update(scene, &predictions) {
-            for fault in incidents.open() {
-                if is_affected_by_reset(fault, &node) {
-                    steps.push((fault.id, IncidentStep::Reset { node: node.clone() }));
+            for record in problems.open() {
+                if is_affected_by_reset(record, &node) {
+                    steps.push((record.id, ProblemStep::Reset { node: node.clone() }));
                 }
             }
         }
         steps
     }
 
-    /// Updates the timers of the open faults, and returns the steps that change their details.
-    fn update_open_faults(
+    /// Updates the timers of the open findings, and returns the steps that change their details.
+    fn update_open_records(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         finder: &mut CauseFinder<'_>,
         scene: &Scene<'_>,
-    ) -> Vec<(FaultId, IncidentStep)> {
+    ) -> Vec<(RecordId, ProblemStep)> {
         let now_ms = scene.now.mono_ms;
         let mut changes = Vec::new();
         for finding in finder.findings {
-            if let Some(fault) = incidents.open_fault_for(finding) {
-                finder.judged.insert(fault.id);
-                let timers = self.timers.entry(fault.id).or_default();
+            if let Some(record) = problems.open_record_for(finding) {
+                finder.judged.insert(record.id);
+                let timers = self.timers.entry(record.id).or_default();
                 timers.set_recovery(None, now_ms);
-                if let Some(said) = timers.details_to_store(fault, finding, now_ms) {
-                    changes.push((fault.id, IncidentStep::Changed { said }));
+                if let Some(said) = timers.details_to_store(record, finding, now_ms) {
+                    changes.push((record.id, ProblemStep::Changed { said }));
                 }
             }
         }
 
-        for fault in incidents.open() {
-            if finder.judged.contains(&fault.id) || fault.is_history() {
+        for record in problems.open() {
+            if finder.judged.contains(&record.id) || record.is_history() {
                 continue;
             }
 
             let assessed = PanicGuard::default().run("recovery", || {
                 let is_judged = !rule::has_panicked(finder.findings);
-                is_judged.then(|| self.assess_recovery(fault, incidents, finder, scene))
+                is_judged.then(|| self.assess_recovery(record, problems, finder, scene))
             });
             let recovery = assessed.unwrap_or_else(|| {
                 RecoveryState::Unconfirmed("a bug in Quorate can hide it".to_owned())
             });
-            let timers = self.timers.entry(fault.id).or_default();
+            let timers = self.timers.entry(record.id).or_default();
             timers.set_recovery(Some(recovery), now_ms);
-            if let Some(said) = details_after_prediction(fault, scene) {
-                changes.push((fault.id, IncidentStep::Changed { said }));
+            if let Some(said) = details_after_prediction(record, scene) {
+                changes.push((record.id, ProblemStep::Changed { said }));
             }
 
             // Planned work that can no longer be confirmed must stop hiding its effects.
-            if fault.is_plan() && missing_input_reason(fault, scene).is_some() {
-                finder.judged.insert(fault.id);
+            if record.is_plan() && missing_input_reason(record, scene).is_some() {
+                finder.judged.insert(record.id);
             }
         }
         changes
     }
 
-    /// Judges whether a fault without a finding has recovered. After a collector restart, a count
+    /// Judges whether a finding without a finding has recovered. After a collector restart, a count
     /// stays unconfirmed for one counting window.
     fn assess_recovery(
         &self,
-        fault: &Fault,
-        incidents: &Incidents,
+        record: &FindingRecord,
+        problems: &Problems,
         finder: &CauseFinder<'_>,
         scene: &Scene<'_>,
     ) -> RecoveryState {
-        if fault.place.under.is_none()
-            && let Some(last) = self.past.last_finding(fault)
+        if record.place.under.is_none()
+            && let Some(last) = self.past.last_finding(record)
             && let Some(successor) = finder.successor(last)
-            && incidents.open_fault_for(successor).is_none()
+            && problems.open_record_for(successor).is_none()
         {
             return RecoveryState::Unconfirmed(successor.text.headline.clone());
         }
 
         let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
-        let is_recounting = fault.said.is_count
+        let is_recounting = record.said.is_count
             && self.began.is_some_and(|(at_ms, last)| {
-                fault.id <= last && scene.now.mono_ms < at_ms.saturating_add(window_ms)
+                record.id <= last && scene.now.mono_ms < at_ms.saturating_add(window_ms)
             });
 
         if is_recounting {
@@ -335,50 +336,50 @@ impl IncidentWatch {
                 "the collector has restarted, and counts again".to_owned(),
             );
         }
-        assess_recovery(fault, scene)
+        assess_recovery(record, scene)
     }
 
-    /// Opens or reopens a fault for each finding that is old enough.
-    fn open_new_faults(
+    /// Opens or reopens a finding for each finding that is old enough.
+    fn open_new_records(
         &mut self,
         draft: &mut Draft<'_>,
         finder: &mut CauseFinder<'_>,
         scene: &Scene<'_>,
     ) {
-        let mut ready = self.ready_findings(&draft.incidents, finder, scene);
-        // A fault needs the place of its cause, and of a cluster-wide fault.
+        let mut ready = self.ready_findings(&draft.problems, finder, scene);
+        // A finding needs the place of its cause, and of a cluster-wide finding.
         ready.sort_by_cached_key(|finding| {
             let is_wide = is_cluster_wide(finding.rule, &finding.subject, finding.severity);
             (finder.causes.cause_of(finding).is_some(), !is_wide)
         });
 
-        let long_absent = self.long_absent_faults(scene.now.mono_ms);
+        let long_absent = self.long_absent_records(scene.now.mono_ms);
         for finding in ready {
-            let incidents = &*draft.incidents;
-            let earlier = incidents.about(finding.rule, &finding.subject);
+            let problems = &*draft.problems;
+            let earlier = problems.about(finding.rule, &finding.subject);
             // A rule can report one subject twice.
-            if earlier.is_some_and(Fault::is_open) {
+            if earlier.is_some_and(FindingRecord::is_open) {
                 continue;
             }
-            let earlier = earlier.filter(|fault| can_reopen(fault, scene));
+            let earlier = earlier.filter(|record| can_reopen(record, scene));
             let place = self
                 .placer(draft, finder, &long_absent)
                 .place_new(finding, earlier);
 
-            // A fault that returns in another incident is a new one, so that both keep their history.
-            let earlier = earlier.filter(|fault| fault.place.incident == place.incident);
-            let mut said = IncidentDetails::of(finding, earlier);
+            // A finding that returns in another problem is a new one, so that both keep their history.
+            let earlier = earlier.filter(|record| record.place.problem == place.problem);
+            let mut said = ProblemDetails::of(finding, earlier);
             said.head_start_ms = self.ages.head_start_ms(finding);
             let (id, step) = match earlier {
-                Some(fault) => (fault.id, IncidentStep::CameBack { said }),
+                Some(record) => (record.id, ProblemStep::CameBack { said }),
                 None => {
                     let (rule, subject) = (finding.rule, finding.subject.clone());
-                    let step = IncidentStep::Opened {
+                    let step = ProblemStep::Opened {
                         rule,
                         subject,
                         said,
                     };
-                    (incidents.last_fault + 1, step)
+                    (problems.last_record + 1, step)
                 }
             };
             draft.push(id, place, step);
@@ -392,10 +393,10 @@ impl IncidentWatch {
         }
     }
 
-    /// Returns the findings without an open fault that can open one now.
+    /// Returns the findings without an open finding that can open one now.
     fn ready_findings<'a>(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         finder: &CauseFinder<'a>,
         scene: &Scene<'_>,
     ) -> Vec<&'a Finding> {
@@ -403,7 +404,7 @@ impl IncidentWatch {
         self.ages.update(finder.findings, now_ms);
 
         let mut new = Vec::from_iter(finder.findings);
-        new.retain(|finding| incidents.open_fault_for(finding).is_none());
+        new.retain(|finding| problems.open_record_for(finding).is_none());
 
         let shortest_ms = new
             .iter()
@@ -412,15 +413,12 @@ impl IncidentWatch {
             .min();
         self.settled_ms = shortest_ms.map(|left_ms| now_ms.saturating_add(left_ms));
 
-        new.retain(|finding| {
-            self.ages
-                .can_open(finding, &finder.causes, incidents, scene)
-        });
+        new.retain(|finding| self.ages.can_open(finding, &finder.causes, problems, scene));
         if new.is_empty() {
             return new;
         }
 
-        let mut quota = OpenFaultQuota::from_incidents(incidents);
+        let mut quota = OpenRecordQuota::from_problems(problems);
         let mut admitted = Vec::new();
         for finding in new {
             if quota.try_reserve(finding) {
@@ -430,11 +428,11 @@ impl IncidentWatch {
         admitted
     }
 
-    /// Applies changes of cause. A fault moves under a cause at once, but leaves one only after a
+    /// Applies changes of cause. A finding moves under a cause at once, but leaves one only after a
     /// delay: when nodes come and go, the extent of a cause varies. Meanwhile its cause cannot move
     /// under it, which would hide both.
     fn change_causes(&mut self, draft: &mut Draft<'_>, finder: &CauseFinder<'_>, now_ms: u64) {
-        let changes = finder.cause_changes(&draft.incidents, &self.past);
+        let changes = finder.cause_changes(&draft.problems, &self.past);
         for (id, timers) in &mut self.timers {
             if !changes.iter().any(|(changed, _)| changed == id) {
                 timers.leaves_ms = None;
@@ -442,49 +440,49 @@ impl IncidentWatch {
         }
 
         for (id, under) in changes {
-            let incidents = &*draft.incidents;
-            let Some(fault) = incidents.get(id) else {
+            let problems = &*draft.problems;
+            let Some(record) = problems.get(id) else {
                 continue;
             };
 
             let timers = self.timers.entry(id).or_default();
             let since_ms = *timers.leaves_ms.get_or_insert(now_ms);
-            if fault.place.under.is_some() && now_ms < since_ms.saturating_add(LEAVES_MS) {
+            if record.place.under.is_some() && now_ms < since_ms.saturating_add(LEAVES_MS) {
                 continue;
             }
             timers.leaves_ms = None;
 
-            let mut place = fault.place;
-            if let Some(cause) = under.and_then(|cause| incidents.get(cause)) {
-                let is_cycle = incidents.cause_chain(cause).any(|above| above.id == id);
+            let mut place = record.place;
+            if let Some(cause) = under.and_then(|cause| problems.get(cause)) {
+                let is_cycle = problems.cause_chain(cause).any(|above| above.id == id);
                 if is_cycle {
                     continue;
                 }
-                place = fault.place_in(cause.place.incident);
+                place = record.place_in(cause.place.problem);
             }
-            draft.push(id, Place { under, ..place }, IncidentStep::Moved);
+            draft.push(id, Place { under, ..place }, ProblemStep::Moved);
         }
     }
 
-    /// Returns the steps that close faults.
+    /// Returns the steps that close findings.
     fn closing_steps(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         scene: &Scene<'_>,
-    ) -> Vec<(FaultId, IncidentStep)> {
+    ) -> Vec<(RecordId, ProblemStep)> {
         let mut steps = Vec::new();
-        for fault in incidents.open() {
-            let why = if fault.is_history() {
-                let timers = self.timers.entry(fault.id).or_default();
-                let is_complete = timers.has_all_late_lines(fault, scene.now.mono_ms);
+        for record in problems.open() {
+            let why = if record.is_history() {
+                let timers = self.timers.entry(record.id).or_default();
+                let is_complete = timers.has_all_late_lines(record, scene.now.mono_ms);
                 is_complete.then_some(CloseReason::AllTold)
             } else {
-                self.close_reason(fault, incidents, scene)
+                self.close_reason(record, problems, scene)
             };
 
             if let Some(why) = why {
-                let impact = self.closing_impact(fault, incidents, scene);
-                steps.push((fault.id, IncidentStep::Closed { why, impact }));
+                let impact = self.closing_impact(record, problems, scene);
+                steps.push((record.id, ProblemStep::Closed { why, impact }));
             }
         }
 
@@ -494,18 +492,18 @@ impl IncidentWatch {
         steps
     }
 
-    /// Returns why an open fault can close now, or `None` if it must stay open.
+    /// Returns why an open finding can close now, or `None` if it must stay open.
     fn close_reason(
         &self,
-        fault: &Fault,
-        incidents: &Incidents,
+        record: &FindingRecord,
+        problems: &Problems,
         scene: &Scene<'_>,
     ) -> Option<CloseReason> {
-        let timers = self.timers.get(&fault.id)?;
-        // A fault that is still found has no recovery state.
+        let timers = self.timers.get(&record.id)?;
+        // A finding that is still found has no recovery state.
         timers.recovery.as_ref()?;
 
-        let (inputs, gone) = (&fault.said.rests_on, &scene.cluster.gone);
+        let (inputs, gone) = (&record.said.rests_on, &scene.cluster.gone);
         if !inputs.is_empty() && inputs.iter().all(|(node, _)| gone.contains(node)) {
             return Some(CloseReason::NodeGone);
         }
@@ -516,7 +514,7 @@ impl IncidentWatch {
             return (missing_for_ms >= DEGRADED_MS).then_some(CloseReason::StillDegraded);
         }
 
-        let min_absence_ms = if fault.returns_within(RETURN_MS, scene.now.unix_ms) >= FLAPS {
+        let min_absence_ms = if record.returns_within(RETURN_MS, scene.now.unix_ms) >= FLAPS {
             RETURN_MS.unsigned_abs()
         } else {
             MIN_ABSENCE_MS
@@ -524,24 +522,29 @@ impl IncidentWatch {
         if missing_for_ms < min_absence_ms {
             return None;
         }
-        if missing_for_ms < OUTLIVES_MS && self.has_ending_effect(fault, incidents) {
+        if missing_for_ms < OUTLIVES_MS && self.has_ending_effect(record, problems) {
             return None;
         }
         Some(CloseReason::NotFoundAnyMore)
     }
 
-    /// Whether an effect of the fault is still open, but no longer found.
-    fn has_ending_effect(&self, fault: &Fault, incidents: &Incidents) -> bool {
-        incidents
-            .under(fault.id)
+    /// Whether an effect of the finding is still open, but no longer found.
+    fn has_ending_effect(&self, record: &FindingRecord, problems: &Problems) -> bool {
+        problems
+            .under(record.id)
             .filter_map(|effect| self.timers.get(&effect.id))
             .any(|timers| timers.recovery.is_some())
     }
 
-    /// Computes how long a closing fault lasted, and the node restarts and guest downtime that it
+    /// Computes how long a closing finding lasted, and the node restarts and guest downtime that it
     /// caused.
-    fn closing_impact(&self, fault: &Fault, incidents: &Incidents, scene: &Scene<'_>) -> Impact {
-        let mut timers = self.timers.get(&fault.id).cloned().unwrap_or_default();
+    fn closing_impact(
+        &self,
+        record: &FindingRecord,
+        problems: &Problems,
+        scene: &Scene<'_>,
+    ) -> Impact {
+        let mut timers = self.timers.get(&record.id).cloned().unwrap_or_default();
         let remains = match timers.recovery.take() {
             Some(RecoveryState::Works { remains } | RecoveryState::Degraded(remains)) => remains,
             Some(RecoveryState::Unconfirmed(_)) | None => String::new(),
@@ -550,32 +553,35 @@ impl IncidentWatch {
 
         // A warning that lasts for weeks is not the cause of every crash meanwhile.
         let mut nodes = BTreeSet::new();
-        for member in incidents.faults() {
-            let is_member = member.id == fault.id || member.place.under == Some(fault.id);
+        for member in problems.records() {
+            let is_member = member.id == record.id || member.place.under == Some(record.id);
             if is_member && member.said.severity == Severity::Critical {
                 nodes.extend(&member.said.nodes);
             }
         }
 
-        let open_ms = scene.now.unix_ms.saturating_sub(fault.since_unix_ms());
+        let open_ms = scene.now.unix_ms.saturating_sub(record.since_unix_ms());
         Impact {
             lasted_ms: open_ms.saturating_add(timers.extra_ms).max(0),
-            cost: self.costs.restart_cost_since(&nodes, fault.since_unix_ms()),
+            cost: self
+                .costs
+                .restart_cost_since(&nodes, record.since_unix_ms()),
             remains,
         }
     }
 
-    /// Moves the open faults to the incidents that they belong to now.
+    /// Moves the open findings to the problems that they belong to now.
     fn regroup(&self, draft: &mut Draft<'_>, finder: &CauseFinder<'_>, now_ms: u64) {
-        let long_absent = self.long_absent_faults(now_ms);
+        let long_absent = self.long_absent_records(now_ms);
 
         // Effects follow their causes.
-        let open = draft.incidents.open();
-        let mut order = Vec::from_iter(open.map(|fault| (fault.place.under.is_some(), fault.id)));
+        let open = draft.problems.open();
+        let mut order =
+            Vec::from_iter(open.map(|record| (record.place.under.is_some(), record.id)));
         order.sort_unstable();
 
         for (_, id) in order {
-            let Some(fault) = draft.incidents.get(id) else {
+            let Some(record) = draft.problems.get(id) else {
                 continue;
             };
             let timers = self.timers.get(&id);
@@ -583,9 +589,9 @@ impl IncidentWatch {
 
             let place = self
                 .placer(draft, finder, &long_absent)
-                .place_open(fault, is_ending);
-            if place != fault.place {
-                draft.push(id, place, IncidentStep::Moved);
+                .place_open(record, is_ending);
+            if place != record.place {
+                draft.push(id, place, ProblemStep::Moved);
             }
         }
     }
@@ -594,10 +600,10 @@ impl IncidentWatch {
         &'a self,
         draft: &'a Draft<'_>,
         finder: &'a CauseFinder<'a>,
-        long_absent: &'a BTreeSet<FaultId>,
+        long_absent: &'a BTreeSet<RecordId>,
     ) -> Placer<'a> {
         Placer {
-            incidents: &draft.incidents,
+            problems: &draft.problems,
             finder,
             past: &self.past,
             long_absent,
@@ -605,8 +611,8 @@ impl IncidentWatch {
         }
     }
 
-    /// Returns the faults that have been absent for long enough to close.
-    fn long_absent_faults(&self, now_ms: u64) -> BTreeSet<FaultId> {
+    /// Returns the findings that have been absent for long enough to close.
+    fn long_absent_records(&self, now_ms: u64) -> BTreeSet<RecordId> {
         let mut long_absent = BTreeSet::new();
         for (id, timers) in &self.timers {
             let since_ms = timers.missing_ms.unwrap_or(now_ms);
@@ -619,7 +625,7 @@ impl IncidentWatch {
 }
 
 impl Timers {
-    /// Records what is known about the fault now. `None` means that it is found.
+    /// Records what is known about the finding now. `None` means that it is found.
     fn set_recovery(&mut self, recovery: Option<RecoveryState>, now_ms: u64) {
         match recovery {
             Some(RecoveryState::Works { .. } | RecoveryState::Degraded(_)) => {
@@ -637,40 +643,40 @@ impl Timers {
         matches!(self.recovery, Some(RecoveryState::Works { .. }))
     }
 
-    /// Returns the details of a fault that is still found, if they must be stored again. What it has
+    /// Returns the details of a finding that is still found, if they must be stored again. What it has
     /// touched is stored at once, because that can pass before its text has settled.
     fn details_to_store(
         &mut self,
-        fault: &Fault,
+        record: &FindingRecord,
         finding: &Finding,
         now_ms: u64,
-    ) -> Option<IncidentDetails> {
-        let current = IncidentDetails::of(finding, Some(fault));
-        if self.is_change_due(fault, &current, finding.delay, now_ms) {
+    ) -> Option<ProblemDetails> {
+        let current = ProblemDetails::of(finding, Some(record));
+        if self.is_change_due(record, &current, finding.delay, now_ms) {
             return Some(current);
         }
 
-        (current.touched != fault.said.touched).then(|| IncidentDetails {
+        (current.touched != record.said.touched).then(|| ProblemDetails {
             touched: current.touched,
-            ..fault.said.clone()
+            ..record.said.clone()
         })
     }
 
-    /// Whether it is time to store other details than the fault has.
+    /// Whether it is time to store other details than the finding has.
     fn is_change_due(
         &mut self,
-        fault: &Fault,
-        current: &IncidentDetails,
+        record: &FindingRecord,
+        current: &ProblemDetails,
         delay: Delay,
         now_ms: u64,
     ) -> bool {
-        if fault.said == *current {
+        if record.said == *current {
             self.pending_text = None;
             return false;
         }
 
-        let is_minor = fault.said.severity == current.severity
-            && fault.said.prediction.is_some() == current.prediction.is_some();
+        let is_minor = record.said.severity == current.severity
+            && record.said.prediction.is_some() == current.prediction.is_some();
         let is_soon = self
             .changed_ms
             .is_some_and(|last_ms| now_ms < last_ms.saturating_add(CHANGES_EVERY_MS));
@@ -679,7 +685,7 @@ impl Timers {
         }
 
         // Harm can come and go while its cause stays, as that of a loop does.
-        let ends_harm = current.severity == Severity::Info && fault.said.severity > Severity::Info;
+        let ends_harm = current.severity == Severity::Info && record.said.severity > Severity::Info;
         let least = if ends_harm {
             Delay::LASTING
         } else {
@@ -708,37 +714,37 @@ impl Timers {
 
     /// Whether no late journal line has arrived for `MIN_ABSENCE_MS`. A new line restarts that
     /// timer.
-    fn has_all_late_lines(&mut self, fault: &Fault, now_ms: u64) -> bool {
+    fn has_all_late_lines(&mut self, record: &FindingRecord, now_ms: u64) -> bool {
         self.late_count
-            .take_if(|(count, _)| *count != fault.history.told);
-        let (_, since_ms) = self.late_count.get_or_insert((fault.history.told, now_ms));
+            .take_if(|(count, _)| *count != record.history.told);
+        let (_, since_ms) = self.late_count.get_or_insert((record.history.told, now_ms));
         now_ms >= since_ms.saturating_add(MIN_ABSENCE_MS)
     }
 }
 
-/// Returns the details of a fault without a finding, once its prediction has ended.
-fn details_after_prediction(fault: &Fault, scene: &Scene<'_>) -> Option<IncidentDetails> {
-    let prediction = fault.said.prediction.as_ref()?;
-    let text = prediction.outcome(scene.cluster, scene.now, &fault.resets)?;
-    Some(IncidentDetails {
+/// Returns the details of a finding without a finding, once its prediction has ended.
+fn details_after_prediction(record: &FindingRecord, scene: &Scene<'_>) -> Option<ProblemDetails> {
+    let prediction = record.said.prediction.as_ref()?;
+    let text = prediction.outcome(scene.cluster, scene.now, &record.resets)?;
+    Some(ProblemDetails {
         text,
         prediction: None,
-        ..fault.said.clone()
+        ..record.said.clone()
     })
 }
 
-/// Whether a watchdog reset of this node belongs in the fault's history.
-fn is_affected_by_reset(fault: &Fault, node: &NodeName) -> bool {
-    let prediction = fault.said.prediction.as_ref();
-    fault.is_cluster_wide()
+/// Whether a watchdog reset of this node belongs in the finding's history.
+fn is_affected_by_reset(record: &FindingRecord, node: &NodeName) -> bool {
+    let prediction = record.said.prediction.as_ref();
+    record.is_cluster_wide()
         || prediction.is_some_and(|prediction| prediction.boot_ids.contains_key(node))
-        || (fault.said.severity == Severity::Critical
-            && !fault.is_attached()
-            && fault.said.nodes.contains(node))
+        || (record.said.severity == Severity::Critical
+            && !record.is_attached()
+            && record.said.nodes.contains(node))
 }
 
-/// Whether the fault closed so recently that a returning finding reopens it.
-fn can_reopen(fault: &Fault, scene: &Scene<'_>) -> bool {
-    let closed_ms = fault.closed_unix_ms.unwrap_or_default();
+/// Whether the finding closed so recently that a returning finding reopens it.
+fn can_reopen(record: &FindingRecord, scene: &Scene<'_>) -> bool {
+    let closed_ms = record.closed_unix_ms.unwrap_or_default();
     is_recent(closed_ms, RETURN_MS, scene.now.unix_ms)
 }

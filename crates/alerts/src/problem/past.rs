@@ -1,4 +1,4 @@
-//! Remembers the last finding of each open fault, to link causes and effects after that finding
+//! Remembers the last finding of each open finding, to link causes and effects after that finding
 //! is gone.
 //!
 //! A rule can report one failure as different findings while it spreads or heals: first for all
@@ -9,7 +9,7 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::wait::has_outlasted_delay;
-use super::{Fault, FaultId, Incidents, RETURN_MS};
+use super::{FindingRecord, Problems, RETURN_MS, RecordId};
 use health::cluster::Now;
 use health::element::Element;
 use judge::finding::cause::Causes;
@@ -21,8 +21,8 @@ const REPAIR_SHOWS_MS: u64 = 30_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct FindingPast {
-    /// The last finding of each open or recently closed fault, and its time.
-    last: BTreeMap<FaultId, (Finding, u64)>,
+    /// The last finding of each open or recently closed finding, and its time.
+    last: BTreeMap<RecordId, (Finding, u64)>,
     /// For each rule, the components that it currently reports as lost, in any of its findings, and
     /// since when.
     lost: BTreeMap<RuleId, BTreeMap<Element, u64>>,
@@ -32,7 +32,7 @@ pub(super) struct FindingPast {
 
 impl FindingPast {
     /// Records until when each count of past events had a cause.
-    pub(super) fn record_counts(&mut self, findings: &[Finding], incidents: &Incidents, now: Now) {
+    pub(super) fn record_counts(&mut self, findings: &[Finding], problems: &Problems, now: Now) {
         let mut before = std::mem::take(&mut self.explained_ms);
         for count in findings
             .iter()
@@ -41,7 +41,7 @@ impl FindingPast {
             let key = (count.rule, count.subject.clone());
             let until_ms = before
                 .remove(&key)
-                .max(self.last_explained_ms(count, incidents, now));
+                .max(self.last_explained_ms(count, problems, now));
             self.explained_ms
                 .extend(until_ms.map(|until_ms| (key, until_ms)));
         }
@@ -49,14 +49,14 @@ impl FindingPast {
 
     /// Returns when a cause of the count was last found. A cause that was too short for an alert does
     /// not count: if it keeps coming back, the count is the only news of it.
-    fn last_explained_ms(&self, count: &Finding, incidents: &Incidents, now: Now) -> Option<u64> {
-        let under = incidents
-            .open_fault_for(count)
-            .and_then(|fault| fault.place.under);
+    fn last_explained_ms(&self, count: &Finding, problems: &Problems, now: Now) -> Option<u64> {
+        let under = problems
+            .open_record_for(count)
+            .and_then(|record| record.place.under);
 
         let mut latest_ms = None;
         for (id, (last, found_ms)) in &self.last {
-            let Some(cause) = incidents.get(*id) else {
+            let Some(cause) = problems.get(*id) else {
                 continue;
             };
             if under != Some(*id) && !last.explains(count) {
@@ -111,40 +111,40 @@ impl FindingPast {
         }
     }
 
-    /// Records the current finding of each open fault.
+    /// Records the current finding of each open finding.
     pub(super) fn record_findings(
         &mut self,
-        incidents: &Incidents,
+        problems: &Problems,
         findings: &[Finding],
         now_ms: u64,
     ) {
         self.last.retain(|id, (_, at_ms)| {
-            incidents.open.contains_key(id) || now_ms < at_ms.saturating_add_signed(RETURN_MS)
+            problems.open.contains_key(id) || now_ms < at_ms.saturating_add_signed(RETURN_MS)
         });
 
         for finding in findings {
-            let Some(fault) = incidents.open_fault_for(finding) else {
+            let Some(record) = problems.open_record_for(finding) else {
                 continue;
             };
-            match self.last.get_mut(&fault.id) {
+            match self.last.get_mut(&record.id) {
                 Some((last, at_ms)) if last == finding => *at_ms = now_ms,
-                _ => drop(self.last.insert(fault.id, (finding.clone(), now_ms))),
+                _ => drop(self.last.insert(record.id, (finding.clone(), now_ms))),
             }
         }
     }
 
-    pub(super) fn last_finding(&self, fault: &Fault) -> Option<&Finding> {
-        self.last.get(&fault.id).map(|(finding, _)| finding)
+    pub(super) fn last_finding(&self, record: &FindingRecord) -> Option<&Finding> {
+        self.last.get(&record.id).map(|(finding, _)| finding)
     }
 
-    /// Returns an open fault that is no longer detected, but was the cause of `finding` when the
+    /// Returns an open finding that is no longer detected, but was the cause of `finding` when the
     /// finding's symptoms began.
     pub(super) fn vanished_cause(
         &self,
         finding: &Finding,
-        incidents: &Incidents,
-        found: &BTreeSet<FaultId>,
-    ) -> Option<FaultId> {
+        problems: &Problems,
+        found: &BTreeSet<RecordId>,
+    ) -> Option<RecordId> {
         let losses = self.lost.get(&finding.rule)?;
         let began_ms = finding
             .shows_at
@@ -152,7 +152,7 @@ impl FindingPast {
             .filter_map(|element| losses.get(element))
             .max()?;
 
-        for (id, (last, last_found_ms)) in self.vanished_roots(incidents, found) {
+        for (id, (last, last_found_ms)) in self.vanished_roots(problems, found) {
             if began_ms <= last_found_ms && last.explains(finding) {
                 return Some(id);
             }
@@ -160,14 +160,14 @@ impl FindingPast {
         None
     }
 
-    /// The open faults that are no longer found, and that other findings can have replaced: they were
+    /// The open findings that are no longer found, and that other findings can have replaced: they were
     /// not located yet, or their rule still reports all of their symptoms.
-    pub(super) fn superseded_faults<'a>(
+    pub(super) fn superseded_records<'a>(
         &'a self,
-        incidents: &'a Incidents,
-        found: &'a BTreeSet<FaultId>,
-    ) -> impl Iterator<Item = (FaultId, &'a Finding)> {
-        self.vanished_roots(incidents, found)
+        problems: &'a Problems,
+        found: &'a BTreeSet<RecordId>,
+    ) -> impl Iterator<Item = (RecordId, &'a Finding)> {
+        self.vanished_roots(problems, found)
             .map(|(id, (last, _))| (id, last))
             .filter(move |(_, last)| last.is_provisional() || self.are_symptoms_reported(last))
     }
@@ -183,14 +183,14 @@ impl FindingPast {
             .all(|element| losses.contains_key(element))
     }
 
-    /// The open faults that have no cause and no current finding.
+    /// The open findings that have no cause and no current finding.
     fn vanished_roots<'a>(
         &'a self,
-        incidents: &'a Incidents,
-        found: &'a BTreeSet<FaultId>,
-    ) -> impl Iterator<Item = (FaultId, &'a (Finding, u64))> {
+        problems: &'a Problems,
+        found: &'a BTreeSet<RecordId>,
+    ) -> impl Iterator<Item = (RecordId, &'a (Finding, u64))> {
         self.last.iter().filter_map(move |(id, last)| {
-            let is_root = incidents.open.get(id)?.place.under.is_none();
+            let is_root = problems.open.get(id)?.place.under.is_none();
             (is_root && !found.contains(id)).then_some((*id, last))
         })
     }

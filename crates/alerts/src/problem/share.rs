@@ -1,14 +1,14 @@
-//! The limit on open faults. It applies to each rule and each set of reporting nodes separately,
-//! and critical faults count apart from others. So a flood takes only its own places.
+//! The limit on open findings. It applies to each rule and each set of reporting nodes separately,
+//! and critical findings count apart from others. So a flood takes only its own places.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Incidents;
+use super::Problems;
 use facts::name::NodeName;
 use judge::finding::{Finding, Severity};
 use judge::rule::{MAX_FINDINGS, RuleId};
 
-/// The size of one share. Further findings open their faults once others close.
+/// The size of one share. Further findings open their findings once others close.
 pub const MAX_OPEN: usize = 64;
 
 const _: () = assert!(
@@ -16,14 +16,14 @@ const _: () = assert!(
     "a full share must not lose the findings of its open faults"
 );
 
-/// The number of open faults by rule, by whether they are critical, and by reporting nodes.
-pub(super) struct OpenFaultQuota<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
+/// The number of open findings by rule, by whether they are critical, and by reporting nodes.
+pub(super) struct OpenRecordQuota<'a>(BTreeMap<(RuleId, bool, BTreeSet<&'a NodeName>), usize>);
 
-impl<'a> OpenFaultQuota<'a> {
-    /// Counts the open faults against their shares.
-    pub(super) fn from_incidents(incidents: &'a Incidents) -> Self {
+impl<'a> OpenRecordQuota<'a> {
+    /// Counts the open findings against their shares.
+    pub(super) fn from_problems(problems: &'a Problems) -> Self {
         let mut used = BTreeMap::new();
-        for open in incidents.open() {
+        for open in problems.open() {
             let reporters = open.said.rests_on.iter().map(|(node, _)| node).collect();
             let is_critical = open.said.severity == Severity::Critical;
             *used.entry((open.rule, is_critical, reporters)).or_default() += 1;

@@ -1,9 +1,9 @@
-//! Decides whether a fault whose finding has vanished is over. Good news needs evidence: its
+//! Decides whether a finding whose finding has vanished is over. Good news needs evidence: its
 //! witnesses must have read their facts again, and its element must work.
 
 use std::collections::BTreeSet;
 
-use super::Fault;
+use super::FindingRecord;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::ConnectionState;
@@ -13,7 +13,7 @@ use judge::finding::Severity;
 use judge::rule::Urgency;
 use judge::scene::Scene;
 
-/// What is known about a fault that its rule no longer finds.
+/// What is known about a finding that its rule no longer finds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RecoveryState {
     /// The element works again. `remains` says what it still lacks, if anything.
@@ -24,9 +24,9 @@ pub(super) enum RecoveryState {
     Unconfirmed(String),
 }
 
-/// Judges from the health model whether a fault that its rule no longer finds has recovered.
-pub(super) fn assess_recovery(fault: &Fault, scene: &Scene<'_>) -> RecoveryState {
-    if let Some(why) = missing_input_reason(fault, scene) {
+/// Judges from the health model whether a finding that its rule no longer finds has recovered.
+pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> RecoveryState {
+    if let Some(why) = missing_input_reason(record, scene) {
         return RecoveryState::Unconfirmed(why);
     }
 
@@ -34,12 +34,12 @@ pub(super) fn assess_recovery(fault: &Fault, scene: &Scene<'_>) -> RecoveryState
         remains: String::new(),
     };
     // Neither claims that its element fails.
-    if fault.rule.urgency == Urgency::WeakPoint || is_record_about_cluster(fault) {
+    if record.rule.urgency == Urgency::WeakPoint || is_record_about_cluster(record) {
         return works;
     }
 
-    let element = fault.said.element.as_ref().unwrap_or(&fault.subject);
-    // The state of an HA manager is part of HA's status, even if the journal showed the fault.
+    let element = record.said.element.as_ref().unwrap_or(&record.subject);
+    // The state of an HA manager is part of HA's status, even if the journal showed the finding.
     if let Element::Lrm(name) = element
         && !has_left_cluster(name, scene)
         && let Some(why) = why_unreadable(name, Family::Ha, scene)
@@ -66,15 +66,15 @@ pub(super) fn assess_recovery(fault: &Fault, scene: &Scene<'_>) -> RecoveryState
         RecoveryState::Unconfirmed(words)
     } else if is_aggregate_element(element) {
         works
-    } else if fault.said.severity == Severity::Critical || fault.is_attached() {
-        // What was lost is back, and an effect is no incident of its own.
+    } else if record.said.severity == Severity::Critical || record.is_attached() {
+        // What was lost is back, and an effect is no problem of its own.
         RecoveryState::Works { remains: words }
     } else {
         RecoveryState::Degraded(words)
     }
 }
 
-/// Whether so many unrelated faults can degrade the element that this says nothing about one of them.
+/// Whether so many unrelated findings can degrade the element that this says nothing about one of them.
 fn is_aggregate_element(element: &Element) -> bool {
     matches!(
         element,
@@ -82,20 +82,20 @@ fn is_aggregate_element(element: &Element) -> bool {
     )
 }
 
-/// Whether the fault is the collector's record about a part of the cluster, such as a maintenance.
-fn is_record_about_cluster(fault: &Fault) -> bool {
-    fault.said.rests_on.is_empty()
-        && !matches!(fault.subject, Element::Collector(_) | Element::Agent(_))
+/// Whether the finding is the collector's record about a part of the cluster, such as a maintenance.
+fn is_record_about_cluster(record: &FindingRecord) -> bool {
+    record.said.rests_on.is_empty()
+        && !matches!(record.subject, Element::Collector(_) | Element::Agent(_))
 }
 
-/// Returns why the fault could not be found now, even if it were there.
-pub(super) fn missing_input_reason(fault: &Fault, scene: &Scene<'_>) -> Option<String> {
-    if is_record_about_cluster(fault) && scene.maintenances.is_none() {
+/// Returns why the finding could not be found now, even if it were there.
+pub(super) fn missing_input_reason(record: &FindingRecord, scene: &Scene<'_>) -> Option<String> {
+    if is_record_about_cluster(record) && scene.maintenances.is_none() {
         return Some("the maintenance records cannot be read".to_owned());
     }
 
     let (mut read, mut unread) = (BTreeSet::new(), Vec::new());
-    for (name, family) in &fault.said.rests_on {
+    for (name, family) in &record.said.rests_on {
         // The other witnesses decide for a node that will never report again.
         if has_left_cluster(name, scene) {
             continue;
@@ -112,13 +112,13 @@ pub(super) fn missing_input_reason(fault: &Fault, scene: &Scene<'_>) -> Option<S
             return Some(why);
         }
     }
-    if read.is_empty() && !fault.said.rests_on.is_empty() {
+    if read.is_empty() && !record.said.rests_on.is_empty() {
         return Some("no node that reported it is left".to_owned());
     }
     // A weak point of the whole cluster shows only if all nodes can be compared.
     let mut nodes = scene.world().enrolled();
     let silent = nodes.find(|node| scene.node(&node.name).is_none())?;
-    (fault.rule.urgency == Urgency::WeakPoint && fault.subject == Element::Cluster)
+    (record.rule.urgency == Urgency::WeakPoint && record.subject == Element::Cluster)
         .then(|| format!("{} does not report", silent.name))
 }
 

@@ -1,4 +1,4 @@
-//! Everything that a fault has ever touched, so that the history of a guest or a switch finds it.
+//! Everything that a finding has ever touched, so that the history of a guest or a switch finds it.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,12 @@ use health::element::Element;
 use health::state::{HurtGuest, Stake};
 use judge::finding::Finding;
 
-/// The limit of elements, and that of guests, which are stored with one fault.
+/// The limit of elements, and that of guests, which are stored with one finding.
 const MAX_TOUCHED: usize = 500;
 /// The limit of guests that are stored only by their number.
 const MAX_TROUBLED: usize = 5_000;
 
-/// The elements and guests that a fault has touched at any time. It only grows.
+/// The elements and guests that a finding has touched at any time. It only grows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Touched {
     pub elements: BTreeSet<Element>,

@@ -1,10 +1,10 @@
-//! Converts incidents to protobuf messages, combining their stored state with the current findings.
+//! Converts problems to protobuf messages, combining their stored state with the current findings.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use alerts::alert::{Alerts, MessageKind};
-use alerts::incident::{CloseReason, Fault, Incident, Line};
+use alerts::problem::{CloseReason, FindingRecord, Line, Problem};
 use health::cluster::ConnectionState;
 use judge::finding::Finding;
 use proto::fact::family_to_wire;
@@ -16,29 +16,29 @@ use crate::api::alerts::mute_message;
 use crate::cluster::keeper::Now;
 use crate::cluster::keeper::view::ClusterView;
 
-/// Returns the open incidents, followed by the closed ones (newest first) if requested.
-pub(crate) fn incidents(view: &ClusterView, with_closed: bool, now: Now) -> Vec<v1::Incident> {
-    let mut incidents = view.incidents.all();
-    incidents.retain(|incident| with_closed || incident.is_open());
-    incidents.sort_by_key(|incident| incident.closed_unix_ms().map(Reverse));
+/// Returns the open problems, followed by the closed ones (newest first) if requested.
+pub(crate) fn problems(view: &ClusterView, with_closed: bool, now: Now) -> Vec<v1::Problem> {
+    let mut problems = view.problems.all();
+    problems.retain(|problem| with_closed || problem.is_open());
+    problems.sort_by_key(|problem| problem.closed_unix_ms().map(Reverse));
 
-    incidents
+    problems
         .iter()
-        .map(|incident| incident_message(view, incident, now))
+        .map(|problem| problem_message(view, problem, now))
         .collect()
 }
 
-/// Returns the node resets (self-fencing) that open incidents predict.
+/// Returns the node resets (self-fencing) that open problems predict.
 pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
     let mut predictions = Vec::new();
-    for fault in view.incidents.open() {
-        if let Some(found) = fault.finding(&view.found) {
+    for record in view.problems.open() {
+        if let Some(found) = record.finding(&view.found) {
             predictions.extend(found.prediction.as_deref().cloned());
             continue;
         }
 
-        // A node that reports and no longer has the fault is safe. A silent one is not.
-        if let Some(mut prediction) = fault.said.prediction.as_deref().cloned() {
+        // A node that reports and no longer has the finding is safe. A silent one is not.
+        if let Some(mut prediction) = record.said.prediction.as_deref().cloned() {
             prediction.boot_ids.retain(|name, _| {
                 let node = view.nodes.get(name);
                 node.is_some_and(|node| node.connection != ConnectionState::Connected)
@@ -51,37 +51,37 @@ pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
     views::convert::pending_reset(&predictions)
 }
 
-/// Converts an open fault of the collector itself. No command takes its number, so that is left out.
-pub(crate) fn collector_incident(fault: &Fault, findings: &[Finding]) -> v1::Incident {
-    let (text, found) = (fault.text(findings).clone(), fault.finding(findings));
-    v1::Incident {
-        rule: fault.rule.name.to_owned(),
-        subject: Some((&fault.subject).into_message()),
-        severity: v1::Severity::from_model(fault.said.severity).into(),
+/// Converts an open finding of the collector itself. No command takes its number, so that is left out.
+pub(crate) fn collector_problem(record: &FindingRecord, findings: &[Finding]) -> v1::Problem {
+    let (text, found) = (record.text(findings).clone(), record.finding(findings));
+    v1::Problem {
+        rule: record.rule.name.to_owned(),
+        subject: Some((&record.subject).into_message()),
+        severity: v1::Severity::from_model(record.said.severity).into(),
         headline: text.title(),
         details: text.detail_lines(),
-        opened_unix_ms: fault.since_unix_ms(),
+        opened_unix_ms: record.since_unix_ms(),
         is_found: found.is_some(),
         remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
-        ..v1::Incident::default()
+        ..v1::Problem::default()
     }
 }
 
-fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1::Incident {
-    let cause = incident.line_of(incident.cause);
-    let lead = incident.line_of(incident.lead);
+fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::Problem {
+    let cause = problem.line_of(problem.cause);
+    let lead = problem.line_of(problem.lead);
     let found = cause.finding(&view.found);
-    let (text, remedy) = incident.describe(incident.lead, &view.found);
-    let impact = incident.impact_since(incident.lead, i64::MIN);
+    let (text, remedy) = problem.describe(problem.lead, &view.found);
+    let impact = problem.impact_since(problem.lead, i64::MIN);
 
     let mut periods = Vec::new();
-    for (opened_unix_ms, closed_unix_ms) in incident.periods() {
-        periods.push(v1::IncidentPeriod {
+    for (opened_unix_ms, closed_unix_ms) in problem.periods() {
+        periods.push(v1::ProblemPeriod {
             opened_unix_ms,
             closed_unix_ms,
         });
     }
-    let history = incident.cause.lines.iter().map(|line| v1::IncidentUpdate {
+    let history = problem.cause.lines.iter().map(|line| v1::ProblemUpdate {
         at_unix_ms: line.at_unix_ms,
         sentence: line.sentence.clone(),
     });
@@ -90,23 +90,23 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
     let (unconfirmed, recovery) = if is_found {
         (None, None)
     } else {
-        let mut faults = lead.faults.iter().chain(&cause.faults);
-        let unconfirmed = faults.find_map(|fault| view.unconfirmed.get(&fault.id));
+        let mut records = lead.records.iter().chain(&cause.records);
+        let unconfirmed = records.find_map(|record| view.unconfirmed.get(&record.id));
         (unconfirmed.cloned(), recovery_text(view, &lead))
     };
-    let lines = incident.lines();
+    let lines = problem.lines();
 
     let mut with_guests = text.clone();
-    if !incident.is_open() {
-        with_guests.add_hurt(&incident.hurt_guests());
+    if !problem.is_open() {
+        with_guests.add_hurt(&problem.hurt_guests());
     }
 
-    v1::Incident {
-        number: incident.number,
-        former_numbers: incident.former_numbers(),
-        rule: incident.cause.rule.name.to_owned(),
-        nodes: affected_nodes(view, incident),
-        subject: Some((&incident.cause.subject).into_message()),
+    v1::Problem {
+        number: problem.number,
+        former_numbers: problem.former_numbers(),
+        rule: problem.cause.rule.name.to_owned(),
+        nodes: affected_nodes(view, problem),
+        subject: Some((&problem.cause.subject).into_message()),
         severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
         people: views::convert::people(&text),
         headline: text.title(),
@@ -116,34 +116,34 @@ fn incident_message(view: &ClusterView, incident: &Incident<'_>, now: Now) -> v1
             .iter()
             .map(|line| finding_message(view, line))
             .collect(),
-        opened_unix_ms: incident.opened_unix_ms(),
-        closed_unix_ms: incident.closed_unix_ms(),
+        opened_unix_ms: problem.opened_unix_ms(),
+        closed_unix_ms: problem.closed_unix_ms(),
         recurrences: u32::try_from(periods.len().saturating_sub(1)).unwrap_or(u32::MAX),
         history: history.collect(),
         is_found,
         unconfirmed,
         recovery,
-        evidence: evidence_messages(view, incident, found.as_ref(), now),
+        evidence: evidence_messages(view, problem, found.as_ref(), now),
         remedy,
         mute: view
             .alerts
-            .mute_of(incident, &view.found, now.unix_ms)
+            .mute_of(problem, &view.found, now.unix_ms)
             .map(mute_message),
-        deliveries: alert_deliveries(&view.alerts, incident),
+        deliveries: alert_deliveries(&view.alerts, problem),
         periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
         cost: impact.cost.clauses(),
     }
 }
 
-/// Converts a fault, together with the same fault on other nodes, to one protobuf message.
-fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
+/// Converts a finding, together with the same finding on other nodes, to one protobuf message.
+fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::ProblemFinding {
     let text = line.text(&view.found);
     let subjects = line
-        .faults
+        .records
         .iter()
-        .map(|fault| (&fault.subject).into_message());
-    v1::IncidentFinding {
+        .map(|record| (&record.subject).into_message());
+    v1::ProblemFinding {
         rule: line.first.rule.name.to_owned(),
         subjects: subjects.collect(),
         severity: v1::Severity::from_model(line.severity(&view.found)).into(),
@@ -155,32 +155,32 @@ fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::IncidentFinding {
     }
 }
 
-/// Returns the nodes that the incident affects. For an open incident, only its open faults count.
-fn affected_nodes(view: &ClusterView, incident: &Incident<'_>) -> Vec<String> {
+/// Returns the nodes that the problem affects. For an open problem, only its open findings count.
+fn affected_nodes(view: &ClusterView, problem: &Problem<'_>) -> Vec<String> {
     let mut nodes = BTreeSet::new();
-    for fault in &incident.faults {
-        if fault.is_open() == incident.is_open() {
-            let found = fault.finding(&view.found);
-            nodes.extend(found.map_or(&fault.said.nodes, |found| &found.nodes));
+    for record in &problem.records {
+        if record.is_open() == problem.is_open() {
+            let found = record.finding(&view.found);
+            nodes.extend(found.map_or(&record.said.nodes, |found| &found.nodes));
         }
     }
     nodes.iter().map(ToString::to_string).collect()
 }
 
-/// Returns the sentence that says what works again, once all faults in `line` have recovered.
+/// Returns the sentence that says what works again, once all findings in `line` have recovered.
 fn recovery_text(view: &ClusterView, line: &Line<'_>) -> Option<String> {
-    let has_recovered = line.faults.iter().all(|fault| match fault.close_reason {
+    let has_recovered = line.records.iter().all(|record| match record.close_reason {
         Some(why) => why == CloseReason::NotFoundAnyMore,
-        None => view.recovering.contains(&fault.id),
+        None => view.recovering.contains(&record.id),
     });
     (has_recovered && !line.first.said.recovery.is_empty()).then(|| line.recovery())
 }
 
-/// The alerts about an incident. Pending ones come last.
-fn alert_deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDelivery> {
+/// The alerts about a problem. Pending ones come last.
+fn alert_deliveries(alerts: &Alerts, problem: &Problem<'_>) -> Vec<v1::AlertDelivery> {
     let mut deliveries = Vec::new();
-    for fault in &incident.faults {
-        for delivery in alerts.deliveries(fault.id) {
+    for record in &problem.records {
+        for delivery in alerts.deliveries(record.id) {
             let delivery = v1::AlertDelivery {
                 receiver: delivery.receiver.clone(),
                 kind: alert_kind(delivery.kind).into(),
@@ -195,11 +195,11 @@ fn alert_deliveries(alerts: &Alerts, incident: &Incident<'_>) -> Vec<v1::AlertDe
     deliveries.sort_by_key(|delivery| delivery.at_unix_ms);
 
     for pending in alerts.pending() {
-        let is_about_incident = incident
-            .faults
+        let is_about_problem = problem
+            .records
             .iter()
-            .any(|fault| pending.members.contains(&fault.id));
-        if is_about_incident {
+            .any(|record| pending.members.contains(&record.id));
+        if is_about_problem {
             deliveries.extend(pending.to.iter().map(|receiver| v1::AlertDelivery {
                 receiver: receiver.clone(),
                 kind: alert_kind(pending.message.kind).into(),
@@ -222,19 +222,19 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
         MessageKind::Joined => v1::AlertKind::Joined,
         MessageKind::Closed => v1::AlertKind::Closed,
         MessageKind::Weekly => v1::AlertKind::Weekly,
-        // It belongs to no incident, so no incident lists it.
+        // It belongs to no problem, so no problem lists it.
         MessageKind::Progress => v1::AlertKind::Unspecified,
     }
 }
 
 fn evidence_messages(
     view: &ClusterView,
-    incident: &Incident<'_>,
+    problem: &Problem<'_>,
     found: Option<&Finding>,
     now: Now,
 ) -> Vec<v1::Evidence> {
     let mut messages = Vec::new();
-    for (node, change) in incident.changes_before(&view.found) {
+    for (node, change) in problem.changes_before(&view.found) {
         messages.push(v1::Evidence {
             node: node.to_string(),
             family: family_to_wire(facts::report::Family::Links).into(),

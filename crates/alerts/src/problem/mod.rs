@@ -1,8 +1,8 @@
-//! Faults and incidents. A *fault* is one finding over time. An *incident* is what a person would
-//! call one problem: all faults that carry the same number. Missing data never closes a fault.
+//! Findings and problems. A *finding* is one finding over time. A *problem* is what a person would
+//! call one problem: all findings that carry the same number. Missing data never closes a finding.
 //!
-//! Only [`IncidentTransition`]s change [`Incidents`], and each [`Fault`] is stored as one record.
-//! [`IncidentWatch`] decides the next transitions. Its state need not be persisted: after a restart
+//! Only [`ProblemTransition`]s change [`Problems`], and each [`FindingRecord`] is stored as one record.
+//! [`ProblemWatch`] decides the next transitions. Its state need not be persisted: after a restart
 //! nothing is known about any node, so nothing closes.
 
 mod cause;
@@ -34,31 +34,31 @@ use judge::rule::faults::LATE_HISTORY;
 use judge::rule::{InMaintenance, RuleId, Urgency};
 
 pub use cost::{Cost, Downtime, NodeRestart};
-pub use group::FaultGroup;
+pub use group::RecordGroup;
 pub use share::MAX_OPEN;
-pub use summary::{Incident, Line};
+pub use summary::{Line, Problem};
 pub use touched::Touched;
 pub use wait::WINDOW_MS;
-pub use watch::IncidentWatch;
 pub(crate) use watch::OUTLIVES_MS;
+pub use watch::ProblemWatch;
 
-/// An incident's sequence number within its cluster.
+/// A problem's sequence number within its cluster.
 pub type Number = u64;
-/// A fault's sequence number within its cluster. People never see it.
-pub type FaultId = u64;
+/// A finding's sequence number within its cluster. People never see it.
+pub type RecordId = u64;
 
 /// The lowest number and id that are used while the ledger cannot be read. They cannot collide with
 /// stored ones, and storing them does not move the normal sequence.
 pub const FIRST_PROVISIONAL: u64 = 1_000_000_000;
 
-/// The number of closed faults that are still shown; the ledger has them all. Those that can still
+/// The number of closed findings that are still shown; the ledger has them all. Those that can still
 /// come back are kept beyond this, up to [`MAX_RETURNING`].
 pub const MAX_CLOSED: usize = 200;
-/// A finding that returns within this time after its fault closed reopens that fault.
+/// A finding that returns within this time after its finding closed reopens that finding.
 pub(crate) const RETURN_MS: i64 = 600_000;
-/// The limit of closed faults that can still come back.
+/// The limit of closed findings that can still come back.
 pub const MAX_RETURNING: usize = 2_000;
-/// The limit of history lines per fault. The first and the newest are kept.
+/// The limit of history lines per finding. The first and the newest are kept.
 pub const MAX_LINES: usize = 50;
 
 /// Whether `since` is less than `window_ms` before `now`. A time in the future is not: the clock was
@@ -67,35 +67,37 @@ pub(crate) fn is_recent(since: i64, window_ms: i64, now: i64) -> bool {
     (0..window_ms).contains(&now.saturating_sub(since))
 }
 
-/// One decision about one fault. Times are the collector's wall clock.
+/// One decision about one finding. Times are the collector's wall clock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IncidentTransition {
-    pub fault: FaultId,
-    /// The fault's place after this step.
+pub struct ProblemTransition {
+    #[serde(alias = "fault")]
+    pub record: RecordId,
+    /// The finding's place after this step.
     pub place: Place,
     pub at_unix_ms: i64,
-    pub step: IncidentStep,
+    pub step: ProblemStep,
 }
 
-/// The incident that a fault is part of, and why.
+/// The problem that a finding is part of, and why.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Place {
-    pub incident: Number,
+    #[serde(alias = "incident")]
+    pub problem: Number,
     pub role: Role,
-    /// The fault that causes this one.
+    /// The finding that causes this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub under: Option<FaultId>,
+    pub under: Option<RecordId>,
 }
 
 impl Place {
-    /// The place of the fault that opens an incident.
-    pub fn first(incident: Number) -> Self {
-        Self::new(incident, Role::First)
+    /// The place of the finding that opens a problem.
+    pub fn first(problem: Number) -> Self {
+        Self::new(problem, Role::First)
     }
 
-    fn new(incident: Number, role: Role) -> Self {
+    fn new(problem: Number, role: Role) -> Self {
         Self {
-            incident,
+            problem,
             role,
             under: None,
         }
@@ -105,35 +107,35 @@ impl Place {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// The fault opened the incident.
+    /// The finding opened the problem.
     First,
-    /// The same problem as the first fault: its cause, its next stage, or a counterpart.
+    /// The same problem as the first finding: its cause, its next stage, or a counterpart.
     Peer,
-    /// An effect, or a fault that began during a cluster-wide one. It leaves the incident if it
+    /// An effect, or a finding that began during a cluster-wide one. It leaves the problem if it
     /// outlasts that.
     Attached,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum IncidentStep {
+pub enum ProblemStep {
     Opened {
         #[serde(deserialize_with = "judge::rule::deserialize")]
         rule: RuleId,
         subject: Element,
-        said: IncidentDetails,
+        said: ProblemDetails,
     },
-    /// The fault is still open, and its details have changed.
-    Changed { said: IncidentDetails },
-    /// The fault was closed and reopens.
-    CameBack { said: IncidentDetails },
-    /// The fault has another place.
+    /// The finding is still open, and its details have changed.
+    Changed { said: ProblemDetails },
+    /// The finding was closed and reopens.
+    CameBack { said: ProblemDetails },
+    /// The finding has another place.
     Moved,
     /// The watchdog has reset an affected node, which has booted again.
     Reset { node: NodeName },
     Closed {
         why: CloseReason,
-        /// The impact since the fault last opened.
+        /// The impact since the finding last opened.
         impact: Impact,
     },
     /// Records a journal event that a node reported late.
@@ -145,14 +147,14 @@ pub enum IncidentStep {
     },
 }
 
-impl IncidentStep {
-    /// Whether this step is about a closed fault.
+impl ProblemStep {
+    /// Whether this step is about a closed finding.
     pub fn reopens(&self) -> bool {
         matches!(self, Self::CameBack { .. })
     }
 
     /// The details that this step stores, if any.
-    pub fn details(&self) -> Option<&IncidentDetails> {
+    pub fn details(&self) -> Option<&ProblemDetails> {
         match self {
             Self::Opened { said, .. } | Self::Changed { said } | Self::CameBack { said } => {
                 Some(said)
@@ -162,26 +164,26 @@ impl IncidentStep {
     }
 }
 
-/// The part of a finding that is stored with its fault.
+/// The part of a finding that is stored with its finding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IncidentDetails {
+pub struct ProblemDetails {
     pub severity: Severity,
     pub text: Text,
-    /// The text for when the fault is over: `switch sw-b is back`. If empty, `text` is used.
+    /// The text for when the finding is over: `switch sw-b is back`. If empty, `text` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
-    /// The numbers that tell two faults of one subject apart.
+    /// The numbers that tell two findings of one subject apart.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<u32>,
     /// The affected nodes.
     pub nodes: BTreeSet<NodeName>,
-    /// The witnesses: the facts that must be read again before the fault can close. A fault without
+    /// The witnesses: the facts that must be read again before the finding can close. A finding without
     /// any is the collector's own record.
     pub rests_on: BTreeSet<(NodeName, Family)>,
-    /// Whether the fault is a count of past events, which the collector loses in a restart.
+    /// Whether the finding is a count of past events, which the collector loses in a restart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_count: bool,
-    /// The element that must work before the fault can close, if that is not its subject.
+    /// The element that must work before the finding can close, if that is not its subject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub element: Option<Element>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,14 +199,15 @@ pub struct IncidentDetails {
     pub head_start_ms: u64,
 }
 
-impl IncidentDetails {
+impl ProblemDetails {
     pub fn new(severity: Severity, text: impl Into<Text>) -> Self {
         Self::of(&Finding::new(severity, Element::Cluster, text), None)
     }
 
-    /// Copies the stored part of a finding. `fault` is the one that it continues.
-    fn of(finding: &Finding, fault: Option<&Fault>) -> Self {
-        let mut touched = fault.map_or_else(Touched::default, |fault| fault.said.touched.clone());
+    /// Copies the stored part of a finding. `record` is the one that it continues.
+    fn of(finding: &Finding, record: Option<&FindingRecord>) -> Self {
+        let mut touched =
+            record.map_or_else(Touched::default, |record| record.said.touched.clone());
         touched.add(finding);
 
         let mut rests_on = BTreeSet::from_iter(finding.other_inputs.iter().cloned());
@@ -224,7 +227,7 @@ impl IncidentDetails {
             prediction: finding.prediction.clone(),
             recalls: finding.recalls.clone(),
             touched,
-            head_start_ms: fault.map_or(0, |fault| fault.said.head_start_ms),
+            head_start_ms: record.map_or(0, |record| record.said.head_start_ms),
         }
     }
 }
@@ -232,8 +235,8 @@ impl IncidentDetails {
 /// The duration and the cost of one or more outages.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Impact {
-    /// The time for which the fault was present or could not be checked. It leaves out the healthy
-    /// time during which the fault stayed open.
+    /// The time for which the finding was present or could not be checked. It leaves out the healthy
+    /// time during which the finding stayed open.
     pub lasted_ms: i64,
     #[serde(default, skip_serializing_if = "Cost::is_empty")]
     pub cost: Cost,
@@ -257,7 +260,7 @@ impl Impact {
     }
 }
 
-/// One period in which a fault was open.
+/// One period in which a finding was open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     pub opened_unix_ms: i64,
@@ -265,7 +268,7 @@ pub struct Outage {
     pub impact: Impact,
 }
 
-/// The reason why a fault is over.
+/// The reason why a finding is over.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloseReason {
@@ -275,7 +278,7 @@ pub enum CloseReason {
     StillDegraded,
     /// None of the nodes that its evidence came from is part of the cluster any more.
     NodeGone,
-    /// The fault reported late events, and no more are arriving.
+    /// The finding reported late events, and no more are arriving.
     AllTold,
 }
 
@@ -294,72 +297,72 @@ impl CloseReason {
 
 /// One finding over time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fault {
-    pub id: FaultId,
+pub struct FindingRecord {
+    pub id: RecordId,
     pub place: Place,
-    /// The place that the fault had before it was attached to another incident.
+    /// The place that the finding had before it was attached to another problem.
     pub former: Option<Place>,
     #[serde(deserialize_with = "judge::rule::deserialize")]
     pub rule: RuleId,
     pub subject: Element,
-    pub said: IncidentDetails,
+    pub said: ProblemDetails,
     pub opened_unix_ms: i64,
-    /// `None` while the fault is open.
+    /// `None` while the finding is open.
     pub closed_unix_ms: Option<i64>,
     pub close_reason: Option<CloseReason>,
-    /// Whether the fault had a cause at any time since it last opened.
+    /// Whether the finding had a cause at any time since it last opened.
     pub was_effect: bool,
     /// The nodes that were reset since it last opened.
     pub resets: BTreeSet<NodeName>,
-    /// The times at which the fault reopened, newest last.
+    /// The times at which the finding reopened, newest last.
     pub returns_unix_ms: VecDeque<i64>,
     /// The periods that are over, newest last. Beyond [`MAX_LINES`], the oldest are merged.
     pub outages: VecDeque<Outage>,
-    pub lines: VecDeque<IncidentLine>,
-    /// The summary of late events. Empty for all other faults.
+    pub lines: VecDeque<ProblemLine>,
+    /// The summary of late events. Empty for all other findings.
     pub history: late::History,
 }
 
-/// One line of a fault's history.
+/// One line of a finding's history.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct IncidentLine {
+pub struct ProblemLine {
     pub at_unix_ms: i64,
-    /// The text of the line. It contains no names of people; the fault holds those separately.
+    /// The text of the line. It contains no names of people; the finding holds those separately.
     pub sentence: String,
 }
 
-impl Fault {
+impl FindingRecord {
     pub fn is_open(&self) -> bool {
         self.closed_unix_ms.is_none()
     }
 
-    /// Whether the fault is in this incident, or was until that became part of another one.
+    /// Whether the finding is in this problem, or was until that became part of another one.
     pub fn is_part_of(&self, number: Number) -> bool {
-        self.place.incident == number || self.former.is_some_and(|place| place.incident == number)
+        self.place.problem == number || self.former.is_some_and(|place| place.problem == number)
     }
 
-    /// Whether the fault is in its incident only as an effect, or because it began during a
-    /// cluster-wide fault.
+    /// Whether the finding is in its problem only as an effect, or because it began during a
+    /// cluster-wide finding.
     pub(crate) fn is_attached(&self) -> bool {
         self.place.role == Role::Attached
     }
 
-    /// Whether the fault announces planned work.
+    /// Whether the finding announces planned work.
     pub(crate) fn is_plan(&self) -> bool {
         self.rule.maintenance == InMaintenance::Plan
     }
 
-    /// Whether the fault reports events that arrived late. It has no finding.
+    /// Whether the finding reports events that arrived late. It has no finding.
     pub(crate) fn is_history(&self) -> bool {
         self.rule == LATE_HISTORY
     }
 
-    /// Whether this is a critical fault of the whole cluster.
+    /// Whether this is a critical finding of the whole cluster.
     pub(crate) fn is_cluster_wide(&self) -> bool {
         is_cluster_wide(self.rule, &self.subject, self.said.severity)
     }
 
-    /// Whether a loss of quorum or of nodes is enough to account for this fault: it is about corosync,
+    /// Whether a loss of quorum or of nodes is enough to account for this finding: it is about corosync,
     /// pmxcfs, HA or the presence of a node.
     pub(crate) fn can_follow_from_lost_nodes(&self) -> bool {
         use Family::{Agent, Cmap, Corosync, Ha, Members};
@@ -384,17 +387,17 @@ impl Fault {
         }
     }
 
-    /// Whether `other` is this fault, or the same one on another node.
+    /// Whether `other` is this finding, or the same one on another node.
     pub(crate) fn is_same_or_counterpart(&self, other: &Self) -> bool {
         self.id == other.id
             || (self.rule == other.rule
-                && self.place.incident == other.place.incident
+                && self.place.problem == other.place.problem
                 && self.subject.node().is_some()
                 && self.subject != other.subject
                 && self.subject.is_counterpart_of(&other.subject))
     }
 
-    /// Whether the words of this fault also describe `other`. Those of closed faults only say that
+    /// Whether the words of this finding also describe `other`. Those of closed findings only say that
     /// they are over.
     pub(crate) fn shares_line_with(&self, other: &Self) -> bool {
         let (own, others) = (&self.said, &other.said);
@@ -407,12 +410,12 @@ impl Fault {
             && (is_same_news || !self.is_open())
     }
 
-    /// The key that orders faults from mild to bad: severity first, then urgency.
+    /// The key that orders findings from mild to bad: severity first, then urgency.
     pub(crate) fn rank(&self) -> (Severity, Urgency) {
         (self.said.severity, self.rule.urgency)
     }
 
-    /// The current finding of an open fault.
+    /// The current finding of an open finding.
     pub fn finding<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         let key = (self.rule, &self.subject);
         findings
@@ -426,7 +429,7 @@ impl Fault {
             .map_or(&self.said.text, |found| &found.text)
     }
 
-    /// The time at which the fault opened or last reopened.
+    /// The time at which the finding opened or last reopened.
     pub fn since_unix_ms(&self) -> i64 {
         self.returns_unix_ms
             .back()
@@ -446,7 +449,7 @@ impl Fault {
         total
     }
 
-    fn update_details(&mut self, at_unix_ms: i64, details: &IncidentDetails) {
+    fn update_details(&mut self, at_unix_ms: i64, details: &ProblemDetails) {
         // Add no history line if only the evidence changed.
         if self.said.text != details.text {
             self.add_line(at_unix_ms, details.text.to_string());
@@ -454,13 +457,13 @@ impl Fault {
         self.said = details.clone();
     }
 
-    /// Changes the fault's incident or cause. An attached fault remembers its former place, so that
+    /// Changes the finding's problem or cause. An attached finding remembers its former place, so that
     /// it can return there.
     fn move_to(&mut self, place: Place) {
         if place.role != Role::Attached {
             self.former = None;
         } else if !self.is_attached() {
-            self.former = Some(Place::new(self.place.incident, self.place.role));
+            self.former = Some(Place::new(self.place.problem, self.place.role));
         }
 
         self.place = place;
@@ -484,7 +487,7 @@ impl Fault {
         });
     }
 
-    /// Counts how often the fault reopened in the `window_ms` before `unix_ms`.
+    /// Counts how often the finding reopened in the `window_ms` before `unix_ms`.
     pub fn returns_within(&self, window_ms: i64, unix_ms: i64) -> usize {
         let window = unix_ms.saturating_sub(window_ms)..=unix_ms;
         let returns = self.returns_unix_ms.iter();
@@ -509,7 +512,7 @@ impl Fault {
         if self.lines.len() == MAX_LINES {
             self.lines.remove(1);
         }
-        self.lines.push_back(IncidentLine {
+        self.lines.push_back(ProblemLine {
             at_unix_ms,
             sentence,
         });
@@ -528,141 +531,141 @@ fn is_cluster_wide(rule: RuleId, subject: &Element, severity: Severity) -> bool 
     *subject == Element::Cluster && severity == Severity::Critical && is_acute(rule)
 }
 
-/// All faults of a cluster.
+/// All findings of a cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Incidents {
+pub struct Problems {
     last: Number,
-    last_fault: FaultId,
-    open: BTreeMap<FaultId, Fault>,
-    closed: VecDeque<Fault>,
-    /// The newest fault of each rule and subject.
-    ids: BTreeMap<(RuleId, Element), FaultId>,
+    last_record: RecordId,
+    open: BTreeMap<RecordId, FindingRecord>,
+    closed: VecDeque<FindingRecord>,
+    /// The newest finding of each rule and subject.
+    ids: BTreeMap<(RuleId, Element), RecordId>,
 }
 
-impl Incidents {
+impl Problems {
     /// Creates an empty set whose numbers and ids start after these.
-    pub fn after(last: Number, last_fault: FaultId) -> Self {
+    pub fn after(last: Number, last_record: RecordId) -> Self {
         Self {
             last,
-            last_fault,
+            last_record,
             ..Self::default()
         }
     }
 
-    /// Adds stored faults. The closed ones must come in the order in which they closed.
+    /// Adds stored findings. The closed ones must come in the order in which they closed.
     #[must_use]
-    pub fn with_faults(mut self, faults: impl IntoIterator<Item = Fault>) -> Self {
-        for fault in faults {
-            advance_sequence(&mut self.last, fault.place.incident);
-            advance_sequence(&mut self.last_fault, fault.id);
+    pub fn with_records(mut self, records: impl IntoIterator<Item = FindingRecord>) -> Self {
+        for record in records {
+            advance_sequence(&mut self.last, record.place.problem);
+            advance_sequence(&mut self.last_record, record.id);
             self.ids
-                .insert((fault.rule, fault.subject.clone()), fault.id);
-            match fault.closed_unix_ms {
-                Some(at) => self.add_closed(fault, at),
-                None => drop(self.open.insert(fault.id, fault)),
+                .insert((record.rule, record.subject.clone()), record.id);
+            match record.closed_unix_ms {
+                Some(at) => self.add_closed(record, at),
+                None => drop(self.open.insert(record.id, record)),
             }
         }
         self
     }
 
-    /// The highest incident number assigned so far.
+    /// The highest problem number assigned so far.
     pub fn last(&self) -> Number {
         self.last
     }
 
-    /// The open faults, oldest first.
-    pub fn open(&self) -> impl Iterator<Item = &Fault> {
+    /// The open findings, oldest first.
+    pub fn open(&self) -> impl Iterator<Item = &FindingRecord> {
         self.open.values()
     }
 
-    /// The closed faults, newest last.
-    pub fn closed(&self) -> impl Iterator<Item = &Fault> {
+    /// The closed findings, newest last.
+    pub fn closed(&self) -> impl Iterator<Item = &FindingRecord> {
         self.closed.iter()
     }
 
-    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
+    pub fn records(&self) -> impl Iterator<Item = &FindingRecord> {
         self.open().chain(self.closed())
     }
 
-    pub fn get(&self, id: FaultId) -> Option<&Fault> {
+    pub fn get(&self, id: RecordId) -> Option<&FindingRecord> {
         self.open
             .get(&id)
-            .or_else(|| self.closed.iter().find(|fault| fault.id == id))
+            .or_else(|| self.closed.iter().find(|record| record.id == id))
     }
 
-    /// The historical values stored with all open faults, for
+    /// The historical values stored with all open findings, for
     /// [`health::cluster::Cluster::recall`].
     pub fn recalls(&self) -> impl Iterator<Item = &(NodeName, RememberedValue)> {
         self.open().flat_map(|open| &open.said.recalls)
     }
 
-    /// The open faults that are direct effects of `cause`.
-    pub fn under(&self, cause: FaultId) -> impl Iterator<Item = &Fault> {
+    /// The open findings that are direct effects of `cause`.
+    pub fn under(&self, cause: RecordId) -> impl Iterator<Item = &FindingRecord> {
         self.open()
             .filter(move |open| open.place.under == Some(cause))
     }
 
-    /// The open or closed fault of this rule and subject.
-    pub fn about(&self, rule: RuleId, subject: &Element) -> Option<&Fault> {
+    /// The open or closed finding of this rule and subject.
+    pub fn about(&self, rule: RuleId, subject: &Element) -> Option<&FindingRecord> {
         let key = (rule, subject.clone());
         self.get(*self.ids.get(&key)?)
     }
 
-    fn open_fault_for(&self, finding: &Finding) -> Option<&Fault> {
+    fn open_record_for(&self, finding: &Finding) -> Option<&FindingRecord> {
         let key = (finding.rule, finding.subject.clone());
         self.open.get(self.ids.get(&key)?)
     }
 
-    /// Applies one transition. An invalid one, such as for an unknown fault, changes nothing.
-    pub fn apply(&mut self, transition: &IncidentTransition) {
-        let (id, at) = (transition.fault, transition.at_unix_ms);
-        advance_sequence(&mut self.last, transition.place.incident);
-        advance_sequence(&mut self.last_fault, id);
+    /// Applies one transition. An invalid one, such as for an unknown finding, changes nothing.
+    pub fn apply(&mut self, transition: &ProblemTransition) {
+        let (id, at) = (transition.record, transition.at_unix_ms);
+        advance_sequence(&mut self.last, transition.place.problem);
+        advance_sequence(&mut self.last_record, id);
 
         match &transition.step {
-            IncidentStep::Opened {
+            ProblemStep::Opened {
                 rule,
                 subject,
                 said,
-            } => self.open_fault(transition, *rule, subject, said),
-            IncidentStep::CameBack { said } => self.reopen_fault(transition, said),
-            IncidentStep::Closed { why, impact } => self.close_fault(id, at, *why, impact),
-            IncidentStep::Changed { said } => {
-                self.edit_open_fault(id, |fault| fault.update_details(at, said))
+            } => self.open_record(transition, *rule, subject, said),
+            ProblemStep::CameBack { said } => self.reopen_record(transition, said),
+            ProblemStep::Closed { why, impact } => self.close_record(id, at, *why, impact),
+            ProblemStep::Changed { said } => {
+                self.edit_open_record(id, |record| record.update_details(at, said))
             }
-            IncidentStep::Moved => {
-                self.edit_open_fault(id, |fault| fault.move_to(transition.place))
+            ProblemStep::Moved => {
+                self.edit_open_record(id, |record| record.move_to(transition.place))
             }
-            IncidentStep::Reset { node } => self.edit_open_fault(id, |fault| {
-                fault.resets.insert(node.clone());
-                fault.add_line(at, format!("{node} was reset"));
+            ProblemStep::Reset { node } => self.edit_open_record(id, |record| {
+                record.resets.insert(node.clone());
+                record.add_line(at, format!("{node} was reset"));
             }),
-            IncidentStep::Told {
+            ProblemStep::Told {
                 happened_unix_ms,
                 node,
                 what,
                 words,
-            } => self.edit_open_fault(id, |fault| {
-                fault.add_late_line(node, what, *happened_unix_ms, words);
+            } => self.edit_open_record(id, |record| {
+                record.add_late_line(node, what, *happened_unix_ms, words);
             }),
         }
     }
 
-    fn edit_open_fault(&mut self, id: FaultId, change: impl FnOnce(&mut Fault)) {
-        if let Some(fault) = self.open.get_mut(&id) {
-            change(fault);
+    fn edit_open_record(&mut self, id: RecordId, change: impl FnOnce(&mut FindingRecord)) {
+        if let Some(record) = self.open.get_mut(&id) {
+            change(record);
         }
     }
 
-    fn open_fault(
+    fn open_record(
         &mut self,
-        transition: &IncidentTransition,
+        transition: &ProblemTransition,
         rule: RuleId,
         subject: &Element,
-        details: &IncidentDetails,
+        details: &ProblemDetails,
     ) {
-        let (id, at) = (transition.fault, transition.at_unix_ms);
-        let mut fault = Fault {
+        let (id, at) = (transition.record, transition.at_unix_ms);
+        let mut record = FindingRecord {
             id,
             place: transition.place,
             former: None,
@@ -679,55 +682,55 @@ impl Incidents {
             lines: VecDeque::new(),
             history: late::History::default(),
         };
-        fault.add_line(at, details.text.to_string());
+        record.add_line(at, details.text.to_string());
 
         self.ids.insert((rule, subject.clone()), id);
-        self.open.insert(id, fault);
+        self.open.insert(id, record);
     }
 
-    fn reopen_fault(&mut self, transition: &IncidentTransition, details: &IncidentDetails) {
-        let (id, at) = (transition.fault, transition.at_unix_ms);
-        let index = self.closed.iter().position(|fault| fault.id == id);
-        let Some(mut fault) = index.and_then(|index| self.closed.remove(index)) else {
+    fn reopen_record(&mut self, transition: &ProblemTransition, details: &ProblemDetails) {
+        let (id, at) = (transition.record, transition.at_unix_ms);
+        let index = self.closed.iter().position(|record| record.id == id);
+        let Some(mut record) = index.and_then(|index| self.closed.remove(index)) else {
             return;
         };
 
-        if fault.returns_unix_ms.len() == MAX_LINES {
-            fault.returns_unix_ms.pop_front();
+        if record.returns_unix_ms.len() == MAX_LINES {
+            record.returns_unix_ms.pop_front();
         }
-        fault.returns_unix_ms.push_back(at);
-        fault.closed_unix_ms = None;
-        fault.close_reason = None;
-        fault.was_effect = false;
-        fault.move_to(transition.place);
-        fault.said = details.clone();
-        fault.add_line(at, format!("again: {}", details.text));
-        self.open.insert(id, fault);
+        record.returns_unix_ms.push_back(at);
+        record.closed_unix_ms = None;
+        record.close_reason = None;
+        record.was_effect = false;
+        record.move_to(transition.place);
+        record.said = details.clone();
+        record.add_line(at, format!("again: {}", details.text));
+        self.open.insert(id, record);
     }
 
-    /// Moves a fault to the closed ones, and detaches its effects.
-    fn close_fault(&mut self, id: FaultId, at: i64, why: CloseReason, impact: &Impact) {
-        let Some(mut fault) = self.open.remove(&id) else {
+    /// Moves a finding to the closed ones, and detaches its effects.
+    fn close_record(&mut self, id: RecordId, at: i64, why: CloseReason, impact: &Impact) {
+        let Some(mut record) = self.open.remove(&id) else {
             return;
         };
 
         let mut impact = impact.clone();
-        impact.cost.add_resets(&std::mem::take(&mut fault.resets));
-        fault.closed_unix_ms = Some(at);
-        fault.close_reason = Some(why);
-        fault.add_outage(at, &impact);
-        fault.add_line(at, why.describe(&impact).to_string());
+        impact.cost.add_resets(&std::mem::take(&mut record.resets));
+        record.closed_unix_ms = Some(at);
+        record.close_reason = Some(why);
+        record.add_outage(at, &impact);
+        record.add_line(at, why.describe(&impact).to_string());
 
         for effect in self.open.values_mut() {
             effect.place.under.take_if(|cause| *cause == id);
         }
 
-        self.add_closed(fault, at);
+        self.add_closed(record, at);
     }
 
-    /// Adds a closed fault, and drops the oldest beyond the limit.
-    fn add_closed(&mut self, fault: Fault, at: i64) {
-        self.closed.push_back(fault);
+    /// Adds a closed finding, and drops the oldest beyond the limit.
+    fn add_closed(&mut self, record: FindingRecord, at: i64) {
+        self.closed.push_back(record);
         while self.closed.len() > MAX_CLOSED && self.can_drop_oldest(at) {
             if let Some(oldest) = self.closed.pop_front() {
                 self.ids.retain(|_, id| *id != oldest.id);
@@ -735,7 +738,7 @@ impl Incidents {
         }
     }
 
-    /// Whether to drop the oldest closed fault: it can no longer come back, or there are too many.
+    /// Whether to drop the oldest closed finding: it can no longer come back, or there are too many.
     fn can_drop_oldest(&self, at: i64) -> bool {
         let closed_ms = self.closed.front().and_then(|oldest| oldest.closed_unix_ms);
         let is_expired = closed_ms.is_none_or(|ms| ms.saturating_add(RETURN_MS) <= at);
