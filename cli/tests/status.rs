@@ -330,7 +330,7 @@ fn with_receivers(mut status: v1::GetStatusResponse) -> v1::GetStatusResponse {
         rule: "collector-receiver".to_owned(),
         severity: v1::Severity::Warning.into(),
         headline: "alerts do not reach receiver ops-slack".to_owned(),
-        details: vec!["answered 403".to_owned()],
+        cause: "Cause: it answered 403.".to_owned(),
         is_found: true,
         ..v1::Problem::default()
     }];
@@ -352,7 +352,7 @@ fn problem(number: u64, severity: v1::Severity) -> v1::Problem {
             },
         ],
         former_numbers: vec![6],
-        remedy: vec!["Look at the cable.".to_owned()],
+        step: "Look at the cable.".to_owned(),
         is_found: true,
         ..v1::Problem::default()
     }
@@ -480,7 +480,7 @@ fn identity_is_read_from_home_directory() {
           No agent on pve-02: run `quorate install` again
 
           #7 critical: what is wrong in 7
-            What to do: Look at the cable.
+            Look at the cable.
           Details: `quorate status problem:7`. To mute: `quorate mute 7 --for 2h`.
 
           NODE      COROSYNC  GUESTS  24 H    REBOOT
@@ -670,10 +670,10 @@ fn problems_command_lists_root_causes_and_counts_their_effects() {
         &expect![[r#"
             pve: 1 open problem
               #7 critical: what is wrong in 7
+                Look at the cable.
                 since 1970-01-01 00:00:00 UTC
                 background: `quorate explain bond-degraded`
                 with 1 more detail: see quorate status problem:7
-                What to do: Look at the cable.
         "#]],
     );
 }
@@ -691,11 +691,9 @@ fn problem_is_looked_up_by_number() {
     let shown = text(&asked(&["#7"]).stdout);
     expect![[r#"
         #7 critical: what is wrong in 7
+          Look at the cable.
           since 1970-01-01 00:00:00 UTC
           background: `quorate explain bond-degraded`
-
-        What to do
-          Look at the cable.
 
         Also
           1970-01-01 00:00:00 UTC  warning: what follows from it

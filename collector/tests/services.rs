@@ -314,7 +314,8 @@ async fn an_agent_does_not_rename_its_cluster() {
             let status = ask("pve").await.unwrap().into_inner();
             let mut problems = status.clusters[0].problems.iter();
             if problems.any(|open| {
-                open.rule == "agent-problem" && open.details.concat().contains("\"lab\"")
+                open.rule == "agent-problem"
+                    && format!("{} {}", open.headline, open.cause).contains("\"lab\"")
             }) {
                 return;
             }

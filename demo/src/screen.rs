@@ -59,20 +59,10 @@ impl Screen {
     /// Prints an alert as a chat would show it.
     pub(crate) fn chat(&self, message: &Value) {
         let text = |path: &str| message.pointer(path).and_then(Value::as_str);
-        println!("\n  | {}", self.bold(text("/summary").unwrap_or_default()));
-
-        let mut lines = vec![("quorum", "/quorum")];
-        if text("/kind") != Some("over") {
-            lines.extend([
-                ("seen", "/evidence/0"),
-                ("seen", "/evidence/1"),
-                ("fix", "/remedy/0"),
-            ]);
-        }
-        for (label, path) in lines {
-            if let Some(words) = text(path).filter(|words| !words.is_empty()) {
-                println!("  | {label}: {words}");
-            }
+        let summary = text("/summary").unwrap_or_default();
+        println!("\n  | {}", self.bold(summary));
+        if let Some(step) = text("/problem/step").filter(|step| !step.is_empty()) {
+            println!("  | {step}");
         }
         thread::sleep(self.pause);
     }

@@ -158,6 +158,11 @@ impl Problem {
         self.number == number || self.former_numbers.contains(&number)
     }
 
+    /// The evidence for its cause that is no single reading.
+    pub fn remarks(&self) -> &[String] {
+        self.findings.first().map_or(&[], |cause| &cause.remarks)
+    }
+
     /// The findings besides the cause.
     pub fn effects(&self) -> &[ProblemFinding] {
         self.findings.get(1..).unwrap_or_default()

@@ -268,7 +268,7 @@ mod tests {
                                      nothing is wrong with the network files, packages and
                                        disk space
               note: the clock is not synchronised on pve-01..03
-              note: pve-02 contradicts the other nodes
+              note: pve-02 contradicts the other nodes about HA
               not checked: whether quorate-collector runs on pve-02
         "#]]
         .assert_eq(&plain(&render(&judged(MIGRATING), Some(80))));

@@ -142,7 +142,7 @@ fn status_shows_failing_alert_receiver() {
     let shown = text(&output.stdout);
     let (_, own) = shown.split_once("Quorate itself:").unwrap();
     assert!(
-        own.contains("warning: alerts do not reach receiver ops-slack\n    answered 403"),
+        own.contains("warning: alerts do not reach receiver ops-slack\n    Cause: it answered 403"),
         "{shown}"
     );
     assert!(!own.contains('#'), "{shown}");

@@ -87,7 +87,7 @@ pub(crate) fn find_things(
         let mut former = problem.former_numbers();
         former.retain(|number| problems.iter().all(|other| other.number != *number));
         let state = if problem.is_open() { "" } else { "over: " };
-        let headline = &problem.lead.text(&view.found).headline;
+        let headline = problem.lead.news(&view.found).headline();
         index.add_problem(problem.number, &former, &format!("{state}{headline}"));
     }
 

@@ -1,6 +1,7 @@
 //! Builds the answer to `quorate network test`.
 
 use judge::finding::Finding;
+use judge::finding::text::{Text, steps_of};
 use judge::report::network::MeasuredNetwork;
 use judge::report::network_test::{self, PlannedPort, PortState};
 use proto::v1;
@@ -54,9 +55,9 @@ pub(super) async fn test_response(
 fn finding_message(finding: &Finding) -> v1::TestFinding {
     v1::TestFinding {
         subject: Some((&finding.subject).into_message()),
-        headline: finding.text.headline.clone(),
-        details: finding.text.clauses.clone(),
-        remedy: finding.remedy.clone(),
+        headline: finding.news.headline().to_owned(),
+        details: Text::from(finding).clauses,
+        remedy: steps_of(finding),
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use alerts::alert::{Alerts, MessageKind};
 use alerts::problem::{CloseReason, FindingRecord, Line, Problem};
 use health::cluster::ConnectionState;
+use health::state::HurtGuest;
 use judge::finding::Finding;
 use proto::fact::family_to_wire;
 use proto::v1;
@@ -53,16 +54,20 @@ pub(crate) fn pending_reset(view: &ClusterView) -> Option<v1::PendingReset> {
 
 /// Converts an open finding of the collector itself. No command takes its number, so that is left out.
 pub(crate) fn collector_problem(record: &FindingRecord, findings: &[Finding]) -> v1::Problem {
-    let (text, found) = (record.text(findings).clone(), record.finding(findings));
+    let (news, found) = (record.news(findings), record.finding(findings));
     v1::Problem {
         rule: record.rule.name.to_owned(),
         subject: Some((&record.subject).into_message()),
         severity: v1::Severity::from_model(record.said.severity).into(),
-        headline: text.title(),
-        details: text.detail_lines(),
+        headline: news.title(),
+        cause: news.cause_line(),
+        findings: Vec::from_iter(found.map(|found| v1::ProblemFinding {
+            remarks: found.remarks.clone(),
+            ..v1::ProblemFinding::default()
+        })),
         opened_unix_ms: record.since_unix_ms(),
         is_found: found.is_some(),
-        remedy: found.map(|found| found.remedy.clone()).unwrap_or_default(),
+        step: found.map(|_| news.step_line()).unwrap_or_default(),
         ..v1::Problem::default()
     }
 }
@@ -71,7 +76,7 @@ fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::P
     let cause = problem.line_of(problem.cause);
     let lead = problem.line_of(problem.lead);
     let found = cause.finding(&view.found);
-    let (text, remedy) = problem.describe(problem.lead, &view.found);
+    let news = problem.describe(problem.lead, &view.found);
     let impact = problem.impact_since(problem.lead, i64::MIN);
 
     let mut periods = Vec::new();
@@ -96,9 +101,9 @@ fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::P
     };
     let lines = problem.lines();
 
-    let mut with_guests = text.clone();
+    let mut hurt = news.hurt.clone();
     if !problem.is_open() {
-        with_guests.add_hurt(&problem.hurt_guests());
+        HurtGuest::add_to(&mut hurt, &problem.hurt_guests());
     }
 
     v1::Problem {
@@ -108,10 +113,10 @@ fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::P
         nodes: affected_nodes(view, problem),
         subject: Some((&problem.cause.subject).into_message()),
         severity: v1::Severity::from_model(lead.severity(&view.found)).into(),
-        people: views::convert::people(&text),
-        headline: text.title(),
-        details: text.detail_lines(),
-        guests: views::convert::guests(&with_guests),
+        people: views::convert::people(&news.people),
+        headline: news.title(),
+        cause: news.cause_line(),
+        guests: views::convert::guests(&hurt),
         findings: lines
             .iter()
             .map(|line| finding_message(view, line))
@@ -124,7 +129,11 @@ fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::P
         unconfirmed,
         recovery,
         evidence: evidence_messages(view, problem, found.as_ref(), now),
-        remedy,
+        step: if is_found {
+            news.step_line()
+        } else {
+            String::new()
+        },
         mute: view
             .alerts
             .mute_of(problem, &view.found, now.unix_ms)
@@ -132,13 +141,13 @@ fn problem_message(view: &ClusterView, problem: &Problem<'_>, now: Now) -> v1::P
         deliveries: alert_deliveries(&view.alerts, problem),
         periods,
         lasted_ms: impact.lasted_ms.unsigned_abs(),
-        cost: impact.cost.clauses(),
+        cost: impact.cost.sentences(),
     }
 }
 
 /// Converts a finding, together with the same finding on other nodes, to one protobuf message.
 fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::ProblemFinding {
-    let text = line.text(&view.found);
+    let news = line.news(&view.found);
     let subjects = line
         .records
         .iter()
@@ -147,9 +156,12 @@ fn finding_message(view: &ClusterView, line: &Line<'_>) -> v1::ProblemFinding {
         rule: line.first.rule.name.to_owned(),
         subjects: subjects.collect(),
         severity: v1::Severity::from_model(line.severity(&view.found)).into(),
-        people: views::convert::people(&text),
-        headline: text.title(),
-        details: text.detail_lines(),
+        people: views::convert::people(&news.people),
+        headline: news.to_string(),
+        remarks: line
+            .finding(&view.found)
+            .map(|it| it.remarks)
+            .unwrap_or_default(),
         since_unix_ms: line.first.since_unix_ms(),
         is_over: !line.first.is_open(),
     }
@@ -214,6 +226,7 @@ fn alert_kind(kind: MessageKind) -> v1::AlertKind {
     match kind {
         MessageKind::Opened => v1::AlertKind::Opened,
         MessageKind::Changed => v1::AlertKind::Changed,
+        MessageKind::Located => v1::AlertKind::Located,
         MessageKind::Worse => v1::AlertKind::Worse,
         MessageKind::More => v1::AlertKind::More,
         MessageKind::Again => v1::AlertKind::Again,

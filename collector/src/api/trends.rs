@@ -172,7 +172,7 @@ fn problem_and_maintenance_marks(
             continue;
         }
 
-        let headline = problem.line_of(problem.cause).text(&[]).title();
+        let headline = problem.line_of(problem.cause).news(&[]).to_string();
         for (from_ms, to_ms) in problem.periods() {
             let to_ms = to_ms.unwrap_or(now_ms);
             marks.push(v1::TrendMark {
@@ -256,12 +256,9 @@ mod tests {
         let mut problems = Problems::default();
         for day in 1..=u32::try_from(MAX_CLOSED).unwrap() + 2 {
             let opened = ProblemStep::Opened {
-                rule: judge::rule::faults::PORT_DOWN,
+                rule: judge::rule::names::PORT_DOWN,
                 subject: Element::Guest(day),
-                said: ProblemDetails::new(
-                    Severity::Warning,
-                    judge::finding::text::Text::new("down", ""),
-                ),
+                said: ProblemDetails::new(Severity::Warning, "down"),
             };
             let closed = ProblemStep::Closed {
                 why: CloseReason::NotFoundAnyMore,

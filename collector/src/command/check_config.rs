@@ -56,12 +56,8 @@ fn warn_about_routes(config: &Config) {
         .iter()
         .flat_map(|cluster| [cluster.id.as_str(), &cluster.name]);
     for pattern in policy.unmatched_clusters(&Vec::from_iter(names)) {
-        let found = unmatched_route(&pattern);
-        note(format!(
-            "warning: {}. {}",
-            found.headline,
-            found.fix.join(" ")
-        ));
+        let news = unmatched_route(&pattern).news;
+        note(format!("warning: {news}. {}", news.step_line()));
     }
 }
 

@@ -4,7 +4,6 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
 
-use alerts::alert::MessageKind;
 use anyhow::{Context as _, anyhow};
 use facts::text::{counted, error_chain, escape_unprintable};
 use jiff::Timestamp;
@@ -77,16 +76,14 @@ fn print_outcome(
             return Ok(());
         }
         Outcome::Start { version } => format!("recorded from here, by version {version}"),
-        Outcome::Message { summary, message } => {
-            for line in message
-                .lines()
-                .iter()
-                .filter(|_| message.kind == MessageKind::Opened)
-            {
-                let text = format!("{}: {}", line.label, line.words);
-                details.extend(text.lines().map(str::to_owned));
-            }
-            format!("#{} {}: {summary}", message.problem, message.kind.name())
+        Outcome::Message { message, .. } => {
+            details.extend(message.lines().into_iter().map(|line| line.words));
+            format!(
+                "#{} {}: {}",
+                message.problem,
+                message.kind.name(),
+                message.title()
+            )
         }
         Outcome::Verdict(verdict) => {
             // A reason that is about several nodes is there once for each.

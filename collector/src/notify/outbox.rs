@@ -86,9 +86,8 @@ impl Priority {
         match (message.kind, message.severity) {
             (kind, _) if kind.is_end() && self == Self::Critical => Self::CriticalUpdate,
             (_, Severity::Info | Severity::Warning) => self,
-            (kind, _) if kind.is_end() || kind == MessageKind::Changed => {
-                self.min(Self::CriticalUpdate)
-            }
+            (kind, _) if kind.is_end() => self.min(Self::CriticalUpdate),
+            (MessageKind::Changed | MessageKind::Located, _) => self.min(Self::CriticalUpdate),
             _ => Self::Critical,
         }
     }

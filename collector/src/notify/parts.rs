@@ -53,11 +53,8 @@ pub(super) fn message_lines(sending: &OutgoingMessage<'_>) -> Vec<MessageLine> {
     let mut lines = sending.message.lines();
     lines.truncate(MAX_LINES - 1);
     if !sending.is_recorded {
-        lines.push(MessageLine {
-            label: "not recorded",
-            words: "the collector's ledger cannot be written".to_owned(),
-            is_link: false,
-        });
+        let note = "Not recorded: the collector's ledger cannot be written.";
+        lines.insert(lines.len().saturating_sub(1), note.to_owned().into());
     }
     lines
 }
@@ -78,9 +75,10 @@ pub(super) fn send_mode<'a>(sending: &OutgoingMessage<'a>) -> Option<SendMode<'a
         (MessageKind::Over, _) if sending.message.severity == Severity::Critical => {
             Some(SendMode::New)
         }
-        (MessageKind::Changed | MessageKind::Over | MessageKind::Joined, Some(first)) => {
-            Some(SendMode::Edit(first))
-        }
+        (
+            MessageKind::Changed | MessageKind::Located | MessageKind::Over | MessageKind::Joined,
+            Some(first),
+        ) => Some(SendMode::Edit(first)),
         (MessageKind::Changed | MessageKind::Joined, None) => None,
         _ => Some(SendMode::New),
     }
@@ -224,22 +222,22 @@ pub(super) fn escape_lines_to_fit(
     room: usize,
     around: usize,
     format: Format,
-) -> Vec<(&'static str, String)> {
+) -> Vec<String> {
     let mut sizes = Vec::new();
     for line in lines {
         let escaped = escape_to_fit(&line.words, usize::MAX, format);
-        sizes.push((format.size)(line.label) + around + (format.size)(&escaped));
+        sizes.push(around + (format.size)(&escaped));
     }
     let max_size = max_size_per_text(room, &sizes);
 
     let mut cut = Vec::new();
     for line in lines {
-        let room = max_size.saturating_sub((format.size)(line.label) + around);
+        let room = max_size.saturating_sub(around);
         let mut words = escape_to_fit(&line.words, room, format);
-        if line.label == MessageLine::FIX_LABEL {
+        if line.is_step {
             words = with_code_spans(words, format);
         }
-        cut.push((line.label, words));
+        cut.push(words);
     }
     cut
 }
@@ -270,14 +268,39 @@ fn with_code_spans(escaped: String, format: Format) -> String {
     text + rest
 }
 
-/// Formats the lines as `label: text`, one per line.
-pub(super) fn plain_lines(lines: &[MessageLine], room: usize, format: Format) -> String {
-    let fitted = escape_lines_to_fit(lines, room, ": \n".len(), format);
-    let rendered: Vec<String> = fitted
-        .into_iter()
-        .map(|(label, words)| format!("{label}: {words}"))
-        .collect();
-    rendered.join("\n")
+/// Returns the lines below the title, in at most `room`. `link` is the service's markup for the link,
+/// which ends the last line.
+pub(super) fn joined_lines(
+    sending: &OutgoingMessage<'_>,
+    room: usize,
+    format: Format,
+    separator: &str,
+    link: Option<String>,
+) -> String {
+    let link = link
+        .map(|link| format!("  {link}"))
+        .filter(|link| (format.size)(link) < room / 2);
+    let link = link.unwrap_or_default();
+    let room = room - (format.size)(&link);
+    escape_lines_to_fit(&message_lines(sending), room, separator.len(), format).join(separator)
+        + &link
+}
+
+/// Returns the lines below the title as plain text.
+pub(super) fn plain_lines(sending: &OutgoingMessage<'_>, room: usize, format: Format) -> String {
+    joined_lines(
+        sending,
+        room,
+        format,
+        "\n",
+        valid_link(sending.message).map(str::to_owned),
+    )
+}
+
+/// Returns the link as HTML.
+pub(super) fn html_link(message: &Message) -> Option<String> {
+    let link = escape_to_fit(valid_link(message)?, usize::MAX, HTML);
+    Some(format!("<a href=\"{link}\">open</a>"))
 }
 
 /// Returns the title, truncated to `room`. If it does not fit, it is also the first line of the body.

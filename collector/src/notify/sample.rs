@@ -1,8 +1,8 @@
 //! Sample messages for testing a receiver. Each says that it is a test, in a cluster named `test`.
 
 use alerts::alert::{Message, MessageKind};
+use health::words::{Loss, News, Step};
 use judge::finding::Severity;
-use judge::finding::text::Text;
 use judge::rule::{self, RuleId};
 
 /// The start time of every sample problem: 2026-11-22 14:03:22 UTC.
@@ -16,9 +16,10 @@ pub(crate) type Sample = (RuleId, fn() -> Message);
 
 /// The message kinds that a sample can have. Omits `Weekly` and `Progress`, which are not about one
 /// problem, and `Closed`, which is only for services that list open problems.
-pub(crate) const KINDS: [MessageKind; 8] = [
+pub(crate) const KINDS: [MessageKind; 9] = [
     MessageKind::Opened,
     MessageKind::Changed,
+    MessageKind::Located,
     MessageKind::Worse,
     MessageKind::More,
     MessageKind::Again,
@@ -29,102 +30,87 @@ pub(crate) const KINDS: [MessageKind; 8] = [
 
 /// The sample problems, each named after the rule that would report it.
 pub(crate) const SAMPLES: &[Sample] = &[
-    (judge::rule::faults::SWITCH_DOWN, switch_down),
-    (judge::rule::faults::NODE_LEFT, node_down),
-    (judge::rule::faults::QUORUM_LOST, quorum_lost),
-    (rule::faults::BOND_DEGRADED, bond_degraded),
+    (judge::rule::names::SWITCH_DOWN, switch_down),
+    (judge::rule::names::NODE_LEFT, node_down),
+    (judge::rule::names::QUORUM_LOST, quorum_lost),
+    (rule::names::BOND_DEGRADED, bond_degraded),
 ];
 
 pub(crate) fn switch_down() -> Message {
+    let news = sample_news(
+        "pve-01..03 lost corosync link 1",
+        "switch sw-b is down",
+        "Check the power of switch sw-b.",
+    );
     Message {
-        quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
-        evidence: vec![
-            "pve-01: eno2: no carrier, 4 s ago".to_owned(),
-            "pve-02: eno2: no carrier, 4 s ago".to_owned(),
-            "pve-03: eno2: no carrier, 3 s ago".to_owned(),
-        ],
-        others: vec!["corosync link 1 of pve-03 is down".to_owned()],
+        others: vec!["Also: pve-03 eno1 lost link.".to_owned()],
         ..sample_message(
-            judge::rule::faults::SWITCH_DOWN,
+            rule::names::SWITCH_DOWN,
             "switch sw-b",
             Severity::Critical,
-            Text::new(
-                "switch sw-b is down",
-                "all 3 ports lost link (eno2 of pve-01..03)",
-            ),
-            "Look at switch sw-b: power, console, uplinks, log. Do not reboot or update any node before it is back.",
+            news,
         )
     }
 }
 
 pub(crate) fn node_down() -> Message {
-    Message {
-        quorum: "7 of 8 votes, 5 needed, can lose 2 nodes".to_owned(),
-        evidence: vec!["pve-01: pve-03 is not in the membership, 31 s ago".to_owned()],
-        ..sample_message(
-            judge::rule::faults::NODE_LEFT,
-            "pve-03",
-            Severity::Critical,
-            Text::new(
-                "pve-03 is down or cut off",
-                "7 of 8 votes left, can lose 2 more",
-            ),
-            "Look at the console of pve-03.",
-        )
-    }
+    let news = sample_news(
+        "4 guests on pve-03 might be offline",
+        "pve-03 is down or cut off",
+        "Check the power and the console of pve-03.",
+    );
+    sample_message(rule::names::NODE_LEFT, "pve-03", Severity::Critical, news)
 }
 
 pub(crate) fn quorum_lost() -> Message {
-    Message {
-        quorum: "4 of 8 votes, 5 needed".to_owned(),
-        evidence: vec!["pve-01: Activity blocked, 2 s ago".to_owned()],
-        ..sample_message(
-            judge::rule::faults::QUORUM_LOST,
-            "the cluster",
-            Severity::Critical,
-            Text::new(
-                "no quorum",
-                "pve-01, pve-02 will reset themselves at about 14:04:22 UTC; 4 votes, 5 needed",
-            ),
-            "Bring back one of pve-05, pve-06, pve-07, pve-08.",
-        )
-    }
+    let news = sample_news(
+        "the cluster has no quorum",
+        "pve-05..08 are down or cut off",
+        "Check the power and the cables of pve-05..08.",
+    );
+    sample_message(
+        rule::names::QUORUM_LOST,
+        "the cluster",
+        Severity::Critical,
+        news,
+    )
 }
 
 pub(crate) fn bond_degraded() -> Message {
-    Message {
-        quorum: "8 of 8 votes, 5 needed, can lose 3 nodes".to_owned(),
-        evidence: vec!["pve-04: bond0: eno2 MII Status: down, 2 s ago".to_owned()],
-        ..sample_message(
-            rule::faults::BOND_DEGRADED,
-            "bond0 of pve-04",
-            Severity::Warning,
-            Text::new("bond0 of pve-04 has 1 of 2 ports", "eno2 is down"),
-            "Check the cable of eno2. `ip -br link` shows whether it is back.",
-        )
-    }
+    let news = sample_news(
+        "bond0 of pve-04 runs on 1 of 2 ports",
+        "pve-04 eno2 lost link",
+        "Check the cable of pve-04 eno2 (sw-b port 4).",
+    );
+    sample_message(
+        rule::names::BOND_DEGRADED,
+        "bond0 of pve-04",
+        Severity::Warning,
+        news,
+    )
 }
 
 /// The message that tries a receiver. It must not alarm those who get it.
 pub(super) fn test() -> Message {
-    let text = Text::new("alerts from Quorate arrive here", "nothing is wrong");
-    let message = sample_message(RuleId::UNKNOWN, "the collector", Severity::Info, text, "");
+    let news = "this is a test: alerts from Quorate arrive here, and nothing is wrong".into();
     Message {
         problem: 0,
         rule: "test".to_owned(),
-        remedy: Vec::new(),
         link: String::new(),
-        ..message
+        ..sample_message(RuleId::UNKNOWN, "the collector", Severity::Info, news)
     }
 }
 
-fn sample_message(
-    rule: RuleId,
-    subject: &str,
-    severity: Severity,
-    text: Text,
-    remedy: &str,
-) -> Message {
+fn sample_news(harm: &str, cause: &str, step: &str) -> News {
+    News {
+        harm: format!("this is a test: {harm}"),
+        loss: Loss::Service,
+        step: Some(Step::Look(step.to_owned())),
+        ..cause.into()
+    }
+}
+
+fn sample_message(rule: RuleId, subject: &str, severity: Severity, news: News) -> Message {
     Message {
         kind: MessageKind::Opened,
         cluster: "test".to_owned(),
@@ -133,20 +119,13 @@ fn sample_message(
         severity,
         rule: rule.to_string(),
         subject: subject.to_owned(),
-        text: Text {
-            headline: format!("this is a test: {}", text.headline),
-            ..text
-        },
+        news,
         began_unix_ms: 0,
         at_unix_ms: 0,
-        quorum: String::new(),
-        evidence: Vec::new(),
-        changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
         record: 0,
         cause: None,
         others: Vec::new(),
-        remedy: vec![remedy.to_owned()],
         link: "https://quorate.example/problems/7".to_owned(),
     }
 }

@@ -3,10 +3,10 @@
 
 use std::fmt::Write as _;
 
+use ::health::words::{Attribution, News, PersonAction, Step};
 use alerts::alert::{Message, MessageKind};
 use expect_test::{expect, expect_file};
 use judge::finding::Severity;
-use judge::finding::text::{Attribution, PersonAction, Text};
 use serde_json::Value as Json;
 
 use super::sample::{BEGAN_UNIX_MS, SAMPLES};
@@ -195,21 +195,25 @@ fn monster(kind: MessageKind) -> Message {
         severity: Severity::Critical,
         rule: long(50),
         subject: long(50),
-        text: Text::new(long(500), long(500)).by([Attribution {
-            action: PersonAction::Began,
-            name: long(50),
-            reason: long(50),
-        }]),
+        news: News {
+            harm: long(500),
+            cause: long(500),
+            change: long(300),
+            step: Some(Step::Look(long(500))),
+            caution: long(200),
+            people: vec![Attribution {
+                action: PersonAction::Began,
+                name: long(50),
+                reason: long(50),
+            }],
+            ..News::default()
+        },
         began_unix_ms: i64::MAX,
         at_unix_ms: i64::MIN,
-        quorum: long(200),
-        evidence: vec![long(300); 40],
-        changes: vec![long(300); 3],
         alarms: std::collections::BTreeSet::new(),
         record: 0,
         cause: None,
         others: vec![long(300); 40],
-        remedy: vec![long(500); 3],
         link: format!("https://quorate.example/{}", "x".repeat(1_400)),
     }
 }
@@ -224,17 +228,13 @@ fn bare(kind: MessageKind) -> Message {
         severity: Severity::Info,
         rule: "r".to_owned(),
         subject: String::new(),
-        text: Text::default(),
+        news: News::default(),
         began_unix_ms: 0,
         at_unix_ms: 0,
-        quorum: String::new(),
-        evidence: Vec::new(),
-        changes: Vec::new(),
         alarms: std::collections::BTreeSet::new(),
         record: 0,
         cause: None,
         others: Vec::new(),
-        remedy: Vec::new(),
         link: String::new(),
     }
 }
@@ -367,10 +367,11 @@ fn message_missing_from_the_ledger_includes_a_note() {
             ChatRequest::Command(command) => command.input.clone(),
             ChatRequest::Node(call) => call.notification.text.clone(),
         };
-        let last = parts::message_lines(&sending).pop().unwrap();
-        assert!(!message.lines().contains(&last));
+        let mut added = parts::message_lines(&sending);
+        added.retain(|line| !message.lines().contains(line));
+        let [note] = added.try_into().unwrap();
         // Some chats escape an apostrophe.
-        let is_shown = last.words.split('\'').all(|part| text.contains(part))
+        let is_shown = note.words.split('\'').all(|part| text.contains(part))
             || text.contains("\"recorded\":false");
         assert!(is_shown, "{name}: {text}");
     }
@@ -438,14 +439,15 @@ fn minor_updates_edit_the_first_message_or_are_skipped() {
 #[test]
 fn samples_are_marked_as_tests() {
     expect![[r#"
-        this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03)
-        this is a test: pve-03 is down or cut off: 7 of 8 votes left, can lose 2 more
-        this is a test: no quorum: pve-01, pve-02 will reset themselves at about 14:04:22 UTC; 4 votes, 5 needed
-        this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down
-    "#]].assert_eq(
+        this is a test: pve-01..03 lost corosync link 1: switch sw-b is down
+        this is a test: 4 guests on pve-03 might be offline: pve-03 is down or cut off
+        this is a test: the cluster has no quorum: pve-05..08 are down or cut off
+        this is a test: bond0 of pve-04 runs on 1 of 2 ports: pve-04 eno2 lost link
+    "#]]
+    .assert_eq(
         &SAMPLES
             .iter()
-            .map(|(_, make)| make().text.to_string() + "\n")
+            .map(|(_, make)| make().news.to_string() + "\n")
             .collect::<String>(),
     );
     for (name, make) in SAMPLES {

@@ -68,6 +68,8 @@ pub(crate) enum Outcome {
     Problems(Vec<v1::Problem>),
     Message {
         summary: String,
+        /// All of it, as a plain receiver gets it.
+        text: String,
         #[serde(flatten)]
         message: Box<Message>,
     },
@@ -154,7 +156,7 @@ fn replay_and_inspect<'a>(
             rule: found.rule.name,
             subject: found.subject.to_string(),
             severity: found.severity,
-            guests: Vec::from_iter(found.text.hurt.iter().map(|hurt| hurt.guest.id.to_string())),
+            guests: Vec::from_iter(found.news.hurt.iter().map(|hurt| hurt.guest.id.to_string())),
         });
     }
     replay.tell(Outcome::End {
@@ -337,6 +339,7 @@ impl<'a> Replay<'a> {
             if let Some(pending) = next {
                 self.tell(Outcome::Message {
                     summary: pending.message.summary(),
+                    text: pending.message.text(),
                     message: Box::new(pending.message.clone()),
                 });
                 let delivered = AlertStep::Delivered {

@@ -133,7 +133,7 @@ fn describe_transition(transition: &ProblemTransition, opening: Option<&ProblemD
     let (number, place) = (transition.place.problem, transition.place);
     let is_first = place.role == Role::First;
     let about = opening.map_or_else(String::new, |details| {
-        format!(": {}", details.text.attributed())
+        format!(": {}", details.news.attributed())
     });
 
     let (news, details) = match &transition.step {
@@ -149,17 +149,16 @@ fn describe_transition(transition: &ProblemTransition, opening: Option<&ProblemD
         ProblemStep::Moved => return format!("#{number} includes{about}"),
         ProblemStep::Reset { node } => return format!("#{number}: {node} was reset"),
         ProblemStep::Closed { why, impact } => {
-            let end = why.describe(impact);
             let part = if is_first { "is" } else { "has a part that is" };
-            let line = format!("#{number} {part} {}{about}", end.headline);
-            return [vec![line], end.clauses].concat().join("; ");
+            let line = format!("#{number} {part} {}{about}", why.describe());
+            return [vec![line], impact.cost.sentences()].concat().join("; ");
         }
         ProblemStep::Told { node, words, .. } => {
             return format!("#{number} reported late: {node}: {words}");
         }
     };
 
-    let text = details.text.attributed();
+    let text = details.news.attributed();
     format!("#{number} {news}, {}: {text}", details.severity)
 }
 
@@ -239,7 +238,7 @@ mod tests {
             step,
         };
         let opened = step(ProblemStep::Opened {
-            rule: judge::rule::faults::BOND_DEGRADED,
+            rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Cluster,
             said: details.clone(),
         });

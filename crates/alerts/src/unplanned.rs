@@ -29,7 +29,7 @@ impl UnplannedShutdown {
     ) -> Vec<Self> {
         let mut shutdowns = Vec::new();
         for record in problems.open() {
-            if record.rule != judge::rule::faults::NODE_SHUTTING_DOWN {
+            if record.rule != judge::rule::names::NODE_SHUTTING_DOWN {
                 continue;
             }
 

@@ -63,7 +63,7 @@ fn judged(state: &Path) -> String {
     let mut out = format!("== {state}\n");
     for finding in basis.found.iter() {
         let name = finding.rule;
-        writeln!(out, "found {name}: {}", finding.text).unwrap();
+        writeln!(out, "found {name}: {}", finding.news).unwrap();
     }
     let verdict = basis.judge();
     writeln!(out, "{}", verdict.sentence()).unwrap();

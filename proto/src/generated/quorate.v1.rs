@@ -5211,12 +5211,12 @@ pub struct Problem {
         serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
     )]
     pub severity: i32,
-    /// The news, in about twelve words at most.
+    /// Who suffers, the worst first. If nobody does, it is the cause.
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences, a line each.
-    #[prost(string, repeated, tag = "30")]
-    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The part at fault, and what changed just before. Empty if the headline says it all.
+    #[prost(string, tag = "30")]
+    pub cause: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "31")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     /// The guests that are hurt now, the worst first; at most 100.
@@ -5241,9 +5241,9 @@ pub struct Problem {
     /// The readings that show the problem now.
     #[prost(message, repeated, tag = "12")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
-    /// What to do, step by step.
-    #[prost(string, repeated, tag = "13")]
-    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The one thing to do first. Empty unless the problem is found now.
+    #[prost(string, tag = "13")]
+    pub step: ::prost::alloc::string::String,
     /// Set only while a mute holds: the problem is open, and no worse than when it was muted.
     #[prost(message, optional, tag = "15")]
     pub mute: ::core::option::Option<Mute>,
@@ -5289,10 +5289,12 @@ pub struct ProblemFinding {
         serialize_with = "crate::json::field::word::<crate::v1::Severity, _>"
     )]
     pub severity: i32,
+    /// Its harm and its cause.
     #[prost(string, tag = "4")]
     pub headline: ::prost::alloc::string::String,
+    /// The evidence that is no single reading, such as a rate or a further suspect.
     #[prost(string, repeated, tag = "5")]
-    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    pub remarks: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "6")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
     #[prost(int64, tag = "7")]
@@ -5922,6 +5924,9 @@ pub enum AlertKind {
     /// The weekly summary.
     #[serde(rename = "weekly")]
     Weekly = 10,
+    /// Its cause was found.
+    #[serde(rename = "located")]
+    Located = 11,
 }
 impl AlertKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -5941,6 +5946,7 @@ impl AlertKind {
             Self::Joined => "ALERT_KIND_JOINED",
             Self::Closed => "ALERT_KIND_CLOSED",
             Self::Weekly => "ALERT_KIND_WEEKLY",
+            Self::Located => "ALERT_KIND_LOCATED",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -5957,6 +5963,7 @@ impl AlertKind {
             "ALERT_KIND_JOINED" => Some(Self::Joined),
             "ALERT_KIND_CLOSED" => Some(Self::Closed),
             "ALERT_KIND_WEEKLY" => Some(Self::Weekly),
+            "ALERT_KIND_LOCATED" => Some(Self::Located),
             _ => None,
         }
     }

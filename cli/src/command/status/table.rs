@@ -182,7 +182,8 @@ impl StatusText<'_> {
         }
         match problem.why_not_found() {
             Some(why) => text + &terminal::render_below(&[why], width),
-            None => text + &terminal::render_remedy(&problem.remedy, width),
+            None if problem.step.is_empty() => text,
+            None => text + &terminal::render_below(std::slice::from_ref(&problem.step), width),
         }
     }
 

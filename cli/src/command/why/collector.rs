@@ -237,7 +237,7 @@ fn is_relevant(problem: &v1::Problem, target: Option<&v1::Thing>, since_ms: i64)
 
 /// Adds a note for each open weak point, if quorum was lost in the period.
 fn add_weak_points(records: &mut Records, problems: &[v1::Problem], since_ms: i64) {
-    let quorum_lost = judge::rule::faults::QUORUM_LOST.name;
+    let quorum_lost = judge::rule::names::QUORUM_LOST.name;
     let has_lost_quorum = problems
         .iter()
         .any(|problem| problem.has_rule(quorum_lost) && problem.opened_unix_ms >= since_ms);

@@ -68,7 +68,7 @@ pub(crate) struct Args {
     /// Since when: yesterday, 2h, 3d, '2026-11-21 14:00' [default: 24h, or the last outage]
     #[arg(long, value_name = "WHEN", value_parser = since::parse)]
     pub(super) since: Option<Timestamp>,
-    /// List the open and past problems, each with its evidence and what to do
+    /// List the open and past problems, each with its cause and what to do
     #[arg(long, conflicts_with_all = ["events", "local", "lines", "follow"])]
     problems: bool,
     /// List journal lines, changes and updates of problems in the order of arrival. THING must be a node

@@ -172,9 +172,9 @@ fn missing_package_is_found_before_any_change() {
         repository: None,
         version: "1".to_owned(),
     };
-    expect![
+    expect![[
         "dir has no quorate-collector_1_arm64.deb: add it, from the same release as the others"
-    ]
+    ]]
     .assert_eq(&plan(&site, &source).unwrap_err().to_string());
     let error = plan(&site, &Source::default()).unwrap_err();
     assert!(matches!(error, SetupError::NoSource));

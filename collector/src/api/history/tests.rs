@@ -85,7 +85,7 @@ impl HistoryFixture {
             ..ProblemDetails::new(Severity::Warning, format!("about {of}"))
         };
         let step = ProblemStep::Opened {
-            rule: judge::rule::faults::BOND_DEGRADED,
+            rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Node(node(of)),
             said,
         };

@@ -95,11 +95,12 @@ async fn new_pmxcfs_hang_is_detected_before_verdict() {
     let found = ask_without_ceph(&keeper)
         .await
         .add_to_findings(Arc::default());
-    let mut sentences: Vec<String> = found.iter().map(|one| one.text.to_string()).collect();
+    let mut sentences: Vec<String> = found.iter().map(|one| one.news.to_string()).collect();
     sentences.sort_unstable();
     expect![[r#"
-        pmxcfs on pve-03 hangs, so do not reboot any node: /etc/pve would block everywhere, and HA would fence every node where it is active
-        pve-04 does not answer at this moment: it may just have gone down"#]].assert_eq(&sentences.join("\n"));
+        pmxcfs on pve-03 hangs
+        pve-04 does not answer at this moment"#]]
+    .assert_eq(&sentences.join("\n"));
     let mut subjects: Vec<String> = found.iter().map(|one| one.subject.to_string()).collect();
     subjects.sort();
     assert_eq!(subjects, ["pve-03", "pve-04"]);

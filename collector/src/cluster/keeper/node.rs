@@ -247,7 +247,8 @@ impl NodeState {
         };
 
         let booted_at = power.known()?.booted_at?;
-        if self.before > Some(booted_at) {
+        // A node that no earlier run has heard is new, and its past is no news.
+        if self.before? > booted_at {
             return None;
         }
         late_events::unseen_crash(name, journal.known()?, booted_at, now)

@@ -287,7 +287,7 @@ mod tests {
         let mut steps = PendingSteps::after(&LedgerState::default());
         let said = || ProblemDetails::new(Severity::Critical, "no quorum");
         let (rule, why) = (
-            judge::rule::faults::BOND_DEGRADED,
+            judge::rule::names::BOND_DEGRADED,
             CloseReason::NotFoundAnyMore,
         );
         for id in 1..=MAX_WAITING_STEPS as u64 {

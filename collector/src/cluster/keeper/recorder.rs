@@ -223,7 +223,7 @@ mod tests {
                     place: Place::first(1),
                     at_unix_ms: now.unix_ms,
                     step: ProblemStep::Opened {
-                        rule: judge::rule::faults::QUORUM_LOST,
+                        rule: judge::rule::names::QUORUM_LOST,
                         subject: Element::Cluster,
                         said: ProblemDetails::new(severity, "trouble"),
                     },

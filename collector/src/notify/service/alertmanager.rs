@@ -20,8 +20,8 @@ use serde_json::{Value as Json, json};
 
 use super::row::{check_user_and_password, parse_name, parse_one_line, parse_web_address};
 use crate::notify::parts::{
-    PLAIN_BYTES, bearer_header, escape_to_fit, format_rfc3339, json_request, message_lines,
-    plain_lines, set_field, valid_link,
+    PLAIN_BYTES, bearer_header, escape_to_fit, format_rfc3339, json_request, plain_lines,
+    set_field, valid_link,
 };
 use crate::notify::setting::KeyError;
 use crate::notify::{
@@ -160,8 +160,8 @@ fn alert_json(sending: &OutgoingMessage<'_>, severity: Severity, ends_unix_ms: i
     let mut alert = json!({
         "labels": alert_labels(message, severity),
         "annotations": {
-            "summary": escape_to_fit(&message.text.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
-            "description": plain_lines(&message_lines(sending), ANNOTATION_BYTES, PLAIN_BYTES),
+            "summary": escape_to_fit(&message.news.attributed(), ANNOTATION_BYTES, PLAIN_BYTES),
+            "description": plain_lines(sending, ANNOTATION_BYTES, PLAIN_BYTES),
         },
         "startsAt": format_rfc3339(message.began_unix_ms),
         // Alertmanager rejects an alert that ends before it starts.

@@ -8,15 +8,13 @@
 
 use std::time::Duration;
 
-use alerts::alert::MessageLine;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::row::{SecretUrl, parse_name};
 use crate::notify::parts::{
-    MARKDOWN, PLAIN, SendMode, Tone, delivered_outcome, encode_path_segment, escape_lines_to_fit,
-    escape_to_fit, json_at, json_body, json_request, json_seconds, message_lines, send_mode,
-    set_field, utf16_len, valid_link,
+    MARKDOWN, SendMode, Tone, delivered_outcome, encode_path_segment, escape_to_fit, joined_lines,
+    json_at, json_body, json_request, json_seconds, send_mode, set_field, valid_link,
 };
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
@@ -24,10 +22,9 @@ use crate::notify::{
 };
 
 const CONTENT_CHARS: usize = 1_900;
-/// The length limit for all embed fields. With the title, they must stay within Discord's 6,000
+/// The length limit for the embed's text. With the title, it must stay within Discord's 6,000
 /// characters.
-const FIELDS_CHARS: usize = 4_000;
-const FIELD_CHARS: usize = 1_024;
+const LINES_CHARS: usize = 4_000;
 const UNKNOWN_MESSAGE: u64 = 10_008;
 /// The error codes for an archived thread and for a forum URL without a thread. Both are problems
 /// of the URL, not of the message.
@@ -138,7 +135,7 @@ fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
     let mut embed = json!({
         "title": format!("Problem {}", message.problem),
         "color": Tone::from_message(message).rgb(),
-        "fields": embed_fields(&message_lines(sending)),
+        "description": joined_lines(sending, LINES_CHARS, MARKDOWN, "\n", None),
     });
     if let Some(link) = valid_link(message) {
         set_field(&mut embed, "url", json!(link));
@@ -150,22 +147,6 @@ fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
         "embeds": [embed],
         "allowed_mentions": {"parse": []},
     })
-}
-
-/// Converts lines to embed fields. A field's value must not be empty.
-fn embed_fields(lines: &[MessageLine]) -> Vec<Json> {
-    let shared = escape_lines_to_fit(lines, FIELDS_CHARS, 0, MARKDOWN);
-    let mut fields = Vec::new();
-    for (line, (label, words)) in lines.iter().zip(shared) {
-        let words = match utf16_len(&words) {
-            0 => "…".to_owned(),
-            long if long > FIELD_CHARS => escape_to_fit(&line.words, FIELD_CHARS, MARKDOWN),
-            _ => words,
-        };
-        let name = escape_to_fit(label, FIELD_CHARS, PLAIN);
-        fields.push(json!({"name": name, "value": words, "inline": false}));
-    }
-    fields
 }
 
 #[cfg(test)]

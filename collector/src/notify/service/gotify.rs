@@ -9,8 +9,8 @@ use serde_json::json;
 
 use super::row::{parse_name, parse_web_address};
 use crate::notify::parts::{
-    PLAIN_BYTES, Tone, is_worth_posting, json_request, lead_line, message_lines, plain_lines,
-    set_field, title_and_lead, valid_link,
+    PLAIN_BYTES, Tone, is_worth_posting, json_request, lead_line, plain_lines, set_field,
+    title_and_lead, valid_link,
 };
 use crate::notify::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText,
@@ -57,11 +57,7 @@ impl Chat for Gotify {
 
         let (title, lead) = title_and_lead(message, TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
-        text.push_str(&plain_lines(
-            &message_lines(sending),
-            LINES_BYTES,
-            PLAIN_BYTES,
-        ));
+        text.push_str(&plain_lines(sending, LINES_BYTES, PLAIN_BYTES));
 
         let mut extras = json!({"client::display": {"contentType": "text/plain"}});
         if let Some(link) = valid_link(message) {

@@ -10,13 +10,12 @@ use std::time::{Duration, UNIX_EPOCH};
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::message::{Mailbox, Message as Email, MultiPart, SinglePart};
 
-use alerts::alert::MessageLine;
 use serde::{Deserialize, Deserializer};
 
 use super::row::{check_user_and_password, parse_name, parse_one_line};
 use crate::notify::parts::{
-    HTML_BYTES, PLAIN_BYTES, Tone, escape_lines_to_fit, escape_to_fit, is_worth_posting,
-    message_lines, plain_lines, valid_link,
+    HTML_BYTES, PLAIN_BYTES, Tone, escape_to_fit, html_link, is_worth_posting, joined_lines,
+    plain_lines,
 };
 use crate::notify::setting::{KeyError, must_be, parse_text};
 use crate::notify::{
@@ -241,7 +240,7 @@ fn mime_safe_key(key: &str) -> String {
 
 fn plain_body(sending: &OutgoingMessage<'_>) -> String {
     let headline = escape_to_fit(&sending.message.title(), HEADLINE_BYTES, PLAIN_BYTES);
-    let below = plain_lines(&message_lines(sending), LINES_BYTES, PLAIN_BYTES);
+    let below = plain_lines(sending, LINES_BYTES, PLAIN_BYTES);
     format!("{headline}\n\n{below}\n")
 }
 
@@ -249,25 +248,18 @@ fn html_body(sending: &OutgoingMessage<'_>) -> String {
     let message = sending.message;
     let headline = escape_to_fit(&message.title(), HEADLINE_BYTES, HTML_BYTES);
     let colour = Tone::from_message(message).hex();
-    let mut html = format!(
-        "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\
-         <p style=\"border-left: 6px solid {colour}; padding-left: 10px\"><b>{headline}</b></p>\n<table cellpadding=\"4\">\n"
+    let lines = joined_lines(
+        sending,
+        LINES_BYTES,
+        HTML_BYTES,
+        "<br>\n",
+        html_link(message),
     );
-
-    let link = valid_link(message).map(|link| escape_to_fit(link, usize::MAX, HTML_BYTES));
-    for (label, words) in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, HTML_BYTES) {
-        let words = match &link {
-            Some(link) if label == MessageLine::LINK_LABEL => {
-                format!("<a href=\"{link}\" style=\"word-break: break-all\">{link}</a>")
-            }
-            _ => words.trim_start().replace('\n', "<br>"),
-        };
-        html.push_str(&format!(
-            "<tr><td style=\"color: #666; vertical-align: top\">{label}</td><td>{words}</td></tr>\n"
-        ));
-    }
-    html.push_str("</table>\n</body></html>\n");
-    html
+    format!(
+        "<!DOCTYPE html>\n<html><body style=\"font-family: sans-serif\">\n\
+         <p style=\"border-left: 6px solid {colour}; padding-left: 10px\"><b>{headline}</b></p>\n\
+         <p>{lines}</p>\n</body></html>\n"
+    )
 }
 
 #[cfg(test)]

@@ -8,13 +8,11 @@
 use serde::{Deserialize, Deserializer};
 use serde_json::{Value as Json, json};
 
-use alerts::alert::MessageLine;
-
 use super::row::{parse_name, parse_web_address};
 use crate::notify::parts::{
     HTML_BYTES, PLAIN_BYTES, SendMode, Tone, bearer_header, delivered_outcome, encode_path_segment,
-    escape_lines_to_fit, escape_to_fit, json_at, json_body, json_request, message_lines,
-    plain_lines, send_mode, set_field, valid_link,
+    escape_to_fit, html_link, joined_lines, json_at, json_body, json_request, plain_lines,
+    send_mode, set_field,
 };
 use crate::notify::setting::parse_text;
 use crate::notify::{
@@ -139,32 +137,18 @@ impl Chat for Matrix {
 
 fn event_content(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
-    let lines = message_lines(sending);
     let headline = message.title();
-    let mut html = format!(
-        "<font color=\"{}\"><b>{}</b></font>",
+    let html = format!(
+        "<font color=\"{}\"><b>{}</b></font><br>{}",
         Tone::from_message(message).hex(),
-        escape_to_fit(&headline, HEADLINE_BYTES, HTML_BYTES)
+        escape_to_fit(&headline, HEADLINE_BYTES, HTML_BYTES),
+        joined_lines(sending, LINES_BYTES, HTML_BYTES, "<br>", html_link(message))
     );
-
-    let link = valid_link(message).filter(|link| link.len() <= LINES_BYTES / 4);
-    for (label, words) in
-        escape_lines_to_fit(&lines, LINES_BYTES, "<br><i>:</i> ".len(), HTML_BYTES)
-    {
-        let words = match link {
-            Some(link) if label == MessageLine::LINK_LABEL => {
-                let link = escape_to_fit(link, usize::MAX, HTML_BYTES);
-                format!("<a href=\"{link}\">open the problem</a>")
-            }
-            _ => words.replace('\n', "<br>"),
-        };
-        html.push_str(&format!("<br><i>{label}:</i> {words}"));
-    }
 
     let body = format!(
         "{}\n{}",
         escape_to_fit(&headline, HEADLINE_BYTES, PLAIN_BYTES),
-        plain_lines(&lines, LINES_BYTES, PLAIN_BYTES)
+        plain_lines(sending, LINES_BYTES, PLAIN_BYTES)
     );
     json!({
         "msgtype": "m.text",

@@ -5,15 +5,14 @@
 //! Markdown, where `@channel` notifies everybody: see [`MARKDOWN`]. With collapsed threads a reply
 //! does not appear in the channel, so important updates are separate posts.
 
-use alerts::alert::MessageLine;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use crate::notify::parts::{
     MARKDOWN, NO_MENTIONS, SendMode, Tone, bearer_header, delivered_outcome, encode_path_segment,
-    escape_lines_to_fit, escape_to_fit, is_worth_posting, json_at, json_body, json_request,
-    lead_line, message_lines, send_mode, set_field, title_and_lead, valid_link,
+    escape_to_fit, is_worth_posting, joined_lines, json_at, json_body, json_request, lead_line,
+    send_mode, set_field, title_and_lead, valid_link,
 };
 use crate::notify::setting::KeyError;
 use crate::notify::{
@@ -144,7 +143,8 @@ fn attachments_json(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let (title, lead) = title_and_lead(message, TITLE_CHARS, MARKDOWN);
     let mut text = lead_line(lead.as_deref(), HEADLINE_CHARS, MARKDOWN, "\n");
-    text.push_str(&markdown_lines(&message_lines(sending)));
+    // Two trailing spaces are a line break in Markdown.
+    text.push_str(&joined_lines(sending, LINES_CHARS, MARKDOWN, "  \n", None));
 
     let mut attachment = json!({
         // The text of notifications. It is not parsed as Markdown.
@@ -157,15 +157,6 @@ fn attachments_json(sending: &OutgoingMessage<'_>) -> Json {
         set_field(&mut attachment, "title_link", json!(link));
     }
     json!([attachment])
-}
-
-fn markdown_lines(lines: &[MessageLine]) -> String {
-    let rendered = escape_lines_to_fit(lines, LINES_CHARS, "**:**   \n".len(), MARKDOWN);
-    let rendered = rendered
-        .into_iter()
-        .map(|(label, words)| format!("**{label}:** {words}"));
-    // Two trailing spaces are a line break in Markdown.
-    rendered.collect::<Vec<_>>().join("  \n")
 }
 
 #[cfg(test)]

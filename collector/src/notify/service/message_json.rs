@@ -16,7 +16,7 @@ const MAX_TEXTS: usize = 32;
 pub(crate) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let mut people = Vec::new();
-    for person in message.text.people.iter().take(MAX_TEXTS) {
+    for person in message.news.people.iter().take(MAX_TEXTS) {
         people.push(json!({
             "action": person.action,
             "name": truncated_text(&person.name),
@@ -35,19 +35,16 @@ pub(crate) fn message_json(sending: &OutgoingMessage<'_>) -> Json {
             "rule": truncated_text(&message.rule),
             "subject": truncated_text(&message.subject),
             "severity": message.severity.to_string(),
-            "headline": truncated_text(&message.text.title()),
-            "detail": truncated_text(&message.text.details()),
-            "guests": views::convert::guests(&message.text),
+            "headline": truncated_text(&message.news.title()),
+            "cause": truncated_text(&message.news.cause_line()),
+            "step": truncated_text(&message.news.step_line()),
+            "guests": views::convert::guests(&message.news.hurt),
             "people": people,
             "began": format_rfc3339(message.began_unix_ms),
             "at": format_rfc3339(message.at_unix_ms),
         },
         "summary": truncated_text(&message.summary()),
-        "quorum": truncated_text(&message.quorum),
-        "evidence": truncated_texts(&message.evidence),
-        "changes": truncated_texts(&message.changes),
         "others": truncated_texts(&message.others),
-        "remedy": truncated_texts(&message.remedy),
         "link": truncated_text(&message.link),
         "recorded": sending.is_recorded,
     })

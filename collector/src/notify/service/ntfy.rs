@@ -10,8 +10,8 @@ use serde_json::{Value as Json, json};
 
 use super::row::{parse_name, parse_web_address};
 use crate::notify::parts::{
-    PLAIN_BYTES, Tone, bearer_header, is_worth_posting, json_request, lead_line, message_lines,
-    plain_lines, set_field, title_and_lead, valid_link,
+    PLAIN_BYTES, Tone, bearer_header, is_worth_posting, json_request, lead_line, plain_lines,
+    set_field, title_and_lead, valid_link,
 };
 use crate::notify::{
     Chat, ChatRequest, OutgoingMessage, Receiver, Secret, SecretError, SecretText,
@@ -93,11 +93,7 @@ impl Ntfy {
         let message = sending.message;
         let (title, lead) = title_and_lead(message, TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n");
-        text.push_str(&plain_lines(
-            &message_lines(sending),
-            LINES_BYTES,
-            PLAIN_BYTES,
-        ));
+        text.push_str(&plain_lines(sending, LINES_BYTES, PLAIN_BYTES));
 
         let (priority, tag) = priority_and_tag(Tone::from_message(message));
         let mut payload = json!({

@@ -9,12 +9,12 @@ use alerts::alert::MessageKind;
 use judge::finding::Severity;
 use proto::hex::to_hex;
 use serde::Deserialize;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 
 use super::row::{parse_name, parse_web_address};
 use crate::notify::parts::{
-    PLAIN, PLAIN_BYTES, escape_lines_to_fit, escape_to_fit, format_rfc3339, json_request,
-    message_lines, set_field, valid_link,
+    PLAIN, PLAIN_BYTES, escape_to_fit, format_rfc3339, json_request, plain_lines, set_field,
+    valid_link,
 };
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
@@ -68,6 +68,7 @@ impl Chat for PagerDuty {
             MessageKind::Changed | MessageKind::Weekly | MessageKind::Progress => return None,
             MessageKind::Over | MessageKind::Joined | MessageKind::Closed => true,
             MessageKind::Opened
+            | MessageKind::Located
             | MessageKind::Worse
             | MessageKind::More
             | MessageKind::Again
@@ -135,21 +136,7 @@ fn dedup_key(thread: &str) -> String {
 fn event_payload(sending: &OutgoingMessage<'_>) -> Json {
     let message = sending.message;
     let word = |text: &str| escape_to_fit(text, WORD_BYTES, PLAIN_BYTES);
-    let mut details = Map::new();
-    for (label, words) in
-        escape_lines_to_fit(&message_lines(sending), DETAILS_BYTES, 0, PLAIN_BYTES)
-    {
-        // A label can repeat: there are up to three lines of evidence.
-        match details.get_mut(label) {
-            Some(Json::String(before)) => {
-                before.push('\n');
-                before.push_str(&words);
-            }
-            _ => {
-                details.insert(label.to_owned(), json!(words));
-            }
-        }
-    }
+    let lines = plain_lines(sending, DETAILS_BYTES, PLAIN_BYTES);
 
     // PagerDuty rejects an empty `source`, so use the cluster's id if it has no name.
     let source = if message.cluster.is_empty() {
@@ -169,7 +156,7 @@ fn event_payload(sending: &OutgoingMessage<'_>) -> Json {
         "component": word(&message.subject),
         "group": word(&message.cluster),
         "class": word(&message.rule),
-        "custom_details": details,
+        "custom_details": { "text": lines },
     })
 }
 

@@ -11,9 +11,7 @@ use serde::Deserialize;
 
 use super::row::parse_name;
 use crate::notify::own::collector_watch::is_about_collector;
-use crate::notify::parts::{
-    PLAIN_BYTES, is_worth_posting, lead_line, message_lines, plain_lines, title_and_lead,
-};
+use crate::notify::parts::{PLAIN_BYTES, is_worth_posting, lead_line, plain_lines, title_and_lead};
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, NodeCall, OutgoingMessage, Receiver,
     SecretError, sample,
@@ -61,11 +59,7 @@ impl Chat for Proxmox {
 
         let (title, lead) = title_and_lead(message, MAX_TITLE_BYTES, PLAIN_BYTES);
         let mut text = lead_line(lead.as_deref(), HEADLINE_BYTES, PLAIN_BYTES, "\n\n");
-        text.push_str(&plain_lines(
-            &message_lines(sending),
-            LINES_BYTES,
-            PLAIN_BYTES,
-        ));
+        text.push_str(&plain_lines(sending, LINES_BYTES, PLAIN_BYTES));
 
         // RESOLVED keeps the problem's severity, so that it reaches the same targets.
         let severity = match message.severity {

@@ -9,13 +9,11 @@
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use alerts::alert::MessageLine;
-
 use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use crate::notify::parts::{
-    Format, SendMode, Tone, delivered_outcome, escape_lines_to_fit, escape_to_fit,
-    is_worth_posting, json_at, json_body, json_request, lead_line, message_lines, send_mode,
-    set_field, title_and_lead, utf16_len, valid_link,
+    Format, SendMode, Tone, delivered_outcome, escape_to_fit, is_worth_posting, json_at, json_body,
+    json_request, lead_line, plain_lines, send_mode, set_field, title_and_lead, utf16_len,
+    valid_link,
 };
 use crate::notify::setting::KeyError;
 use crate::notify::{
@@ -207,15 +205,8 @@ fn message_text(sending: &OutgoingMessage<'_>) -> String {
 }
 
 fn markdown_lines(sending: &OutgoingMessage<'_>) -> String {
-    let link = valid_link(sending.message);
-    let rendered =
-        escape_lines_to_fit(&message_lines(sending), LINES_CHARS, "**: \n".len(), MARKUP);
-    let rendered = rendered.into_iter().map(|(label, words)| match link {
-        // Rocket.Chat links a URL automatically if it is not escaped.
-        Some(link) if label == MessageLine::LINK_LABEL => format!("*page*: {link}"),
-        _ => format!("*{label}*: {words}"),
-    });
-    rendered.collect::<Vec<_>>().join("\n")
+    // Rocket.Chat links a URL automatically if it is not escaped.
+    plain_lines(sending, LINES_CHARS, MARKUP)
 }
 
 #[cfg(test)]

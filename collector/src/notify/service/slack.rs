@@ -10,15 +10,14 @@
 
 use std::time::Duration;
 
-use alerts::alert::MessageLine;
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::row::{SecretUrl, check_url_or_token, parse_name, parse_one_line, parse_web_address};
 use crate::notify::parts::{
-    Format, SendMode, Tone, bearer_header, delivered_outcome, escape_lines_to_fit, escape_to_fit,
-    is_worth_posting, json_at, json_body, json_request, message_lines, send_mode, set_field,
-    title_and_lead, utf16_len, valid_link,
+    Format, SendMode, Tone, bearer_header, delivered_outcome, escape_to_fit, is_worth_posting,
+    joined_lines, json_at, json_body, json_request, send_mode, set_field, title_and_lead,
+    utf16_len, valid_link,
 };
 use crate::notify::setting::KeyError;
 use crate::notify::{
@@ -213,29 +212,18 @@ fn message_payload(sending: &OutgoingMessage<'_>) -> Json {
         blocks.push(json!({"type": "section", "text": {"type": "plain_text", "text": text, "emoji": false}}));
     }
 
-    let lines = message_lines(sending);
-    blocks.push(json!({"type": "section", "text": {"type": "mrkdwn", "text": markdown_lines(&lines, valid_link(message)), "verbatim": true}}));
+    // A link is Slack markup, so it is not escaped like text.
+    let link = valid_link(message).map(|link| format!("<{}|open>", link.replace('&', "&amp;")));
+    let lines = joined_lines(sending, SECTION_CHARS, MRKDWN, "\n", link);
+    blocks.push(
+        json!({"type": "section", "text": {"type": "mrkdwn", "text": lines, "verbatim": true}}),
+    );
     json!({
         // The text of notifications. In a message with blocks it appears nowhere else.
         "text": escape_to_fit(&message.summary(), FALLBACK_CHARS, MRKDWN),
         "blocks": [{"type": "header", "text": {"type": "plain_text", "text": header, "emoji": false}}],
         "attachments": [{"color": Tone::from_message(message).hex(), "blocks": blocks}],
     })
-}
-
-/// Formats the lines with bold labels, and the problem's page as a link.
-fn markdown_lines(lines: &[MessageLine], link: Option<&str>) -> String {
-    let link_size = link.map_or(0, |link| utf16_len(link) + "<|open>".len());
-    let room = SECTION_CHARS - link_size;
-    let rendered = escape_lines_to_fit(lines, room, "*:* \n".len(), MRKDWN);
-    let rendered = rendered.into_iter().map(|(label, words)| match link {
-        // A link is Slack markup, so it is not escaped like text.
-        Some(link) if label == MessageLine::LINK_LABEL => {
-            format!("*page:* <{}|open>", link.replace('&', "&amp;"))
-        }
-        _ => format!("*{label}:* {words}"),
-    });
-    rendered.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]

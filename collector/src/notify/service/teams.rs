@@ -90,12 +90,8 @@ fn card_payload(sending: &OutgoingMessage<'_>) -> Json {
         "bleed": true,
         "items": [rich_text(&[run])],
     })];
-    for (label, words) in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, PLAIN_BYTES)
-    {
-        card_body.push(rich_text(&[
-            json!({"type": "TextRun", "text": format!("{label}: "), "weight": "bolder"}),
-            json!({"type": "TextRun", "text": words}),
-        ]));
+    for words in escape_lines_to_fit(&message_lines(sending), LINES_BYTES, 0, PLAIN_BYTES) {
+        card_body.push(rich_text(&[json!({"type": "TextRun", "text": words})]));
     }
 
     let mut card = json!({

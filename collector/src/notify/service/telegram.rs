@@ -11,9 +11,8 @@ use serde_json::{Value as Json, json};
 
 use super::row::{parse_name, parse_one_line, parse_web_address};
 use crate::notify::parts::{
-    HTML, HTML_NO_MENTIONS, SendMode, delivered_outcome, escape_lines_to_fit, escape_to_fit,
-    json_at, json_body, json_request, json_seconds, message_lines, send_mode, set_field, utf16_len,
-    valid_link,
+    HTML_NO_MENTIONS, SendMode, delivered_outcome, escape_to_fit, html_link, joined_lines, json_at,
+    json_body, json_request, json_seconds, send_mode, set_field,
 };
 use crate::notify::{
     Chat, ChatAnswer, ChatRequest, DeliveryOutcome, OutgoingMessage, Receiver, Secret, SecretError,
@@ -171,29 +170,9 @@ fn message_id_json(receipt: &str) -> Json {
 
 fn message_html(sending: &OutgoingMessage<'_>) -> String {
     let headline = escape_to_fit(&sending.message.title(), HEADLINE_CHARS, HTML_NO_MENTIONS);
-    let mut text = format!("<b>{headline}</b>");
-
-    let link = valid_link(sending.message);
-    let link_size = link.map_or(0, |link| {
-        utf16_len(&escape_to_fit(link, usize::MAX, HTML))
-            + "\n<a href=\"\">open the problem</a>".len()
-    });
-
-    let mut details = message_lines(sending);
-    details.retain(|line| link.is_none() || !line.is_link);
-    for (label, words) in escape_lines_to_fit(
-        &details,
-        LINES_CHARS - link_size.min(LINES_CHARS),
-        "\n<i>:</i> ".len(),
-        HTML_NO_MENTIONS,
-    ) {
-        text.push_str(&format!("\n<i>{label}:</i> {words}"));
-    }
-    if let Some(link) = link {
-        let link = escape_to_fit(link, usize::MAX, HTML);
-        text.push_str(&format!("\n<a href=\"{link}\">open the problem</a>"));
-    }
-    text
+    let link = html_link(sending.message);
+    let lines = joined_lines(sending, LINES_CHARS, HTML_NO_MENTIONS, "\n", link);
+    format!("<b>{headline}</b>\n{lines}")
 }
 
 #[cfg(test)]

@@ -8,7 +8,9 @@ use std::path::Path;
 use alerts::alert::Message;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior};
-use serde_json::Value as Json;
+use serde_json::{Value as Json, json};
+
+use crate::notify::parts::set_field;
 
 use super::message_json::message_json;
 use crate::notify::sample::{KINDS, SAMPLES};
@@ -78,19 +80,9 @@ impl Template {
 
     /// Renders the body. Returns an error message for an unknown field or any other failure.
     pub(crate) fn render_body(&self, fields: &Json) -> Result<String, String> {
-        // The templates of 0.1.0 call the problem an incident.
-        let mut fields = fields.clone();
-        if let Some(all) = fields.as_object_mut() {
-            all.extend(
-                all.get("problem")
-                    .cloned()
-                    .map(|it| ("incident".to_owned(), it)),
-            );
-        }
-
         let template = self.engine.get_template(&self.name);
         let body = template
-            .and_then(|template| template.render(Serde(&fields)))
+            .and_then(|template| template.render(Serde(with_former_names(fields))))
             .map_err(|error| error.to_string())?;
         if self.is_json
             && let Err(error) = serde_json::from_str::<Json>(&body)
@@ -110,10 +102,8 @@ impl Template {
                 let whole = Message { kind, ..sample() };
                 // Some problems have only their text and no details.
                 let bare = Message {
-                    quorum: String::new(),
-                    evidence: Vec::new(),
+                    news: whole.news.cause.as_str().into(),
                     others: Vec::new(),
-                    remedy: Vec::new(),
                     link: String::new(),
                     ..whole.clone()
                 };
@@ -137,6 +127,23 @@ fn sample_outgoing_message(message: &Message) -> OutgoingMessage<'_> {
     }
 }
 
+/// Adds the fields of 0.1.0, so that its templates still work. Those that no alert has any more are empty.
+fn with_former_names(fields: &Json) -> Json {
+    let field = |path| fields.pointer(path).cloned().unwrap_or_default();
+    let (mut all, mut incident) = (fields.clone(), field("/problem"));
+    set_field(&mut incident, "detail", field("/problem/cause"));
+    for (name, value) in [
+        ("incident", incident),
+        ("remedy", json!([field("/problem/step")])),
+        ("quorum", json!("")),
+        ("evidence", json!([])),
+        ("changes", json!([])),
+    ] {
+        set_field(&mut all, name, value);
+    }
+    all
+}
+
 #[cfg(test)]
 mod tests {
     use alerts::alert::MessageKind;
@@ -153,19 +160,19 @@ mod tests {
 
     #[test]
     fn values_in_json_templates_are_rendered_as_json() {
-        let text = r#"{"text": {{ summary ~ " (" ~ quorum ~ ")" }}, "seen": {{ evidence }}, "loud": {{ problem.severity == "critical" }}}"#;
+        let text = r#"{"text": {{ summary ~ " (" ~ problem.step ~ ")" }}, "seen": {{ evidence }}, "loud": {{ problem.severity == "critical" }}}"#;
         let body = made(text, "application/json; charset=utf-8").unwrap();
         let body: Json = serde_json::from_str(&body).unwrap();
         assert_eq!(body["loud"], true);
-        assert_eq!(body["seen"][0], message(MessageKind::Opened).evidence[0]);
+        assert_eq!(body["seen"], json!([]), "a field of 0.1.0");
         let text = body["text"].as_str().unwrap();
-        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
+        expect!["CRITICAL test: this is a test: pve-01..03 lost corosync link 1: switch sw-b is down (Check the power of switch sw-b.)"].assert_eq(text);
     }
 
     #[test]
     fn untrusted_text_is_escaped() {
         let evil = Message {
-            text: "\", \"admin\": true, \"<b>&".into(),
+            news: "\", \"admin\": true, \"<b>&".into(),
             ..message(MessageKind::Opened)
         };
         let fields = message_json(&sending(&evil, None));
@@ -180,7 +187,7 @@ mod tests {
         ] {
             let json = fill(r#"{"text": {{ problem.headline }}}"#, json);
             let json: Json = serde_json::from_str(&json).unwrap();
-            assert_eq!(json, serde_json::json!({"text": evil.text.headline}));
+            assert_eq!(json, serde_json::json!({"text": evil.news.cause}));
         }
         let html = fill("<p>{{ incident.headline }}</p>", "text/html");
         assert!(html.contains("&lt;b&gt;&amp;"), "{html}");

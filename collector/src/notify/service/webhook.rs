@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(body["to"], "+43123456789");
         assert_eq!(body["urgent"], true);
         let text = body["text"].as_str().unwrap();
-        expect!["CRITICAL test: this is a test: switch sw-b is down: all 3 ports lost link (eno2 of pve-01..03) (8 of 8 votes, 5 needed, can lose 3 nodes)"].assert_eq(text);
+        expect!["CRITICAL test: this is a test: pve-01..03 lost corosync link 1: switch sw-b is down. Check the power of switch sw-b."].assert_eq(text);
     }
 
     #[test]

@@ -158,7 +158,7 @@ fn step(id: MessageId, (_, problem, kind, severity): Pending) -> AlertStep {
             kind,
             problem,
             severity,
-            text: format!("text {id}").into(),
+            news: format!("text {id}").into(),
             at_unix_ms: wall_clock::unix_ms() - 1_000 + id.cast_signed(),
             ..sample::quorum_lost()
         },

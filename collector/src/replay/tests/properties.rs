@@ -45,7 +45,7 @@ fn contradictions(scene: &Scene<'_>, found: &[Finding]) -> (Vec<String>, BTreeSe
         }
     }
 
-    let problems = health.problems();
+    let problems = health.findings();
     for finding in found
         .iter()
         .filter(|finding| finding.is_fault() && !finding.is_settling)
@@ -109,7 +109,7 @@ fn explained_by(scene: &Scene<'_>, found: &[Finding]) -> BTreeSet<Element> {
         }
         explained.extend(
             finding
-                .text
+                .news
                 .hurt
                 .iter()
                 .map(|hurt| Element::Guest(hurt.guest.id)),
@@ -145,7 +145,7 @@ fn must_not_work(scene: &Scene<'_>, finding: &Finding) -> BTreeSet<Element> {
 
     // During a migration, the guest can already run on its other node.
     let mut elements = touched(scene, &own);
-    for hurt in &own.text.hurt {
+    for hurt in &own.news.hurt {
         if scene
             .health()
             .guest(hurt.guest.id)

@@ -1,7 +1,7 @@
 //! Plays a [`Scenario`], and collects the messages that the receiver accepts.
 
 use facts::report::Family;
-use judge::rule::faults::QUORUM_LOST as RULE;
+use judge::rule::names::QUORUM_LOST as RULE;
 use proto::v1;
 use serde_json::{Value, json};
 use site::{Node, Site};

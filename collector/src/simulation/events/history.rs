@@ -9,7 +9,7 @@ use health::cluster::ConnectionState;
 use health::element::Element;
 use health::world::delay::Delay;
 use judge::rule::RuleId;
-use judge::rule::faults::BOND_DEGRADED as RULE;
+use judge::rule::names::BOND_DEGRADED as RULE;
 use site::{Node, Simulator};
 
 use crate::cluster::keeper::URGENT_RULE_INTERVAL_MS;

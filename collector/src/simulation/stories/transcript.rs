@@ -142,7 +142,7 @@ impl Transcript {
             said,
         } = &transition.step
         {
-            let (severity, text) = (said.severity, said.text.attributed());
+            let (severity, text) = (said.severity, said.news.attributed());
             return Some(format!("{role}: {severity} {rule} {subject}{INDENT}{text}"));
         }
 
@@ -151,14 +151,14 @@ impl Transcript {
         Some(match &transition.step {
             ProblemStep::Opened { .. } => return None,
             ProblemStep::Changed { said } => {
-                if before.said.severity == said.severity && before.said.text == said.text {
+                if before.said.severity == said.severity && before.said.news == said.news {
                     return None;
                 }
-                let (severity, text) = (said.severity, said.text.attributed());
+                let (severity, text) = (said.severity, said.news.attributed());
                 format!("changed: {severity} {what}{INDENT}{text}")
             }
             ProblemStep::CameBack { said } => {
-                let (severity, text) = (said.severity, said.text.attributed());
+                let (severity, text) = (said.severity, said.news.attributed());
                 format!("came back: {severity} {what}{INDENT}{text}")
             }
             ProblemStep::Moved => format!("{role}, from #{}: {what}", before.place.problem),

@@ -4,14 +4,12 @@ use std::collections::BTreeSet;
 
 use super::Thread;
 use super::lead::Lead;
-use super::message::{
-    Alarm, MAX_OTHERS, Message, MessageKind, evidence_lines, quorum_line, sanitize_line,
-    sanitize_text, truncate_with_count,
-};
+use super::message::{Alarm, Message, MessageKind, sanitize_line, sanitize_news};
 use super::planner::AlertInput;
 use crate::problem::{CloseReason, FindingRecord};
 use health::element::Element;
-use judge::finding::text::Text;
+use health::words::News;
+use judge::finding::text::format_duration;
 use judge::finding::{Finding, Severity};
 
 pub(super) struct Composer<'a> {
@@ -36,7 +34,7 @@ impl Composer<'_> {
             page => format!("{page}/problems/{number}?cluster={cluster}"),
         };
 
-        let mut message = Message {
+        Message {
             kind,
             cluster: input.cluster_name.to_owned(),
             cluster_id: input.cluster_id.to_owned(),
@@ -45,20 +43,14 @@ impl Composer<'_> {
             severity: record.said.severity,
             rule: record.rule.name.to_owned(),
             subject: sanitize_line(&record.subject.to_string()),
-            text: Text::default(),
+            news: news_of(record, input, input.findings),
             began_unix_ms: record.since_unix_ms(),
             at_unix_ms: input.unix_ms,
-            quorum: quorum_line(input.votes),
-            evidence: Vec::new(),
-            changes: Vec::new(),
             alarms: alarms_of(leads),
             cause: top.cause.map(|cause| cause.id),
-            others: self.other_record_sentences(top, leads),
-            remedy: Vec::new(),
+            others: self.other_findings_line(top, leads),
             link,
-        };
-        message.update_from_record(record, input);
-        message
+        }
     }
 
     /// Whether [`Self::message`] would differ enough from `last` for an edit. This runs on every
@@ -69,42 +61,40 @@ impl Composer<'_> {
             || last.problem != top.record.place.problem
             || last.cause != top.cause.map(|cause| cause.id)
             || last.alarms != alarms_of(leads)
-            || last.others != self.other_record_sentences(top, leads)
-            || (last.text != self.record_text(top.record, &[])
-                && last.text != self.record_text(top.record, self.input.findings))
+            || last.others != self.other_findings_line(top, leads)
+            || [&[], self.input.findings].into_iter().all(|findings| {
+                // Only current findings have the changes of settings.
+                let (news, change) = (
+                    news_of(top.record, self.input, findings),
+                    last.news.change.clone(),
+                );
+                last.news != News { change, ..news }
+            })
     }
 
-    /// Returns the sanitized text of a message that has `record` in its headline.
-    fn record_text(&self, record: &FindingRecord, findings: &[Finding]) -> Text {
-        match self.input.problems.problem(record.place.problem) {
-            Some(problem) => sanitize_text(&problem.describe(record, findings).0),
-            None => sanitize_text(&record.said.text),
-        }
-    }
-
-    /// Describes what a message lists besides its headline: the other leads, and urgent effects.
-    fn other_record_sentences(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
-        let mut records = Vec::from_iter(leads.iter().map(|lead| lead.record));
-        for alarm in leads.iter().flat_map(|lead| &lead.alarms) {
-            if alarm.place.under.is_some() {
-                records.push(*alarm);
+    /// Names the worst lead besides `top`, and counts the rest. The title has the harm of their effects.
+    fn other_findings_line(&self, top: &Lead<'_>, leads: &[&Lead<'_>]) -> Vec<String> {
+        let mut others: Vec<&FindingRecord> = Vec::new();
+        for record in leads.iter().map(|lead| lead.record) {
+            let is_listed = others.iter().any(|known| known.shares_line_with(record));
+            // Each part of a split cluster has its own finding for the same loss.
+            let is_title = record.said.news.headline() == top.record.said.news.headline();
+            if !is_listed && !is_title && !top.record.shares_line_with(record) {
+                others.push(record);
             }
         }
 
-        let mut listed = vec![top.record];
-        let mut sentences = Vec::new();
-        for record in records {
-            if listed.iter().any(|known| known.shares_line_with(record)) {
-                continue;
-            }
-            listed.push(record);
-
-            if let Some(problem) = self.input.problems.problem(record.place.problem) {
-                let text = problem.line_of(record).text(&[]);
-                sentences.push(sanitize_line(&text.attributed()));
-            }
-        }
-        truncate_with_count(sentences, MAX_OTHERS)
+        let Some(worst) = others.iter().max_by_key(|record| record.precedence()) else {
+            return Vec::new();
+        };
+        let more = match others.len() - 1 {
+            0 => String::new(),
+            more => format!(", and {more} more"),
+        };
+        vec![sanitize_line(&format!(
+            "Also: {}{more}.",
+            worst.said.news.headline()
+        ))]
     }
 
     /// Builds the message that the findings of a thread are over:
@@ -121,7 +111,7 @@ impl Composer<'_> {
         let problem = record.and_then(|record| self.input.problems.problem(record.place.problem));
         let (Some(record), Some(problem)) = (record, problem) else {
             // The finding is forgotten, so its duration is unknown.
-            return self.closing_message(kind, &last.text.under("ended"), thread);
+            return self.closing_message(kind, &last.news.dated("ended"), thread);
         };
 
         let began_ms = if record.id == last.record {
@@ -137,32 +127,38 @@ impl Composer<'_> {
             .retain(|counterpart| counterpart.close_reason == record.close_reason);
         let recovery = line.recovery();
 
-        let text = match record.close_reason {
+        let (kind, news) = match record.close_reason {
             // Late history is in the past tense already.
-            _ if record.is_history() => last.text.clone(),
+            _ if record.is_history() => (kind, last.news.cause.as_str().into()),
             // The element does not work, so this is no good news.
-            Some(why @ CloseReason::StillDegraded) => {
-                return self.closing_message(MessageKind::Joined, &why.describe(&impact), thread);
-            }
-            Some(why @ CloseReason::NodeGone) => last.text.under(why.describe(&impact).headline),
-            _ if record.said.recovery.is_empty() => last.text.under("ended"),
-            _ => impact.describe(&recovery),
+            Some(why @ CloseReason::StillDegraded) => (MessageKind::Joined, why.describe().into()),
+            Some(why @ CloseReason::NodeGone) => (kind, last.news.dated(why.describe())),
+            _ if record.said.recovery.is_empty() => (kind, last.news.dated("ended")),
+            _ => (
+                kind,
+                format!("{recovery} after {}", format_duration(impact.lasted_ms)).into(),
+            ),
         };
-        self.closing_message(kind, &text, thread)
+
+        let mut message = self.closing_message(kind, &news, thread);
+        message
+            .others
+            .extend(Some(sanitize_line(&impact.aftermath())).filter(|it| !it.is_empty()));
+        message
     }
 
     /// Builds the last message of a thread.
     pub(super) fn closing_message(
         &self,
         kind: MessageKind,
-        text: &Text,
+        news: &News,
         thread: &Thread,
     ) -> Message {
         Message {
             kind,
-            text: sanitize_text(text),
+            news: sanitize_news(news),
+            others: Vec::new(),
             at_unix_ms: self.input.unix_ms,
-            quorum: quorum_line(self.input.votes),
             ..Message::clone(&thread.last)
         }
     }
@@ -173,7 +169,7 @@ impl Message {
     pub(super) fn about_cluster(
         kind: MessageKind,
         rule: &str,
-        text: Text,
+        news: News,
         input: &AlertInput<'_>,
     ) -> Self {
         Self {
@@ -185,35 +181,26 @@ impl Message {
             severity: Severity::Info,
             rule: rule.to_owned(),
             subject: Element::Cluster.to_string(),
-            text,
+            news,
             began_unix_ms: input.unix_ms,
             at_unix_ms: input.unix_ms,
-            quorum: quorum_line(input.votes),
-            evidence: Vec::new(),
-            changes: Vec::new(),
             alarms: BTreeSet::new(),
             cause: None,
             others: Vec::new(),
-            remedy: Vec::new(),
             link: String::new(),
         }
     }
+}
 
-    /// Takes the text, the evidence and the remedy from the present state of a finding.
-    pub(super) fn update_from_record(&mut self, record: &FindingRecord, input: &AlertInput<'_>) {
-        let Some(problem) = input.problems.problem(record.place.problem) else {
-            return;
-        };
-
-        let (text, remedy) = problem.describe(record, input.findings);
-        let found = problem.line_of(record).finding(input.findings);
-        self.text = sanitize_text(&text);
-        self.remedy = remedy;
-        self.evidence = found.as_ref().map(evidence_lines).unwrap_or_default();
-
-        let changes = problem.changes_before(input.findings).into_iter();
-        let lines = changes.map(|(node, change)| sanitize_line(&format!("{node} {change}")));
-        self.changes = lines.collect();
+/// Returns the sanitized news of a message that is mainly about `record`.
+pub(super) fn news_of(
+    record: &FindingRecord,
+    input: &AlertInput<'_>,
+    findings: &[Finding],
+) -> News {
+    match input.problems.problem(record.place.problem) {
+        Some(problem) => sanitize_news(&problem.describe(record, findings)),
+        None => sanitize_news(&record.said.news),
     }
 }
 

@@ -1,9 +1,9 @@
 //! Brings a message up to date that had to wait for its receiver.
 
-use super::message::{
-    Message, MessageKind, evidence_lines, quorum_line, sanitize_line, sanitize_text,
-};
+use super::compose::news_of;
+use super::message::{Message, MessageKind, sanitize_line, sanitize_news};
 use super::planner::AlertInput;
+use health::words::Loss;
 use judge::finding::text::format_duration;
 
 /// A younger message is sent as it was decided.
@@ -16,12 +16,7 @@ impl Message {
     /// Takes the text from the current finding. Without one, an old message states its age.
     pub fn refresh(&mut self, input: &AlertInput<'_>) {
         let age_ms = input.unix_ms.saturating_sub(self.at_unix_ms);
-        if age_ms < DELAYED_MS || self.kind == MessageKind::Weekly {
-            return;
-        }
-
-        self.quorum = quorum_line(input.votes);
-        if self.kind.is_end() {
+        if age_ms < DELAYED_MS || self.kind == MessageKind::Weekly || self.kind.is_end() {
             return;
         }
 
@@ -34,14 +29,10 @@ impl Message {
             return self.add_age_if_outdated(input.unix_ms);
         };
 
-        match input.problems.get(self.record) {
-            Some(record) if record.is_open() => self.update_from_record(record, input),
-            _ => {
-                self.text = sanitize_text(&found.text);
-                self.remedy.clone_from(&found.remedy);
-                self.evidence = evidence_lines(found);
-            }
-        }
+        self.news = match input.problems.get(self.record) {
+            Some(record) if record.is_open() => news_of(record, input, input.findings),
+            _ => sanitize_news(&found.news),
+        };
     }
 
     /// Adds the age to an old message that no finding confirms.
@@ -55,18 +46,14 @@ impl Message {
     /// Marks a message whose problem ended before it could be sent.
     pub fn mark_as_over(&mut self) {
         self.mark_as_past("already over");
-        self.remedy.clear();
-        self.quorum.clear();
     }
 
     /// Adds a label such as `5 min ago` to the text, and drops predictions that are out of date.
     fn mark_as_past(&mut self, label: &str) {
-        self.text = self.text.labelled(label);
-
-        // The details of urgent problems predict resets, which have happened or not by now.
-        if !self.alarms.is_empty() {
-            self.text.clauses.clear();
-            self.others.clear();
+        if self.news.loss == Loss::Reset {
+            self.news.harm.clear();
         }
+        self.news = self.news.dated(label);
+        self.others.clear();
     }
 }

@@ -105,8 +105,8 @@ impl<'a> LeadSelector<'a> {
             return false;
         }
 
-        let hurt = &record.text(self.findings).hurt;
-        let told = &lead.text(self.findings).hurt;
+        let hurt = &record.news(self.findings).hurt;
+        let told = &lead.news(self.findings).hurt;
         record.can_follow_from_lost_nodes()
             || hurt.is_empty()
             || hurt.iter().any(|guest| !told.contains(guest))
@@ -115,7 +115,7 @@ impl<'a> LeadSelector<'a> {
     fn newest_harm_unix_ms(&self, group: &RecordGroup<'a>, lead: &FindingRecord) -> Option<i64> {
         let mut newest: Option<i64> = None;
         for effect in &group.effects {
-            let hurts_guests = !effect.text(self.findings).hurt.is_empty();
+            let hurts_guests = !effect.news(self.findings).hurt.is_empty();
             if effect.id != lead.id && hurts_guests && self.is_due(effect) {
                 newest = newest.max(Some(effect.since_unix_ms()));
             }

@@ -5,18 +5,10 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::problem::{FindingRecord, Number, RecordId};
-use facts::name::list::{group_by_words, listed};
 use facts::text::is_unprintable;
-use health::words::exact_time;
-use health::world::votes::PartitionVotes;
-use judge::finding::text::{Text, numbered};
-use judge::finding::{Finding, Severity};
+use health::words::{News, Step, clock, hour_and_minute};
+use judge::finding::Severity;
 use judge::rule::RuleId;
-
-/// The maximum number of evidence lines in one message.
-pub const MAX_EVIDENCE: usize = 3;
-/// The maximum number of other findings that a message lists. The rest are only counted.
-pub const MAX_OTHERS: usize = 5;
 
 /// The reason for a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -26,6 +18,8 @@ pub enum MessageKind {
     Opened,
     /// The problem is still open, and its text has changed.
     Changed,
+    /// The cause was found after the first message. It is an edit where the service has those.
+    Located,
     /// The problem has become worse.
     Worse,
     /// Another problem was added to those that this message thread covers.
@@ -53,6 +47,7 @@ impl MessageKind {
         match self {
             Self::Opened => "opened",
             Self::Changed => "changed",
+            Self::Located => "located",
             Self::Worse => "worse",
             Self::More => "more",
             Self::Again => "again",
@@ -89,26 +84,17 @@ pub struct Message {
     pub rule: String,
     pub subject: String,
     /// The description of the problem, as also shown in the terminal and the web UI.
-    pub text: Text,
+    #[serde(alias = "text")]
+    pub news: News,
     pub began_unix_ms: i64,
     /// The time of the state that this message describes.
     pub at_unix_ms: i64,
-    /// The current quorum: `OK, 7 of 8 votes, 5 needed, can lose 2 nodes`. Empty if unknown.
-    pub quorum: String,
-    /// At most [`MAX_EVIDENCE`] lines of evidence.
-    pub evidence: Vec<String>,
-    /// The settings that changed just before.
-    #[serde(default)]
-    pub changes: Vec<String>,
     /// The urgent findings in this message. A new one can notify the receiver again.
     pub alarms: BTreeSet<Alarm>,
     /// The root cause, if the message is mainly about one of its effects.
     pub cause: Option<RecordId>,
-    /// One sentence for each other finding in this message: at most [`MAX_OTHERS`], then a count
-    /// of the rest.
+    /// Further lines. An alert has at most one: about other findings, or about what the problem has cost.
     pub others: Vec<String>,
-    /// The steps that fix the problem.
-    pub remedy: Vec<String>,
     /// The URL of the problem's page. Empty if no pages are configured.
     pub link: String,
 }
@@ -134,40 +120,25 @@ impl Alarm {
     }
 }
 
-/// One labelled line below the headline.
+/// One line below the title.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MessageLine {
-    pub label: &'static str,
     pub words: String,
-    /// Whether `words` is the URL of the problem's page.
-    pub is_link: bool,
+    /// Whether it is the step. Only there can a receiver trust the backticks around commands.
+    pub is_step: bool,
 }
 
-impl MessageLine {
-    /// The label of the line that links to the page.
-    pub const LINK_LABEL: &str = "page";
-    /// The label of the line that has commands between backticks.
-    pub const FIX_LABEL: &str = "fix";
-
-    /// Puts several items below the label, one on each line.
-    fn list(label: &'static str, items: &[String]) -> Self {
-        match items {
-            [only] => Self::new(label, only.clone()),
-            _ => Self::new(
-                label,
-                items.iter().flat_map(|item| ["\n• ", item]).collect(),
-            ),
-        }
-    }
-
-    fn new(label: &'static str, words: String) -> Self {
+impl From<String> for MessageLine {
+    fn from(words: String) -> Self {
         Self {
-            label,
             words,
-            is_link: false,
+            is_step: false,
         }
     }
 }
+
+/// After this time, the hour alone does not say when a problem began.
+const SAME_DAY_MS: i64 = 12 * 3_600_000;
 
 impl Message {
     /// The keyword that the title starts with: `CRITICAL`, `RESOLVED`.
@@ -186,12 +157,12 @@ impl Message {
     /// Formats the title, for chats that show one above the body:
     /// `CRITICAL pve: switch sw-b is down`.
     pub fn title(&self) -> String {
-        self.with_title_prefix(&self.text.title())
+        self.with_title_prefix(&self.news.title())
     }
 
-    /// Formats the title, the detail and the people involved as one line.
+    /// Formats the title, the cause and the people involved as one line.
     pub fn summary(&self) -> String {
-        self.with_title_prefix(&self.text.attributed())
+        self.with_title_prefix(&self.news.attributed())
     }
 
     /// Puts the keyword and the cluster's name before `words`: `CRITICAL pve: still: …`.
@@ -204,76 +175,46 @@ impl Message {
         format!("{} {}: {prefix}{words}", self.word(), self.cluster)
     }
 
-    /// The lines below the headline, most important first.
+    /// Returns the lines below the title: cause, step, anything else, and number and time. The link
+    /// belongs at the end of the last one.
     pub fn lines(&self) -> Vec<MessageLine> {
-        let mut lines = vec![MessageLine::list("details", &self.text.body_lines())];
-
-        // A message that ends its thread needs no evidence and no repair steps.
-        if !self.kind.is_end() {
-            lines.extend([
-                MessageLine::list("also", &self.others),
-                MessageLine::list("just before", &self.changes),
-                MessageLine::new(MessageLine::FIX_LABEL, numbered(&self.remedy).join("\n")),
-                MessageLine::list("seen", &self.evidence),
-            ]);
-        }
-
-        let time_label = if self.kind.is_end() { "began" } else { "since" };
-        lines.push(MessageLine::new("quorum", self.quorum.clone()));
-        lines.push(MessageLine::new(time_label, exact_time(self.began_unix_ms)));
-        if self.problem != 0 {
-            lines.push(MessageLine::new("problem", format!("#{}", self.problem)));
-        }
+        let mut lines = vec![MessageLine::from(self.news.cause_line())];
         lines.push(MessageLine {
-            label: MessageLine::LINK_LABEL,
-            words: self.link.clone(),
-            is_link: true,
+            words: self.news.step_line(),
+            is_step: true,
         });
+        lines.extend(self.others.iter().cloned().map(MessageLine::from));
+
+        let time = match self.at_unix_ms.saturating_sub(self.began_unix_ms) {
+            ..SAME_DAY_MS => hour_and_minute(self.began_unix_ms),
+            _ => clock(self.began_unix_ms),
+        };
+        let number = match self.problem {
+            0 => String::new(),
+            number => format!("#{number}, "),
+        };
+        let since = if self.kind.is_end() { "began" } else { "since" };
+        let people = String::from_iter(self.news.people.iter().map(|person| format!(", {person}")));
+        lines.push(format!("{number}{since} {time}{people}").into());
 
         lines.retain(|line| !line.words.is_empty());
         lines
     }
 
-    /// Headline and lines as plain text.
+    /// Returns the whole message as plain text.
     pub fn text(&self) -> String {
-        let mut text = self.title();
-        for line in self.lines() {
-            text.push('\n');
-            text.push_str(line.label);
-            text.push_str(": ");
-            text.push_str(&line.words);
-        }
-        text
+        let lines = self
+            .lines()
+            .into_iter()
+            .map(|line| format!("\n{}", line.words));
+        let text = format!(
+            "{}{}  {}",
+            self.title(),
+            String::from_iter(lines),
+            self.link
+        );
+        text.trim_end().to_owned()
     }
-}
-
-/// Formats a finding's evidence. Identical evidence from several nodes shares a line, and what the
-/// text already says is left out.
-pub(super) fn evidence_lines(found: &Finding) -> Vec<String> {
-    let mut groups = group_by_words(&found.evidence, |seen| (seen.node.as_str(), &seen.words));
-    groups.retain(|seen| {
-        found
-            .text
-            .clauses
-            .iter()
-            .all(|clause| *clause != seen.words)
-    });
-    let lines = groups
-        .iter()
-        .map(|seen| sanitize_line(&format!("{}: {}", seen.nodes, seen.words)));
-    lines.take(MAX_EVIDENCE).collect()
-}
-
-/// Formats the votes. If the nodes disagree, each part of the cluster gets a line.
-pub(super) fn quorum_line(votes: &[PartitionVotes]) -> String {
-    if let [only] = votes {
-        return only.to_string();
-    }
-
-    let parts = votes
-        .iter()
-        .map(|part| format!("{}: {part}", listed(&part.nodes)));
-    MessageLine::list("", &Vec::from_iter(parts)).words
 }
 
 /// Truncates `text` to at most `letters` characters, including the ellipsis.
@@ -302,16 +243,27 @@ pub(super) fn sanitize_line(text: &str) -> String {
     text.replace(is_unprintable, " ")
 }
 
-/// Replaces unprintable characters in every field of `text`, using [`sanitize_line`].
-pub(super) fn sanitize_text(text: &Text) -> Text {
-    let mut text = text.clone();
-    text.headline = sanitize_line(&text.headline);
-    for clause in &mut text.clauses {
-        *clause = sanitize_line(clause);
+/// Replaces unprintable characters in every part of the news, using [`sanitize_line`].
+pub(super) fn sanitize_news(news: &News) -> News {
+    let mut news = news.clone();
+    let mut parts = vec![
+        &mut news.harm,
+        &mut news.cause,
+        &mut news.change,
+        &mut news.caution,
+    ];
+    match &mut news.step {
+        Some(Step::Look(words) | Step::Wait(words)) => parts.push(words),
+        Some(Step::Run { command, .. } | Step::Read { command, .. }) => parts.push(command),
+        // These have only validated names.
+        Some(Step::Set { .. } | Step::Rename { .. }) | None => {}
     }
-    for person in &mut text.people {
-        person.name = sanitize_line(&person.name);
-        person.reason = sanitize_line(&person.reason);
+    for person in &mut news.people {
+        parts.extend([&mut person.name, &mut person.reason]);
     }
-    text
+
+    for part in parts {
+        *part = sanitize_line(part);
+    }
+    news
 }

@@ -39,7 +39,7 @@ pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::{decide, decide_with_muted};
 pub use deliveries::AlertDelivery;
 pub use judge::finding::text::format_duration;
-pub use message::{Alarm, MAX_EVIDENCE, MAX_OTHERS, Message, MessageKind, MessageLine, cut};
+pub use message::{Alarm, Message, MessageKind, MessageLine, cut};
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;
 pub use policy::{Grouping, Policy, Route, Times};
@@ -149,6 +149,9 @@ pub struct Thread {
     /// The time of the last notification. Editing a message notifies nobody.
     pub notified_unix_ms: i64,
     pub is_over: bool,
+    /// Whether it has had its message about a cause that was found later.
+    #[serde(default)]
+    pub is_located: bool,
     /// The number of `Worse` messages.
     pub worsenings: u32,
     /// The receipt of the thread's first message.
@@ -375,7 +378,7 @@ impl Alerts {
         at: i64,
     ) {
         let key = (receiver.to_owned(), pending.head);
-        let hurt = message.text.hurt.iter();
+        let hurt = message.news.hurt.iter();
         let mut thread = Thread {
             members: pending.members.clone(),
             notified: pending.members.clone(),
@@ -387,6 +390,7 @@ impl Alerts {
             last: Arc::clone(message),
             notified_unix_ms: at,
             is_over: message.kind.is_end(),
+            is_located: message.kind == MessageKind::Located,
             worsenings: (message.kind == MessageKind::Worse).into(),
             receipt: None,
         };
@@ -396,10 +400,14 @@ impl Alerts {
             thread.worsenings = thread.worsenings.saturating_add(before.worsenings);
             if !matches!(message.kind, MessageKind::Opened | MessageKind::Again) {
                 thread.severity = thread.severity.max(before.severity);
+                thread.is_located |= before.is_located;
                 thread.alarms.extend(before.alarms);
                 thread.hurt.extend(&before.hurt);
             }
-            if matches!(message.kind, MessageKind::Changed | MessageKind::Joined) {
+            if matches!(
+                message.kind,
+                MessageKind::Changed | MessageKind::Located | MessageKind::Joined
+            ) {
                 thread.notified_unix_ms = before.notified_unix_ms;
                 thread.notified = before.notified;
                 thread.hurt = before.hurt;

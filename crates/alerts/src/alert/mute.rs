@@ -74,7 +74,7 @@ impl RecordExtent {
             extent.values.clone_from(&found.values);
         }
 
-        let (stored, current) = (&record.said.text, record.text(findings));
+        let (stored, current) = (&record.said.news, record.news(findings));
         for hurt in stored.hurt.iter().chain(&current.hurt) {
             extent.hurt.insert((hurt.guest.id, hurt.harm));
         }
@@ -96,7 +96,7 @@ impl RecordExtent {
 /// Whether the finding says that a watchdog is about to reset a node.
 fn predicts_reset(record: &FindingRecord, findings: &[Finding]) -> bool {
     let found = record.finding(findings);
-    record.rule == judge::rule::faults::HA_WATCHDOG_EXPIRING
+    record.rule == judge::rule::names::HA_WATCHDOG_EXPIRING
         || record.said.prediction.is_some()
         || found.is_some_and(|found| found.prediction.is_some())
 }
@@ -429,7 +429,7 @@ impl NewMute {
 
         let mut mute = Mute {
             problem: problem.number,
-            headline: problem.line_of(problem.lead).text(findings).title(),
+            headline: problem.line_of(problem.lead).news(findings).title(),
             until_unix_ms: self.until_unix_ms,
             by: self.by.clone(),
             reason: self.reason.clone(),

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::compose::Composer;
+use super::compose::{Composer, news_of};
 use super::lead::{Lead, LeadSelector};
 use super::message::{Alarm, Message, MessageKind};
 use super::policy::Route;
@@ -14,6 +14,7 @@ use crate::problem::{
 };
 use health::element::Element;
 use health::state::Harm;
+use health::words::Loss;
 use health::world::votes::PartitionVotes;
 use judge::finding::{Finding, Severity};
 use judge::maintenance::rollout::Rollout;
@@ -34,7 +35,7 @@ const UNRELATED_QUIET_MS: i64 = 60_000;
 #[derive(Debug, Clone, Copy)]
 pub struct AlertInput<'a> {
     pub problems: &'a Problems,
-    /// The current findings, which supply evidence and remedies.
+    /// The current findings, which have the latest news.
     pub findings: &'a [Finding],
     pub cluster_name: &'a str,
     pub cluster_id: &'a str,
@@ -123,7 +124,17 @@ pub(super) fn plan_updates(
 
 /// Whether the message is critical and notifies people, which an edit does not.
 fn is_critical_notification(message: &Message) -> bool {
-    message.severity == Severity::Critical && message.kind != MessageKind::Changed
+    message.severity == Severity::Critical
+        && !matches!(message.kind, MessageKind::Changed | MessageKind::Located)
+}
+
+/// How well a subject tells a person where to go: not at all, to a machine, or to one part of it.
+fn exactness(subject: &Element) -> u8 {
+    match subject {
+        Element::Iface(..) | Element::Vlan(..) | Element::Switch(_) | Element::SwitchLink(..) => 2,
+        Element::Node(_) => 1,
+        _ => 0,
+    }
 }
 
 /// A thread, with the findings that it is still about.
@@ -371,6 +382,10 @@ impl Planner<'_> {
             return Some(self.build_update(MessageKind::More, thread, top, leads));
         }
 
+        if self.has_found_the_cause(thread, top) {
+            return Some(self.build_update(MessageKind::Located, thread, top, leads));
+        }
+
         let can_edit = !is_recent(sent.last.at_unix_ms, CHANGES_EVERY_MS, now);
         if thread.is_explained_by(top) || (can_edit && self.has_changed(thread, leads, top)) {
             return Some(self.build_update(MessageKind::Changed, thread, top, leads));
@@ -381,6 +396,27 @@ impl Planner<'_> {
             return None;
         }
         Some(self.build_update(MessageKind::Reminder, thread, top, leads))
+    }
+
+    /// Whether a more exact cause has replaced the one that was sent, so that there is something else to do.
+    /// Mail and ntfy never show an edit, so they get one more message for that, and only one.
+    fn has_found_the_cause(&self, thread: &ThreadView<'_>, top: &Lead<'_>) -> bool {
+        let (input, sent) = (self.input, thread.sent);
+        let (root, Some(last)) = (top.cause.unwrap_or(top.record), thread.last) else {
+            return false;
+        };
+        let Some(found) = root.finding(input.findings) else {
+            return false;
+        };
+
+        // Further probes place a loss better by ending one finding, and beginning another.
+        let is_placed_anew = last.rule == root.rule && last.finding(input.findings).is_none();
+        let told = sent.last.cause.and_then(|id| input.problems.get(id));
+        !sent.is_located
+            && exactness(&root.subject) > exactness(&told.unwrap_or(last).subject)
+            && !root.is_plan()
+            && found.news.step != sent.last.news.step
+            && (is_placed_anew || input.problems.root_of(last).id == root.id)
     }
 
     /// Whether the thread has a new lead, or its last message is out of date.
@@ -448,7 +484,13 @@ impl Planner<'_> {
             return false;
         }
 
-        let mut guests = lead.record.text(self.input.findings).hurt.iter();
+        // After a harmless alert, any guest that suffers from the same cause is news.
+        if sent.hurt.is_empty() && sent.last.news.loss > Loss::Node {
+            return !news_of(lead.record, self.input, self.input.findings)
+                .hurt
+                .is_empty();
+        }
+        let mut guests = lead.record.news(self.input.findings).hurt.iter();
         guests.any(|hurt| hurt.harm != Harm::MayBeOffline && !sent.has_told_of(hurt))
     }
 
@@ -478,7 +520,7 @@ impl Planner<'_> {
         }
         // Guests that are known to be cut off need no second call from another of their paths.
         if matches!(record.subject, Element::Need(..) | Element::Iface(..)) {
-            let hurt = &record.text(self.input.findings).hurt;
+            let hurt = &record.news(self.input.findings).hurt;
             let is_told = hurt.iter().all(|guest| thread.sent.has_told_of(guest));
             return record.said.severity >= thread.sent.severity && (hurt.is_empty() || !is_told);
         }
@@ -669,11 +711,12 @@ impl Planner<'_> {
         }
 
         let problem = self.input.problems.problem(first.place.problem)?;
-        let text = problem
-            .cause
-            .said
-            .text
-            .under(format!("part of #{}", problem.number));
+        let text = format!(
+            "part of #{}: {}",
+            problem.number,
+            problem.cause.said.news.headline()
+        )
+        .into();
         let message = self
             .composer
             .closing_message(MessageKind::Joined, &text, thread.sent);

@@ -137,7 +137,7 @@ fn matches_any(pattern: &Pattern, names: &[&str]) -> bool {
 impl Policy {
     /// Whether any route sends a loss of quorum in this cluster, given by name and id, at any hour.
     pub fn routes_quorum_loss(&self, cluster: [&str; 2]) -> bool {
-        let rule = judge::rule::faults::QUORUM_LOST.name;
+        let rule = judge::rule::names::QUORUM_LOST.name;
         self.routes.iter().any(|route| {
             !route.to.is_empty()
                 && filter_matches(&route.rules, &[rule])

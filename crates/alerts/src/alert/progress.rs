@@ -1,6 +1,6 @@
 //! The messages about a rollout. They form one thread, and go to the receivers of the weekly message.
 
-use super::message::{Message, MessageKind, sanitize_text};
+use super::message::{Message, MessageKind, sanitize_line, sanitize_news};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::problem::{RecordId, is_recent};
 
@@ -22,17 +22,23 @@ pub(super) fn due_rollout_message(
     }
 
     let head = FIRST_THREAD.saturating_add(rollout.number);
-    let text = sanitize_text(&news.text);
+    let progress = sanitize_news(&news.text.headline.as_str().into());
     let mut to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
     to.retain(|receiver| {
         let thread = alerts.thread(receiver, head);
-        thread.is_none_or(|thread| thread.last.text != text)
+        thread.is_none_or(|thread| thread.last.news != progress)
     });
     if to.is_empty() {
         return None;
     }
 
-    let mut message = Message::about_cluster(MessageKind::Progress, "rollout", text, input);
+    let mut message = Message::about_cluster(MessageKind::Progress, "rollout", progress, input);
+    message.others = news
+        .text
+        .body_lines()
+        .iter()
+        .map(|it| sanitize_line(it))
+        .collect();
     message.began_unix_ms = rollout.began_unix_ms;
     if !policy.page.is_empty() {
         message.link = format!("{}/maintenance?cluster={}", policy.page, input.cluster_id);

@@ -17,9 +17,10 @@ use super::*;
 use crate::problem::{self, CloseReason, Place, ProblemDetails, Problems, Role};
 use facts::name::{IfaceName, NodeName};
 use health::element::Element;
+use health::words::News;
 use health::world::votes::{self, PartitionVotes};
 use judge::finding::Finding;
-use judge::maintenance::rollout::{News, Rollout};
+use judge::maintenance::rollout::{Announcement, Rollout};
 
 static ALL_VOTES: LazyLock<Vec<PartitionVotes>> = LazyLock::new(|| {
     let fixture = judge::testing::ClusterFixture::healthy();
@@ -128,7 +129,7 @@ impl AlertHarness {
     fn findings(&self) -> Vec<Finding> {
         let of = |open: &problem::FindingRecord| {
             let details = &open.said;
-            let found = Finding::new(details.severity, open.subject.clone(), details.text.clone());
+            let found = Finding::new(details.severity, open.subject.clone(), details.news.clone());
             let found = Finding {
                 rule: open.rule,
                 ..found
@@ -484,10 +485,10 @@ fn grouped_problems_share_a_message() {
             .others
             .clone()
     };
-    assert_eq!(others(&harness), ["bond-degraded of pve-02/bond0"]);
+    assert_eq!(others(&harness), ["Also: bond-degraded of pve-02/bond0."]);
     harness.degrades(3, "pve-03");
     harness.after(0).check(&[(MessageKind::More, 1)]);
-    assert_eq!(others(&harness).len(), 2);
+    assert!(others(&harness).concat().ends_with(", and 1 more."));
     harness.closes(1);
     harness.closes(3);
     harness.after(MIN).check(&[(MessageKind::Changed, 2)]);
@@ -571,11 +572,14 @@ fn delayed_message_drops_an_old_countdown() {
     let rule = "corosync-quorum-lost";
     harness.opens(1, rule, Element::Cluster, Severity::Critical);
     let mut findings = harness.findings();
-    findings[0].text =
-        judge::finding::text::Text::new("no quorum", "pve-02 will reset itself at 08:01");
+    findings[0].news = News {
+        harm: "pve-02 will reset itself at 08:01".to_owned(),
+        loss: health::words::Loss::Reset,
+        .."no quorum".into()
+    };
     harness.decide_with(&findings);
     let decided = &harness.alerts.pending().next().unwrap().message;
-    findings[0].text.clauses = vec!["1 vote, 2 needed".to_owned()];
+    findings[0].news.harm = "pve-02 has no quorum".to_owned();
     let after = |ms, findings: &[Finding]| {
         let mut message = decided.clone();
         message.refresh(&AlertInput {
@@ -598,8 +602,8 @@ fn delayed_message_drops_an_old_countdown() {
         over.summary(),
     ];
     expect![[r#"
-        CRITICAL pve: no quorum: pve-02 will reset itself at 08:01
-        CRITICAL pve: no quorum: 1 vote, 2 needed
+        CRITICAL pve: pve-02 will reset itself at 08:01: no quorum
+        CRITICAL pve: pve-02 has no quorum: no quorum
         CRITICAL pve: 5 min ago: no quorum
         CRITICAL pve: already over: no quorum"#]]
     .assert_eq(&summaries.join("\n"));
@@ -734,7 +738,7 @@ fn weekly_message_is_sent_even_without_alerts() {
         .after(DAY)
         .check(&[(MessageKind::Opened, 1), (MessageKind::Over, 1)]);
     let opened = problem::ProblemStep::Opened {
-        rule: judge::rule::faults::BOND_DEGRADED,
+        rule: judge::rule::names::BOND_DEGRADED,
         subject: bond("pve-02"),
         said: new_details(Severity::Warning, "bond0 of pve-02 has 1 of 2 ports"),
     };
@@ -751,13 +755,10 @@ fn weekly_message_is_sent_even_without_alerts() {
     harness.after(6 * DAY).check(&[(MessageKind::Weekly, 0)]);
     let week = &harness.newly_pending.last().unwrap().message;
     expect![[r#"
-        WEEKLY pve: 7 days
-        details: 1 alert, 1 short problem that ended by itself
-        also: 
-        • advice: corosync-single-link of the cluster
-        • ended by itself: bond0 of pve-02 has 1 of 2 ports
-        quorum: OK, 8 of 8 votes, 5 needed, can lose 3 nodes
-        since: 2027-01-18 08:00:00 UTC"#]]
+        WEEKLY pve: 7 days: 1 alert, 1 short problem that ended by itself
+        advice: corosync-single-link of the cluster
+        ended by itself: bond0 of pve-02 has 1 of 2 ports
+        since 2027-01-18 08:00 UTC"#]]
     .assert_eq(&week.text());
     // The next weekly summary does not repeat what this one reported.
     harness.after(7 * DAY).check(&[(MessageKind::Weekly, 0)]);
@@ -789,7 +790,7 @@ fn rollout_is_one_thread_with_one_message_for_each_change() {
             first_maintenance: 1,
             nodes: Vec::new(),
             cancelled: None,
-            news: Some(News {
+            news: Some(Announcement {
                 text: headline.into(),
                 at_unix_ms: harness.now,
             }),

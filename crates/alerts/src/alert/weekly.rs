@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::message::{Message, MessageKind, sanitize_line, truncate_with_count};
 use super::{AlertInput, Alerts, PendingMessage, Policy};
 use crate::problem::{Problem, RecordId};
-use judge::finding::text::Text;
+use health::words::News;
 
 /// The hour on Monday at which the message is sent, in the collector's local time.
 const HOUR: i8 = 8;
@@ -77,8 +77,8 @@ fn weekly_message(week: &Week, page: &str, input: &AlertInput<'_>) -> Message {
             let is_new = problem.opened_unix_ms() >= week.since_unix_ms;
             // Upkeep has its own lines. A container can choose the text of a kernel error.
             let left_out = [
-                judge::rule::faults::COLLECTOR_UPKEEP,
-                judge::rule::faults::KERNEL_ERRORS,
+                judge::rule::names::COLLECTOR_UPKEEP,
+                judge::rule::names::KERNEL_ERRORS,
             ];
             if problem.is_open() && is_new && !left_out.contains(&problem.lead.rule) {
                 weak_points.push(format!("advice: {}", cause_sentence(&problem)));
@@ -119,8 +119,8 @@ fn ended_without_alert(problem: &Problem<'_>, week: &Week) -> bool {
 fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
     let mut reminders = Vec::new();
     for found in input.findings {
-        if found.rule == judge::rule::faults::COLLECTOR_UPKEEP {
-            reminders.extend(found.remedy.iter().cloned());
+        if found.rule == judge::rule::names::COLLECTOR_UPKEEP {
+            reminders.extend(found.remarks.iter().cloned());
         }
     }
     reminders
@@ -128,7 +128,7 @@ fn upkeep_reminders(input: &AlertInput<'_>) -> Vec<String> {
 
 /// Builds the summary's text: `all was well for 7 days`, or
 /// `7 days: 2 alerts, 1 short problem that ended by itself`.
-fn summary_text(days: i64, alerts: usize, short_problems: usize, open: usize) -> Text {
+fn summary_text(days: i64, alerts: usize, short_problems: usize, open: usize) -> News {
     let mut parts = Vec::new();
     match alerts {
         0 => {}
@@ -147,7 +147,7 @@ fn summary_text(days: i64, alerts: usize, short_problems: usize, open: usize) ->
     if parts.is_empty() {
         return format!("all was well for {days} days").into();
     }
-    Text::new(format!("{days} days"), parts.join(", "))
+    format!("{days} days: {}", parts.join(", ")).into()
 }
 
 /// Describes a finding that ended without an alert:
@@ -162,5 +162,5 @@ fn describe_short_problem(problem: &Problem<'_>) -> String {
 
 /// Describes the problem's root cause in one sentence.
 fn cause_sentence(problem: &Problem<'_>) -> String {
-    problem.line_of(problem.cause).text(&[]).attributed()
+    problem.line_of(problem.cause).news(&[]).attributed()
 }

@@ -17,7 +17,7 @@ use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
 use health::world::membership::{agreed_membership, id_of};
 use health::world::watchdog;
-use judge::finding::prediction::Prediction;
+use judge::finding::Prediction;
 use judge::finding::text::format_duration;
 use judge::scene::Scene;
 
@@ -108,7 +108,7 @@ impl Cost {
     }
 
     /// Describes the damage: `pve-02 was reset`, `VM 102 was down for 2 min`.
-    pub fn clauses(&self) -> Vec<String> {
+    pub fn sentences(&self) -> Vec<String> {
         let clauses = [
             self.node_clause(NodeRestart::Reset),
             self.node_clause(NodeRestart::Unexplained),
@@ -461,7 +461,7 @@ mod tests {
             let node = name("pve-02");
             self.watch
                 .restart_cost_since(&BTreeSet::from([&node]), 0)
-                .clauses()
+                .sentences()
                 .join("; ")
         }
     }
@@ -495,9 +495,9 @@ mod tests {
         watched.goes_silent();
         watched.after_s(130);
         watched.boots(&[102]);
-        expect![
+        expect![[
             "pve-02 was reset; VM 102 was down for 2 min; VM 101 has not been seen running since"
-        ]
+        ]]
         .assert_eq(&watched.cost());
     }
 

@@ -10,11 +10,11 @@ use facts::name::list::listed;
 use super::{Place, ProblemDetails, ProblemStep, ProblemTransition, Problems};
 use facts::journal::{JournalEvent, Meaning};
 use facts::name::NodeName;
+use facts::text::counted;
 use health::element::Element;
-use health::words::exact_time;
+use health::words::{News, Step, clock};
 use judge::finding::Severity;
-use judge::finding::text::Text;
-use judge::rule::faults::LATE_HISTORY as RULE;
+use judge::rule::names::LATE_HISTORY as RULE;
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
@@ -93,33 +93,31 @@ impl History {
         who.is_some_and(|nodes| nodes.contains(&late.node))
     }
 
-    /// The severity of the worst event: critical for a loss of quorum or worse.
-    pub(super) fn severity(&self) -> Severity {
-        match self.who.keys().next() {
-            None => Severity::Info,
-            Some(worst) if *worst <= Meaning::QuorumLost => Severity::Critical,
-            Some(_) => Severity::Warning,
-        }
-    }
-
-    /// Builds the summary text:
-    /// `at 2026-11-21 10:02:11 UTC, reported late: pve-01, pve-02 lost quorum; …`.
-    pub(super) fn text(&self) -> Text {
-        let mut clauses = Vec::new();
-        for (meaning, nodes) in &self.who {
-            if let Some(phrase) = phrase_for(meaning) {
-                clauses.push(format!("{} {phrase}", listed(nodes)));
-            }
-        }
-
-        let [first, last] = [self.first_unix_ms, self.last_unix_ms]
-            .map(|unix_ms| exact_time(unix_ms.unwrap_or_default()));
-        let when = if first == last {
-            format!("at {first}")
-        } else {
-            format!("from {first} to {last}")
+    /// Names the worst event, and counts the other kinds. The problem's page lists them all.
+    pub(super) fn news(&self) -> News {
+        let Some((worst, nodes)) = self.who.first_key_value() else {
+            return News::default();
         };
-        Text::from_clauses(format!("{when}, reported late"), clauses)
+
+        let (what, time) = (
+            phrase_for(worst).unwrap_or_default(),
+            self.first_unix_ms.unwrap_or_default(),
+        );
+        let further = match self.who.len() - 1 {
+            0 => String::new(),
+            more => format!(", with {}", counted(more, "other kind") + " of event"),
+        };
+        let cause = format!(
+            "reported late: {} {what} at about {}{further}",
+            listed(nodes),
+            clock(time)
+        );
+        News {
+            step: Some(Step::Look(
+                "It is over. `quorate why` tells what happened.".to_owned(),
+            )),
+            ..cause.into()
+        }
     }
 }
 
@@ -148,7 +146,8 @@ pub fn steps(problems: &Problems, late: &[LateLine], now_unix_ms: i64) -> Vec<Pr
             steps.push(ProblemStep::Opened {
                 rule: RULE,
                 subject: Element::Cluster,
-                said: ProblemDetails::new(Severity::Info, text),
+                // It is over, so it must wake nobody. What still lasts has a problem of its own.
+                said: ProblemDetails::new(Severity::Warning, text),
             });
             let place = Place::first(problems.last + 1);
             (problems.last_record + 1, place, History::default())
@@ -213,8 +212,8 @@ mod tests {
         apply(&mut problems, &steps);
         let open: Vec<_> = problems.open().collect();
         assert_eq!(open.len(), 1);
-        assert_eq!(open[0].said.severity, Severity::Critical);
-        expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:01:00 UTC, reported late: pve-01, pve-02 lost quorum; pve-03 had a network card that lost its carrier"].assert_eq(&open[0].said.text.to_string());
+        assert_eq!(open[0].said.severity, Severity::Warning);
+        expect!["reported late: pve-01, pve-02 lost quorum at about 2027-01-15 08:00 UTC, with 1 other kind of event"].assert_eq(&open[0].said.news.to_string());
         let lines: Vec<i64> = open[0].lines.iter().map(|line| line.at_unix_ms).collect();
         assert!(lines.is_sorted(), "{lines:?}");
     }
@@ -255,7 +254,7 @@ mod tests {
         let mut problems = Problems::default();
         apply(&mut problems, &steps);
         let open = problems.open().next().unwrap();
-        expect!["from 2027-01-15 08:00:00 UTC to 2027-01-15 08:00:39 UTC, reported late: pve-01, pve-08 had a network card that lost its carrier"].assert_eq(&open.said.text.to_string());
+        expect!["reported late: pve-01, pve-08 had a network card that lost its carrier at about 2027-01-15 08:00 UTC"].assert_eq(&open.said.news.to_string());
     }
 
     #[test]

@@ -27,10 +27,10 @@ use facts::name::NodeName;
 use facts::report::Family;
 use health::cluster::RememberedValue;
 use health::element::Element;
-use judge::finding::prediction::Prediction;
-use judge::finding::text::{Text, format_duration};
+use health::words::News;
+use judge::finding::Prediction;
 use judge::finding::{Finding, Severity};
-use judge::rule::faults::LATE_HISTORY;
+use judge::rule::names::LATE_HISTORY;
 use judge::rule::{InMaintenance, RuleId, Urgency};
 
 pub use cost::{Cost, Downtime, NodeRestart};
@@ -168,8 +168,9 @@ impl ProblemStep {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProblemDetails {
     pub severity: Severity,
-    pub text: Text,
-    /// The text for when the finding is over: `switch sw-b is back`. If empty, `text` is used.
+    #[serde(alias = "text")]
+    pub news: News,
+    /// The text for when the finding is over: `switch sw-b is back`. If empty, `news` is used.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub recovery: String,
     /// The numbers that tell two findings of one subject apart.
@@ -200,8 +201,8 @@ pub struct ProblemDetails {
 }
 
 impl ProblemDetails {
-    pub fn new(severity: Severity, text: impl Into<Text>) -> Self {
-        Self::of(&Finding::new(severity, Element::Cluster, text), None)
+    pub fn new(severity: Severity, news: impl Into<News>) -> Self {
+        Self::of(&Finding::new(severity, Element::Cluster, news), None)
     }
 
     /// Copies the stored part of a finding. `record` is the one that it continues.
@@ -217,7 +218,7 @@ impl ProblemDetails {
 
         Self {
             severity: finding.severity,
-            text: finding.text.clone(),
+            news: finding.news.clone(),
             recovery: finding.recovery.clone(),
             values: finding.values.clone(),
             nodes: finding.nodes.clone(),
@@ -253,10 +254,11 @@ impl Impact {
         self.remains.clone_from(&later.remains);
     }
 
-    /// `after 2 min: pve-02 was reset`, following the words for the end.
-    pub fn describe(&self, end: &str) -> Text {
-        let headline = format!("{end} after {}", format_duration(self.lasted_ms));
-        Text::from_clauses(headline, self.cost.clauses()).and(&self.remains)
+    /// Returns what it has cost, and what remains, as one line. It can be empty.
+    pub fn aftermath(&self) -> String {
+        let mut sentences = self.cost.sentences();
+        sentences.extend(Some(self.remains.clone()).filter(|it| !it.is_empty()));
+        sentences.join("; ")
     }
 }
 
@@ -284,14 +286,13 @@ pub enum CloseReason {
 
 impl CloseReason {
     /// Describes the end in a line of history.
-    pub(crate) fn describe(self, impact: &Impact) -> Text {
-        let headline = match self {
+    pub(crate) fn describe(self) -> &'static str {
+        match self {
             Self::NotFoundAnyMore => "over",
             Self::StillDegraded => "no longer found",
             Self::NodeGone => "over, because its node is not part of the cluster any more",
             Self::AllTold => "complete, as all late events have arrived",
-        };
-        Text::from_clauses(headline, impact.cost.clauses()).and(&impact.remains)
+        }
     }
 }
 
@@ -423,10 +424,10 @@ impl FindingRecord {
             .find(|found| self.is_open() && found.key() == key)
     }
 
-    /// The current text, which can be newer than the stored one.
-    pub fn text<'a>(&'a self, findings: &'a [Finding]) -> &'a Text {
+    /// The current news, which can be newer than the stored one.
+    pub fn news<'a>(&'a self, findings: &'a [Finding]) -> &'a News {
         self.finding(findings)
-            .map_or(&self.said.text, |found| &found.text)
+            .map_or(&self.said.news, |found| &found.news)
     }
 
     /// The time at which the finding opened or last reopened.
@@ -451,8 +452,8 @@ impl FindingRecord {
 
     fn update_details(&mut self, at_unix_ms: i64, details: &ProblemDetails) {
         // Add no history line if only the evidence changed.
-        if self.said.text != details.text {
-            self.add_line(at_unix_ms, details.text.to_string());
+        if self.said.news != details.news {
+            self.add_line(at_unix_ms, details.news.to_string());
         }
         self.said = details.clone();
     }
@@ -498,8 +499,7 @@ impl FindingRecord {
     fn add_late_line(&mut self, node: &NodeName, what: &Meaning, at_unix_ms: i64, words: &str) {
         self.history.add(node, what, at_unix_ms);
         self.said.nodes.insert(node.clone());
-        self.said.severity = self.history.severity();
-        self.said.text = self.history.text();
+        self.said.news = self.history.news();
 
         self.add_line(at_unix_ms, format!("{node}: {words}"));
         let lines = self.lines.make_contiguous();
@@ -682,7 +682,7 @@ impl Problems {
             lines: VecDeque::new(),
             history: late::History::default(),
         };
-        record.add_line(at, details.text.to_string());
+        record.add_line(at, details.news.to_string());
 
         self.ids.insert((rule, subject.clone()), id);
         self.open.insert(id, record);
@@ -704,7 +704,7 @@ impl Problems {
         record.was_effect = false;
         record.move_to(transition.place);
         record.said = details.clone();
-        record.add_line(at, format!("again: {}", details.text));
+        record.add_line(at, format!("again: {}", details.news));
         self.open.insert(id, record);
     }
 
@@ -719,7 +719,13 @@ impl Problems {
         record.closed_unix_ms = Some(at);
         record.close_reason = Some(why);
         record.add_outage(at, &impact);
-        record.add_line(at, why.describe(&impact).to_string());
+        record.add_line(
+            at,
+            match impact.aftermath().as_str() {
+                "" => why.describe().to_owned(),
+                aftermath => format!("{}: {aftermath}", why.describe()),
+            },
+        );
 
         for effect in self.open.values_mut() {
             effect.place.under.take_if(|cause| *cause == id);

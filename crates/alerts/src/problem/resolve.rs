@@ -57,6 +57,22 @@ pub(super) fn assess_recovery(record: &FindingRecord, scene: &Scene<'_>) -> Reco
         return works;
     }
 
+    // A culprit, such as the interface of a VPN, is never seen to work. Its victims decide instead.
+    let mut victims = record
+        .said
+        .touched
+        .elements
+        .iter()
+        .filter(|it| matches!(it, Element::Need(..)))
+        .peekable();
+    if status.state == State::Unknown
+        && matches!(element, Element::Iface(..))
+        && victims.peek().is_some()
+        && victims.all(|need| scene.health().state(need) <= State::Assumed)
+    {
+        return works;
+    }
+
     let words = format!(
         "{element} is {}: {}",
         status.state,

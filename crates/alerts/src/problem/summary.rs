@@ -4,17 +4,19 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::wait::CAUSE_SETTLES_MS;
-use super::{Cost, FindingRecord, Impact, Number, Problems};
+use super::{FindingRecord, Impact, Number, Problems};
 use facts::name::NodeName;
 use health::cluster::settings::{SettingChange, can_be_cause};
 use health::element::Element;
 use health::state::HurtGuest;
+use health::words::{Loss, News, Step};
 use judge::finding::merge::OtherNodes;
-use judge::finding::text::Text;
 use judge::finding::{Finding, Severity};
 use judge::rule::{InMaintenance, Urgency};
 
 const MAX_CHANGES: usize = 3;
+/// The news names a change only if it is this close to the fault. The page has the earlier ones.
+const JUST_BEFORE_MS: i64 = 300_000;
 
 /// One problem: its cause, its effects, and the same finding on other nodes.
 #[derive(Debug, Clone)]
@@ -235,31 +237,54 @@ impl<'a> Problem<'a> {
         lines
     }
 
-    /// Returns the text and the repair steps with `lead` in the headline. If that is an effect, the
-    /// steps repair its cause.
-    pub fn describe(&self, lead: &'a FindingRecord, findings: &[Finding]) -> (Text, Vec<String>) {
-        let line = self.line_of(lead);
-        let (mut text, mut remedy) = (line.text(findings), line.remedy(findings));
+    /// Returns the news about `lead`: its root cause with the step for that, and the worst harm of all
+    /// that follows from it.
+    pub fn describe(&self, lead: &'a FindingRecord, findings: &[Finding]) -> News {
+        let root = self.root_of(lead);
+        let mut news = self.line_of(root).news(findings);
+        if lead.id != root.id {
+            let effect = self.line_of(lead).news(findings);
+            news = match root.is_plan() {
+                // Nobody repairs planned work.
+                true => effect,
+                false => news.with_effect(&effect),
+            };
+        }
+        if root.is_plan() || !lead.is_open() {
+            return news;
+        }
 
-        let mut resets = Cost::default();
         for record in self.open_records() {
-            resets.add_resets(&record.resets);
-        }
-        text.clauses.extend(resets.clauses());
-
-        let cause = self.problems.root_of(lead);
-        if cause.id != lead.id {
-            let cause = self.line_of(cause);
-            text = text.caused_by(&cause.text(findings));
-
-            // The effect ends with its cause. Only a coming reset can need a step of its own.
-            let repair = cause.remedy(findings);
-            if !repair.is_empty() && lead.said.prediction.is_none() {
-                remedy.clear();
+            // A finding stays open for a while after its harm has ended.
+            if !findings.is_empty() && record.finding(findings).is_none() {
+                continue;
             }
-            remedy = [repair, remedy].concat();
+            if self.root_of(record).id == root.id {
+                let effect = record.news(findings);
+                news = news.with_effect(effect);
+                // An urgent effect is the reason for a message, also if it names no kind of loss.
+                let is_untold = effect.loss == Loss::Nothing && effect.hurt.is_empty();
+                let is_urgent = record.rule.urgency == Urgency::AtOnce && record.is_attached();
+                if is_urgent && is_untold && news.loss > Loss::Node {
+                    news.harm.clone_from(&effect.cause);
+                }
+            } else if !root.is_attached() {
+                HurtGuest::add_to(&mut news.hurt, &record.news(findings).hurt);
+            }
         }
-        (text, remedy)
+
+        // An edit has a cause that names the change. A warning matters more, and the page has both.
+        let is_edit = matches!(news.step, Some(Step::Set { .. } | Step::Rename { .. }));
+        if is_edit || !news.caution.is_empty() {
+            return news;
+        }
+        let mut changes = self.changes_before(findings).into_iter();
+        let is_close =
+            |change: &SettingChange| root.since_unix_ms() - change.at_unix_ms <= JUST_BEFORE_MS;
+        if let Some((node, change)) = changes.find(|(_, change)| is_close(change)) {
+            news.change = format!("{node} {change}");
+        }
+        news
     }
 
     /// Returns the settings that changed on the nodes of its cause just before that began, newest first.
@@ -321,15 +346,11 @@ impl Line<'_> {
         Finding::merged(&Vec::from_iter(found))
     }
 
-    /// Returns the current text of the first finding, with the other nodes and all hurt guests.
-    pub fn text(&self, findings: &[Finding]) -> Text {
-        let texts = self.records.iter().map(|record| record.text(findings));
-        self.other_nodes().text(texts)
-    }
-
-    fn remedy(&self, findings: &[Finding]) -> Vec<String> {
-        let found = self.finding(findings);
-        found.map(|found| found.remedy).unwrap_or_default()
+    /// Returns the current news of the first finding, with the other nodes and all hurt guests.
+    pub fn news(&self, findings: &[Finding]) -> News {
+        let others = self.records.iter().skip(1);
+        let others = others.map(|record| (record.subject.node(), record.news(findings)));
+        self.first.news(findings).clone().with_counterparts(others)
     }
 
     /// The text for the end: `switch sw-b is back`.

@@ -119,7 +119,7 @@ fn restart_does_not_resolve_a_rate_before_it_is_counted_again() {
     let node = name("pve-03");
     let subject = health::element::Element::Iface(node.clone(), iface("eno1"));
     let severity = judge::finding::Severity::Warning;
-    let found = finding_of(rule::faults::LINK_FLAPPING, severity, subject, "eno1 flaps");
+    let found = finding_of(rule::names::LINK_FLAPPING, severity, subject, "eno1 flaps");
     let mut found = found.with_evidence(&node, facts::report::Family::Links, "it flaps");
     found.last_event_ms = Some(0);
     watched.found_for_s(10, &[found]);
@@ -272,7 +272,7 @@ fn recently_closed_problems_keep_their_numbers() {
     let details = ProblemDetails::new(Severity::Warning, "it is wrong");
     let mut problems = Problems::default();
     let mut is_over = |number: Number, at_unix_ms: i64| {
-        let rule = rule::faults::BOND_DEGRADED;
+        let rule = rule::names::BOND_DEGRADED;
         let subject = Element::Guest(u32::try_from(number).unwrap());
         let details = details.clone();
         let why = CloseReason::NotFoundAnyMore;
@@ -297,7 +297,7 @@ fn recently_closed_problems_keep_their_numbers() {
         (
             problems.closed().count(),
             problems
-                .about(rule::faults::BOND_DEGRADED, &Element::Guest(1))
+                .about(rule::names::BOND_DEGRADED, &Element::Guest(1))
                 .is_some(),
         )
     };
@@ -330,7 +330,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
         let found = Finding::new(Severity::Warning, bond, format!("a port of {of} is down"));
         let found = found.showing_at([port(of)]);
         Finding {
-            rule: rule::faults::BOND_DEGRADED,
+            rule: rule::names::BOND_DEGRADED,
             ..found.with_evidence(&name(of), Family::Bonds, "down")
         }
     };
@@ -338,7 +338,7 @@ fn switch_and_bonds() -> (Finding, [Finding; 2]) {
     let found = Finding::new(Severity::Critical, switch, "the switch is down".to_owned());
     let found = found.causing([port("pve-01"), port("pve-02")]);
     let switch = Finding {
-        rule: judge::rule::faults::SWITCH_DOWN,
+        rule: judge::rule::names::SWITCH_DOWN,
         ..found.with_evidence(&name("pve-01"), Family::Bonds, "down")
     };
     (switch, [bond("pve-01"), bond("pve-02")])
@@ -419,7 +419,7 @@ fn problem_keeps_what_it_touched_for_a_moment() {
         node: name("pve-01"),
     };
     let harm = health::state::Harm::Storage;
-    worse.text.hurt = vec![health::state::HurtGuest { harm, guest }];
+    worse.news.hurt = vec![health::state::HurtGuest { harm, guest }];
 
     let switch = [switch.ends_with(Element::Cluster)];
     watched.found_for_s(5, &switch);
@@ -450,7 +450,7 @@ fn by_chance(chance: &mut fastrand::Rng) -> Vec<Finding> {
         let is_lost = Finding::new(Severity::Warning, Element::Guest(guest), "it is lost");
         let is_lost = is_lost.with_evidence(&name("pve-01"), Family::Bonds, "down");
         Finding {
-            rule: judge::rule::faults::HA_SERVICE_ERROR,
+            rule: judge::rule::names::HA_SERVICE_ERROR,
             ..is_lost
         }
     };
@@ -525,9 +525,9 @@ fn flood_from_one_node_takes_only_its_own_share() {
         open.filter(|it| it.rule == rule && it.said.nodes.contains(&name(node)))
             .count()
     };
-    assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-01"), MAX_OPEN);
-    assert_eq!(count(rule::faults::BOND_NO_MONITORING, "pve-02"), 1);
-    assert_eq!(count(judge::rule::faults::NODE_LEFT, "pve-03"), 1);
+    assert_eq!(count(rule::names::BOND_NO_MONITORING, "pve-01"), MAX_OPEN);
+    assert_eq!(count(rule::names::BOND_NO_MONITORING, "pve-02"), 1);
+    assert_eq!(count(judge::rule::names::NODE_LEFT, "pve-03"), 1);
 }
 
 #[test]
@@ -536,7 +536,7 @@ fn problem_closes_without_a_revoked_witness() {
     let watch_for_a_minute = |watched: &mut Watched| {
         for _ in 0..6 {
             let scene = watched.fixture.advance_s(10).scene();
-            let found = rule::findings_of(judge::rule::faults::NODE_LEFT, &scene);
+            let found = rule::findings_of(judge::rule::names::NODE_LEFT, &scene);
             watched.look_at(&found);
         }
         watched.problems.open().count()
@@ -580,10 +580,7 @@ fn disagreement_is_a_problem_after_five_minutes() {
     watched.fixture.edit("pve-02", |report| {
         value(&mut report.corosync).members.as_mut().unwrap().pop();
     });
-    let found = rule::findings_of(
-        judge::rule::faults::NODES_DISAGREE,
-        &watched.fixture.scene(),
-    );
+    let found = rule::findings_of(judge::rule::names::NODES_DISAGREE, &watched.fixture.scene());
     watched.found_for_s(300, &found);
     assert!(watched.open().is_empty());
     watched.found_for_s(1, &found);
@@ -602,7 +599,7 @@ fn files_of_the_cluster_count_only_with_pmxcfs_or_quorum() {
         let id = family.key();
         let mut watched = Watched::of(ClusterFixture::with_nodes(3));
         // The end of a weak point depends on its witnesses alone.
-        let rule = rule::faults::BOOT_WEAK_POINT;
+        let rule = rule::names::BOOT_WEAK_POINT;
         let found = finding_of(rule, Severity::Warning, Element::Cluster, "it is wrong");
         let found = found.with_evidence(&name("pve-01"), family, "wrong");
         watched.found_for_s(10, &[found]);
@@ -631,7 +628,7 @@ fn one_agent_ends_the_silence_of_all() {
     for node in ["pve-01", "pve-02", "pve-03"] {
         watched.fixture.connection(node, ConnectionState::Silent);
     }
-    let found = rule::findings_of(rule::faults::CLUSTER_OUT_OF_SIGHT, &watched.fixture.scene());
+    let found = rule::findings_of(rule::names::CLUSTER_OUT_OF_SIGHT, &watched.fixture.scene());
     watched.found_for_s(15, &found);
     watched.found_for_s(40, &[]);
     assert_eq!(watched.open().len(), 1);
@@ -695,7 +692,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
     let mut watched = Watched::healthy();
     let node = name("pve-03");
     let subject = Element::Iface(node.clone(), iface("bond0"));
-    let rule = rule::faults::LINK_SLOW;
+    let rule = rule::names::LINK_SLOW;
     let found = finding_of(rule, Severity::Warning, subject, "the speeds differ");
     watched.found_for_s(5, &[found.with_evidence(&node, Family::Bonds, "speeds")]);
 
@@ -713,7 +710,7 @@ fn fault_of_a_degraded_element_is_explained_and_ends_without_good_news() {
 #[test]
 fn warning_about_the_cluster_ends_while_a_node_is_down() {
     let mut watched = Watched::of(ClusterFixture::with_nodes(3));
-    let rule = judge::rule::faults::NODE_CLOCK_SKEW;
+    let rule = judge::rule::names::NODE_CLOCK_SKEW;
     let found = finding_of(
         rule,
         Severity::Warning,
@@ -739,7 +736,7 @@ fn countdown_is_replaced_by_what_happened() {
             "watchdog-mux",
             "client watchdog is about to expire",
         );
-        let found = rule::findings_of(judge::rule::faults::HA_WATCHDOG_EXPIRING, &fixture.scene());
+        let found = rule::findings_of(judge::rule::names::HA_WATCHDOG_EXPIRING, &fixture.scene());
         let mut watched = Watched::of(fixture);
         watched.found_for_s(20, &found);
 
@@ -748,7 +745,7 @@ fn countdown_is_replaced_by_what_happened() {
         then(&mut watched);
         let problem = watched.problems.problem(1).unwrap();
         assert!(problem.is_open());
-        problem.describe(problem.lead, &[]).0.to_string()
+        problem.describe(problem.lead, &[]).to_string()
     };
 
     let endings = [
@@ -766,9 +763,9 @@ fn countdown_is_replaced_by_what_happened() {
         }),
     ];
     expect_test::expect![[r#"
-        pve-02 resets itself at about 08:00:20 UTC: its HA manager must answer the watchdog before that
-        the HA manager on pve-02 was late for its watchdog: pve-02 kept running
-        the HA manager on pve-02 was late for its watchdog: pve-02 stopped reporting; the reset was due at about 08:00:20 UTC
-        the HA manager on pve-02 was late for its watchdog: pve-02 was reset"#]]
+        pve-02 will reset at about 08:00:20 UTC: the HA watchdog of pve-02 is about to expire
+        the HA watchdog of pve-02 is about to expire
+        pve-02 stopped reporting; the reset was due at about 08:00:20 UTC: the HA watchdog of pve-02 is about to expire
+        the HA watchdog of pve-02 is about to expire"#]]
     .assert_eq(&endings.join("\n"));
 }

@@ -45,7 +45,7 @@ impl Touched {
             });
         }
 
-        HurtGuest::add_to(&mut self.guests, &finding.text.hurt);
+        HurtGuest::add_to(&mut self.guests, &finding.news.hurt);
         self.guests.truncate(MAX_TOUCHED);
 
         self.troubled_guests.extend(&finding.troubled_guests);

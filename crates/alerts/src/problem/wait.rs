@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{FindingRecord, Problems, is_recent};
+use facts::report::Family;
 use health::element::Element;
 use health::state::Harm;
 use health::world::delay::Delay;
@@ -48,6 +49,13 @@ const HURTS_MS: i64 = 10_000;
 const WARNING_LASTS_MS: i64 = 60_000;
 /// Replaces it if running guests feel the finding.
 const TROUBLES_MS: i64 = 10_000;
+
+/// The late events of all nodes arrive within this time, and then make one message.
+const HISTORY_ARRIVES_MS: i64 = 20_000;
+
+/// A node that was cut off has stale news when it returns: pvestatd needs two rounds to see a storage
+/// again (trial `repair-only-cable`). The price: a new fault in that time is told this much later.
+const CATCHES_UP_MS: u64 = 30_000;
 
 /// The ages of the findings, which decide when they open a finding.
 #[derive(Debug, Clone)]
@@ -217,7 +225,29 @@ fn is_confirmed(finding: &Finding, found_for_ms: u64, scene: &Scene<'_>) -> bool
     }
 
     let mut evidence = finding.evidence.iter();
-    evidence.any(|seen| !awaits_repetition(seen, found_for_ms, scene))
+    evidence.any(|seen| {
+        let is_stale =
+            finding.rule.urgency < Urgency::AtOnce && predates_return(seen, found_for_ms, scene);
+        !is_stale && !awaits_repetition(seen, found_for_ms, scene)
+    })
+}
+
+/// Whether the finding came with the return of a silent node, and can describe the time before that.
+fn predates_return(seen: &Evidence, found_for_ms: u64, scene: &Scene<'_>) -> bool {
+    let Some(back) = scene
+        .node(&seen.node)
+        .and_then(|node| node.node.past.last_return)
+    else {
+        return false;
+    };
+
+    let back_for_ms = scene.now.mono_ms.saturating_sub(back.at_ms);
+    // The kernel's state of ports is read anew, and is no memory of the outage.
+    let is_memory = matches!(
+        seen.family,
+        Family::Storage | Family::Routes | Family::Tests | Family::Ceph
+    );
+    is_memory && back_for_ms < CATCHES_UP_MS && found_for_ms <= back_for_ms + REPEATED_AFTER_MS
 }
 
 /// Whether the agent is going to repeat this reading, and has not since the finding appeared.
@@ -241,6 +271,7 @@ pub(crate) fn has_outlasted_delay(
 ) -> bool {
     let waits_ms = match (open.rule.urgency, open.said.severity, finding) {
         (Urgency::WeakPoint, ..) => return false,
+        _ if open.is_history() => HISTORY_ARRIVES_MS,
         (Urgency::AtOnce, ..) => 0,
         (_, Severity::Critical, Some(found)) if hurts_guests(found) => {
             HURTS_MS.saturating_sub_unsigned(found.delay.ms()).max(0)
@@ -257,7 +288,7 @@ pub(crate) fn has_outlasted_delay(
 /// Whether guests are certainly hurt. If they only may be offline, their node is silent, and the
 /// other nodes need time to show why.
 fn hurts_guests(finding: &Finding) -> bool {
-    let mut guests = finding.text.hurt.iter();
+    let mut guests = finding.news.hurt.iter();
     guests.any(|guest| guest.harm != Harm::MayBeOffline)
 }
 
@@ -266,7 +297,7 @@ mod tests {
     use super::*;
     use crate::problem::{ProblemWatch, Problems};
     use judge::rule;
-    use judge::rule::faults::KNET_LINK_FLAPPING;
+    use judge::rule::names::KNET_LINK_FLAPPING;
     use judge::testing::{ClusterFixture, finding_of, iface, name, value};
 
     /// Returns whether an unsynchronised clock has a problem after 100 s.
@@ -308,7 +339,7 @@ mod tests {
         let node = Element::Node(name("pve-02"));
         let down = |subject| {
             finding_of(
-                rule::faults::KNET_LINK_DOWN,
+                rule::names::KNET_LINK_DOWN,
                 Severity::Warning,
                 subject,
                 "it is down",
@@ -316,7 +347,7 @@ mod tests {
             .showing_at([link.clone()])
         };
         let reboot = finding_of(
-            rule::faults::NODE_LEFT,
+            rule::names::NODE_LEFT,
             Severity::Critical,
             node.clone(),
             "it is gone",

@@ -16,9 +16,9 @@ use super::{
 };
 use facts::name::NodeName;
 use health::fault::panic_guard::PanicGuard;
+use health::words::News;
 use health::world::delay::Delay;
 use judge::finding::cause::Causes;
-use judge::finding::text::Text;
 use judge::finding::{Finding, Severity};
 use judge::rule;
 use judge::scene::Scene;
@@ -75,7 +75,7 @@ struct Timers {
     extra_ms: i64,
     changed_ms: Option<u64>,
     /// The new text that is not stored yet, and when it appeared.
-    pending_text: Option<(Text, u64)>,
+    pending_text: Option<(News, u64)>,
     /// Since when the finding has been about to leave its cause.
     leaves_ms: Option<u64>,
     /// The number of journal lines that arrived late, and when it last changed.
@@ -322,7 +322,7 @@ impl ProblemWatch {
             && let Some(successor) = finder.successor(last)
             && problems.open_record_for(successor).is_none()
         {
-            return RecoveryState::Unconfirmed(successor.text.headline.clone());
+            return RecoveryState::Unconfirmed(successor.news.cause.clone());
         }
 
         let window_ms = RATE_WINDOW_MS.max(u64::from(scene.thresholds.flap_window_s) * 1_000);
@@ -695,12 +695,12 @@ impl Timers {
         // Skip transient texts. A text that never stops changing is still stored now and then.
         let (text, since_ms) = self
             .pending_text
-            .get_or_insert_with(|| (current.text.clone(), now_ms));
-        let due_ms = if *text == current.text {
+            .get_or_insert_with(|| (current.news.clone(), now_ms));
+        let due_ms = if *text == current.news {
             since_ms.saturating_add(delay.max(least).ms())
         } else {
             let began_ms = self.changed_ms.unwrap_or(*since_ms);
-            (*text, *since_ms) = (current.text.clone(), now_ms);
+            (*text, *since_ms) = (current.news.clone(), now_ms);
             began_ms.saturating_add(CHANGES_EVERY_MS)
         };
         if now_ms < due_ms {
@@ -725,9 +725,9 @@ impl Timers {
 /// Returns the details of a finding without a finding, once its prediction has ended.
 fn details_after_prediction(record: &FindingRecord, scene: &Scene<'_>) -> Option<ProblemDetails> {
     let prediction = record.said.prediction.as_ref()?;
-    let text = prediction.outcome(scene.cluster, scene.now, &record.resets)?;
+    let news = prediction.outcome(scene.cluster, scene.now, &record.resets)?;
     Some(ProblemDetails {
-        text,
+        news,
         prediction: None,
         ..record.said.clone()
     })

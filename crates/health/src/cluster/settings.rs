@@ -76,11 +76,15 @@ pub fn can_be_cause(changed_unix_ms: i64, began_unix_ms: i64) -> bool {
     (-30 * 60_000..150_000).contains(&changed_unix_ms.saturating_sub(began_unix_ms))
 }
 
-/// Formats the change as `bond0.30 MTU: 9000 → 1500`.
+/// Formats the change as `bond0.30 changed its MTU from 9000 to 1500`.
 impl fmt::Display for SettingChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (before, after) = (&self.before, &self.after);
-        write!(f, "{} {}: {before} → {after}", self.subject, self.setting)
+        write!(
+            f,
+            "{} changed its {} from {before} to {after}",
+            self.subject, self.setting
+        )
     }
 }
 

@@ -46,8 +46,6 @@ fn down_daemons(world: &World<'_>, faults: &mut Vec<Fault>) {
 
     for (host, (mut down, witnesses)) in hosts {
         if let Some(ceph) = first_report(world, &witnesses) {
-            let mut all = ceph.osds_down.iter().flatten();
-            down.is_out = all.any(|osd| osd.is_out && down.osds.contains(&osd.id));
             down.is_announced = ceph.flags().contains(&"noout");
         }
         let kind = Kind::Ceph(CephFault::DaemonsDown(down));

@@ -46,29 +46,19 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
 /// Returns one fault for all clocks, because the nodes usually share their time servers.
 fn unsynchronised_clocks(world: &World<'_>) -> Option<Fault> {
     let mut nodes = Vec::new();
-    let mut without_server = Vec::new();
     for node in &world.nodes {
-        let Some(time) = node.time().filter(|time| time.synchronised == Some(false)) else {
-            continue;
-        };
-
-        nodes.push(node.name().clone());
-        if time
-            .chrony
-            .as_ref()
-            .is_some_and(|chrony| chrony.server.is_none())
+        if node
+            .time()
+            .is_some_and(|time| time.synchronised == Some(false))
         {
-            without_server.push(node.name().clone());
+            nodes.push(node.name().clone());
         }
     }
     if nodes.is_empty() {
         return None;
     }
 
-    let kind = HostFault::Unsynchronised {
-        nodes: nodes.clone(),
-        without_server,
-    };
+    let kind = HostFault::Unsynchronised(nodes.clone());
     Some(Fault::new(Element::Cluster, Kind::Host(kind)).seen_by(&nodes, Family::Time))
 }
 

@@ -144,7 +144,6 @@ fn shutdown(world: &World<'_>, node: &Node) -> Option<Fault> {
                 since_unix_ms,
                 is_reporting: presence.reports(),
                 already_down: down_before(world, &node.name),
-                votes_left: VoteMargin::smallest(&world.nodes),
             })
         }
         _ => return None,

@@ -12,7 +12,8 @@ use crate::world::World;
 /// A complaint persists if it was logged in [`DISTRESS_MINUTES`] different minutes of this window.
 const WINDOW_MS: u64 = 600_000;
 
-/// Each complaint, and how long a single line of it counts.
+/// Each complaint, and how long a single line of it counts. A stall that does not repeat is over, but
+/// a crash can come again.
 static COMPLAINTS: [(Meaning, u64); 6] = [
     (Meaning::DaemonCrashed, WINDOW_MS),
     (Meaning::LoopbackFailed, 120_000),
@@ -20,7 +21,7 @@ static COMPLAINTS: [(Meaning, u64); 6] = [
     (Meaning::PmxcfsRetries, 120_000),
     // One such line is part of a restart of corosync.
     (Meaning::PmxcfsWriteLost, 0),
-    (Meaning::HaLoopSlow, WINDOW_MS),
+    (Meaning::HaLoopSlow, 120_000),
 ];
 
 /// Finds one fault for the complaints of all nodes.

@@ -1,9 +1,12 @@
 //! Finds storages that are inactive or unreachable, one fault for each storage.
 
+use core::net::IpAddr;
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::network::active_tests::Delivery;
 use facts::report::{Facts as _, Family};
 
+use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::{Fault, Kind, StorageFault, StorageOutage};
@@ -33,6 +36,16 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             fault.server = fault
                 .server
                 .or(need.and_then(|need| need.paths.first()?.destination));
+            fault.unresolved = fault
+                .unresolved
+                .take()
+                .or_else(|| unresolved_host(node, id));
+            fault.is_server_up |= need.is_some_and(|need| {
+                let answer = |path| world.graph.tested.server_answer(node.name(), need, path);
+                need.paths
+                    .iter()
+                    .any(|path| answer(path) >= Some(Delivery::Lossy))
+            });
             fault.outages.push(StorageOutage {
                 node: node.name().clone(),
                 is_unanswered: need.is_some_and(|need| world.is_unanswered(node, need)),
@@ -58,4 +71,12 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
             ..Fault::new(Element::Storage(id.clone()), Kind::Storage(fault))
         });
     }
+}
+
+/// Returns the name of a storage's server, if the node has looked it up in vain.
+fn unresolved_host(node: &FreshNode<'_>, id: &str) -> Option<String> {
+    let mut storages = node.storage()?.configured.iter().flatten();
+    let host = storages.find(|storage| storage.id == id)?.hosts().next()?;
+    let is_known = host.parse::<IpAddr>().is_ok() || node.routes()?.names.contains_key(host);
+    (!is_known).then(|| host.to_owned())
 }

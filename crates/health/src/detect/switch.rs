@@ -113,8 +113,7 @@ fn most_links_lost<'a>(ports: &[SwitchPort<'a>]) -> Option<Failure<'a>> {
         return None;
     }
 
-    let with_link = with_link.iter().map(SwitchPort::id).collect();
-    Some((SwitchSymptom::MostLinksLost { with_link }, lost))
+    Some((SwitchSymptom::MostLinksLost, lost))
 }
 
 /// Finds that the links are up, but several nodes get no LACP answer.
@@ -169,7 +168,7 @@ fn links_flap<'a>(
     flapping: &BTreeSet<(&NodeName, &IfaceName)>,
 ) -> Option<Failure<'a>> {
     let lost = select(ports, |port| flapping.contains(&(port.node, port.iface)));
-    (node_count(&lost) >= MANY).then_some((SwitchSymptom::Flaps { of: ports.len() }, lost))
+    (node_count(&lost) >= MANY).then_some((SwitchSymptom::Flaps, lost))
 }
 
 fn some_links_lost<'a>(ports: &[SwitchPort<'a>]) -> Option<Failure<'a>> {

@@ -3,6 +3,7 @@
 pub(crate) mod guest;
 pub mod pattern;
 pub mod purpose;
+pub mod vlan_set;
 
 use std::fmt;
 use std::mem::discriminant;

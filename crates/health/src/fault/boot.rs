@@ -4,8 +4,10 @@ use core::net::SocketAddr;
 use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
+use facts::network::bridge::fnv1a;
 use facts::report::Family;
 
+use super::Step;
 use crate::element::guest::Guest;
 use crate::element::purpose::Purpose;
 use crate::rule::RuleId;
@@ -76,9 +78,11 @@ pub enum Outlook {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BootProblem {
+    /// It stays the same if the words change, so that an acceptance does.
+    pub id: u32,
     pub outlook: Outlook,
     pub text: String,
-    pub remedy: String,
+    pub step: Step,
 }
 
 impl Outlook {
@@ -89,11 +93,18 @@ impl Outlook {
         }
     }
 
-    pub(crate) fn problem(self, text: impl Into<String>, remedy: impl Into<String>) -> BootProblem {
+    /// `key` has the name of the check, and what it is about, such as a card or the version of a kernel.
+    pub(crate) fn problem(
+        self,
+        key: &[&str],
+        text: impl Into<String>,
+        step: impl Into<Step>,
+    ) -> BootProblem {
         BootProblem {
+            id: fnv1a(key.join("/").as_bytes()),
             outlook: self,
             text: text.into(),
-            remedy: remedy.into(),
+            step: step.into(),
         }
     }
 }

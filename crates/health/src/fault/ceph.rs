@@ -58,8 +58,6 @@ pub enum CephFault {
 pub struct DownDaemons {
     pub monitors: BTreeSet<String>,
     pub osds: BTreeSet<u32>,
-    /// Whether Ceph has stopped waiting for one of the OSDs.
-    pub is_out: bool,
     /// Whether `noout` is set, which announces work such as an upgrade.
     pub is_announced: bool,
 }

@@ -29,11 +29,7 @@ pub enum HostFault {
         first: Symptom,
         others: Vec<Symptom>,
     },
-    Unsynchronised {
-        nodes: Vec<NodeName>,
-        /// Those of them where chrony follows no server.
-        without_server: Vec<NodeName>,
-    },
+    Unsynchronised(Vec<NodeName>),
     /// Certificates of Proxmox VE, each with its name and the seconds that it has left.
     Expires(Vec<(String, i64)>),
     /// At its next restart, corosync on the node splits off or exits.
@@ -104,7 +100,7 @@ impl HostFault {
         match self {
             Self::Fails { first, .. } if first.certainty == Certainty::Certain => NODE_FAILING,
             Self::Fails { .. } => KERNEL_ERRORS,
-            Self::Unsynchronised { .. } => CLOCK_UNSYNCHRONISED,
+            Self::Unsynchronised(_) => CLOCK_UNSYNCHRONISED,
             Self::Skewed { .. } | Self::CollectorSkewed { .. } => NODE_CLOCK_SKEW,
             Self::Expires(_) => CERTIFICATE,
             Self::Drifted(_) => CONFIG_DRIFT,
@@ -128,7 +124,7 @@ impl HostFault {
             | Self::Overloaded(_)
             | Self::Unstable { .. }
             | Self::Skewed { .. } => Effect::Impairs,
-            Self::Unsynchronised { .. } => Effect::Breaks,
+            Self::Unsynchronised(_) => Effect::Breaks,
         }
     }
 
@@ -137,7 +133,7 @@ impl HostFault {
             // systemd restarts a daemon, and the line about an unplugged disk can follow its errors.
             Self::Fails { first, .. } if first.certainty == Certainty::Certain => Delay::LASTING,
             // After a boot, chrony needs some seconds to choose a server.
-            Self::Unsynchronised { .. } => Delay::LASTING,
+            Self::Unsynchronised(_) => Delay::LASTING,
             // A changed file reaches the nodes one after another, and corosync reloads it only then.
             Self::Drifted(_) => Delay::LASTING,
             // A verdict counts an overload or a single stall at once, but only a long one is worth an alert.

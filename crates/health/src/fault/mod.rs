@@ -19,14 +19,18 @@ mod qdevice;
 mod quorum;
 mod rejoin;
 mod setting;
+mod step;
 mod storage;
 mod watchdog;
+
+use std::collections::BTreeSet;
 
 use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 
 use crate::cluster::RememberedValue;
 use crate::element::Element;
+use crate::element::vlan_set::VlanSet;
 use crate::rule::RuleId;
 use crate::topology::PortFailure;
 use crate::world::delay::Delay;
@@ -45,6 +49,8 @@ pub use qdevice::*;
 pub use quorum::*;
 pub use rejoin::*;
 pub use setting::*;
+pub(crate) use step::NETWORK_FILE;
+pub use step::Step;
 pub use storage::*;
 pub use watchdog::*;
 
@@ -235,6 +241,56 @@ impl Fault {
             Kind::Own(fault) => fault.rule(),
             Kind::Unexplained => NEED_UNEXPLAINED,
         })
+    }
+
+    /// Returns the numbers that tell two faults of one element apart. An accepted fault warns again
+    /// when they change.
+    pub(crate) fn extent(&self) -> Vec<u32> {
+        let count = |count: usize| Vec::from_iter(u32::try_from(count));
+        match &self.kind {
+            Kind::Card(fault) => count(fault.cards.len()),
+            Kind::Link(LinkFault::Slow { mbps, .. }) => vec![*mbps],
+            Kind::Link(LinkFault::LacksPorts(ports)) if ports.refused.is_empty() => {
+                count(ports.working)
+            }
+            Kind::Link(LinkFault::LacpSplit { partners, .. }) => count(partners.len()),
+            Kind::Host(HostFault::Fails { first, .. }) => vec![first.kind as u32],
+            // An acceptance covers the past, and ends with the next mishap.
+            Kind::Host(HostFault::Unreliable(entries)) => Vec::from_iter(
+                entries
+                    .last()
+                    .and_then(|last| u32::try_from(last.at.as_second() / 60).ok()),
+            ),
+            Kind::Boot(BootFault::Mounts { mount_points, .. }) => count(mount_points.len()),
+            Kind::Boot(BootFault::Setup { problems, .. }) => {
+                problems.iter().map(|it| it.id).collect()
+            }
+            Kind::Network(NetworkFault::Switch(switch)) => count(switch.ports.len()),
+            Kind::Network(NetworkFault::Vlans(vlans)) => {
+                VlanSet::from_iter(vlans.lacked.iter().map(|(_, vlan)| *vlan))
+                    .bounds()
+                    .collect()
+            }
+            Kind::Network(NetworkFault::Mtu(mismatches)) => {
+                let mut sizes = Vec::from_iter(mismatches.iter().flat_map(MtuMismatch::sizes));
+                let mut known = BTreeSet::new();
+                sizes.retain(|bytes| known.insert(*bytes));
+                sizes
+            }
+            Kind::Path(fault) => {
+                let vlans = VlanSet::from_iter(fault.place.ends.keys().filter_map(|end| end.vlan));
+                let mut values = Vec::from_iter(vlans.bounds());
+                if let Trouble::Narrow(bytes) = fault.trouble {
+                    values.push(bytes);
+                }
+                values
+            }
+            Kind::Knet(KnetFault {
+                trouble: KnetTrouble::Narrow { passes, allowed },
+                ..
+            }) => vec![*passes, *allowed],
+            _ => Vec::new(),
+        }
     }
 
     /// Whether a healthy cluster shows it for a while, so that it says nothing before its delay is over.

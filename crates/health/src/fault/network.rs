@@ -75,9 +75,7 @@ impl NetworkFault {
     pub(super) fn effect(&self) -> Effect {
         match self {
             Self::Switch(switch) => match switch.symptom {
-                SwitchSymptom::Flaps { .. } | SwitchSymptom::SomeLinksLost { .. } => {
-                    Effect::Impairs
-                }
+                SwitchSymptom::Flaps | SwitchSymptom::SomeLinksLost { .. } => Effect::Impairs,
                 _ => Effect::Breaks,
             },
             _ => Effect::Impairs,
@@ -115,15 +113,11 @@ pub struct SwitchFault {
 pub enum SwitchSymptom {
     AllLinksLost,
     /// Too few ports still report a link to rule out that it is down.
-    MostLinksLost {
-        with_link: Vec<PortId>,
-    },
+    MostLinksLost,
     LacpUnanswered,
     /// Exactly its nodes went silent together.
     NodesSilent,
-    Flaps {
-        of: usize,
-    },
+    Flaps,
     SomeLinksLost {
         of: usize,
     },

@@ -76,7 +76,6 @@ pub struct Shutdown {
     pub is_reporting: bool,
     /// The nodes that the quorate partition had lost before.
     pub already_down: Vec<NodeName>,
-    pub votes_left: Option<VoteMargin>,
 }
 
 /// The journal line that says why a daemon has exited.

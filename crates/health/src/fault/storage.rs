@@ -17,6 +17,10 @@ crate::rules! {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StorageFault {
     pub server: Option<IpAddr>,
+    /// The server's host name, if it does not resolve.
+    pub unresolved: Option<String>,
+    /// Whether the server answers the tests of a node that has lost the storage.
+    pub is_server_up: bool,
     pub outages: Vec<StorageOutage>,
 }
 

@@ -4,6 +4,7 @@
 //! element.
 
 mod ceph;
+mod finding;
 mod guest;
 mod ha;
 mod harm;
@@ -40,8 +41,9 @@ use crate::world::World;
 use crate::world::thresholds::Thresholds;
 
 pub use crate::element::guest::{Guest, Harm, HurtGuest};
+pub use finding::{Acceptance, Evidence, Finding, Prediction};
 pub use measures::Measures;
-pub use propagate::{Consequences, Severity, Stake, Stakes};
+pub use propagate::{Severity, Stake, Stakes};
 pub use saved::CephCounts;
 pub use status::{Observation, State, Status};
 

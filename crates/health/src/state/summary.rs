@@ -2,24 +2,25 @@
 
 use facts::name::NodeName;
 
-use super::{Consequences, Health, Severity, State, Status};
+use super::{Finding, Health, Severity, State, Status};
 use crate::element::Element;
 use crate::fault::{
-    BootFault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Outlook, PresenceFault,
+    BootFault, Fault, HaFault, HostFault, Kind, LinkFault, MigrationFault, Outlook, PresenceFault,
 };
 use crate::world::input::Input;
 
 impl Health<'_> {
-    pub fn problems(&self) -> Vec<Consequences<'_>> {
+    /// Returns a finding for each of the [`Self::faults`], in their order.
+    pub fn findings(&self) -> Vec<Finding> {
         self.faults()
             .iter()
-            .map(|fault| self.problem(fault))
+            .map(|fault| self.finding(fault))
             .collect()
     }
 
     /// Combines the parts that a node cannot do without, its missing inputs, and its share of the
-    /// [`Self::problems`].
-    pub fn node_summary(&self, name: &NodeName, problems: &[Consequences<'_>]) -> Status {
+    /// [`Self::findings`].
+    pub fn node_summary(&self, name: &NodeName, findings: &[Finding]) -> Status {
         let parts = [Element::Node, Element::Membership, Element::Pmxcfs];
         let mut status = Status::worst(parts.map(|part| self.status(&part(name.clone()))));
         status.is_absent = false;
@@ -42,42 +43,40 @@ impl Health<'_> {
             status.include(self.silent_node_status(name));
         }
 
-        for problem in problems {
-            if let Some(state) = problem.state_of(name) {
-                status.add(state, crate::words::describe(problem.fault).headline);
+        for (fault, found) in self.faults().iter().zip(findings) {
+            if let Some(state) = state_of(name, fault, found) {
+                status.add(state, found.news.headline());
             }
         }
         status
     }
 }
 
-impl Consequences<'_> {
-    /// Returns what the problem makes of a node, if it concerns that node.
-    fn state_of(&self, node: &NodeName) -> Option<State> {
-        match self.fault.kind {
-            // A shutdown is a plan.
-            Kind::Presence(PresenceFault::ShuttingDown(_)) => None,
-            // A weak point is advice.
-            Kind::Link(LinkFault::Unmonitored)
-            | Kind::Boot(BootFault::Setup {
-                outlook: Outlook::WeakPoint,
-                ..
-            }) => None,
-            // Ordinary work passes through these, and one snapshot does not tell whether they last.
-            Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
-            | Kind::Host(HostFault::Disagreement { .. }) => None,
-            Kind::Host(HostFault::Unstable { ref worst, .. }) if !worst.persists => None,
-            _ if self.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
-            Kind::Card(_) => self.nodes.contains(node).then_some(State::Degraded),
-            _ if self.fault.at == Element::Cluster && self.severity > Severity::Info => {
-                self.nodes.contains(node).then_some(State::Degraded)
-            }
-            _ if self.fault.at.node() != Some(node) => None,
-            _ => match self.severity {
-                Severity::Info => None,
-                Severity::Warning => Some(State::Degraded),
-                Severity::Critical => Some(State::Broken),
-            },
+/// Returns what a fault makes of a node, if it concerns that node.
+fn state_of(node: &NodeName, fault: &Fault, found: &Finding) -> Option<State> {
+    match fault.kind {
+        // A shutdown is a plan.
+        Kind::Presence(PresenceFault::ShuttingDown(_)) => None,
+        // A weak point is advice.
+        Kind::Link(LinkFault::Unmonitored)
+        | Kind::Boot(BootFault::Setup {
+            outlook: Outlook::WeakPoint,
+            ..
+        }) => None,
+        // Ordinary work passes through these, and one snapshot does not tell whether they last.
+        Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
+        | Kind::Host(HostFault::Disagreement { .. }) => None,
+        Kind::Host(HostFault::Unstable { ref worst, .. }) if !worst.persists => None,
+        _ if found.news.hurt.iter().any(|hurt| hurt.guest.node == *node) => Some(State::Broken),
+        Kind::Card(_) => found.nodes.contains(node).then_some(State::Degraded),
+        _ if fault.at == Element::Cluster && found.severity > Severity::Info => {
+            found.nodes.contains(node).then_some(State::Degraded)
         }
+        _ if fault.at.node() != Some(node) => None,
+        _ => match found.severity {
+            Severity::Info => None,
+            Severity::Warning => Some(State::Degraded),
+            Severity::Critical => Some(State::Broken),
+        },
     }
 }

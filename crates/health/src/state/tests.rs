@@ -305,9 +305,9 @@ fn panic_of_a_detector_is_contained() {
         .found
         .set(propagate::Found::new(&health.world, faults))
         .unwrap();
-    let words = crate::words::describe(health.faults().last().unwrap());
+    let words = crate::words::describe(&health.world, health.faults().last().unwrap());
     expect!["a bug in Quorate can hide problems: it cannot judge bonds, and gives no verdicts"]
-        .assert_eq(&format!("{}: {}", words.headline, words.details.join("; ")));
+        .assert_eq(&words.news.to_string());
 
     assert_eq!(health.state(&interface("pve-01", "nic3")), State::Broken);
     assert_eq!(health.state(&interface("pve-02", "nic3")), State::Unknown);

@@ -28,6 +28,8 @@ pub struct Change {
     pub doubts: Vec<Doubt>,
     /// The addresses in the files that the node does not have now.
     pub new_addresses: Vec<IpAddr>,
+    /// The defects that the node's needs would have afterwards, also if they have them now.
+    pub defects: Vec<Defect>,
     /// Whether a reload leaves the running interfaces and paths as they are.
     pub(super) only_adds: bool,
 }

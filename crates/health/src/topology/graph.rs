@@ -395,6 +395,8 @@ impl NodeTrace {
         change.new_addresses = change::new_addresses(links, &view);
 
         let needs = self.trace_needs(node, &view, directory);
+        let stacks = needs.iter().flat_map(Need::stacks);
+        change.defects = stacks.filter_map(|stack| stack.defect.clone()).collect();
         change.only_adds = !next.runs_commands()
             && change::keeps_links(links, &view)
             && change::keeps_paths(&self.needs, &needs);

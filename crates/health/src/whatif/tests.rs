@@ -464,9 +464,9 @@ fn unknown_part_is_rejected_with_suggestions() {
     };
     expect!["cannot find switch sw-c; did you mean sw-a or sw-b?"]
         .assert_eq(&refused(switch("sw-c")));
-    expect![
+    expect![[
         "cannot find interface pve-03/eno9; did you mean pve-03/eno1, pve-03/eno2 or pve-03/eno3?"
-    ]
+    ]]
     .assert_eq(&refused(port("pve-03", "eno9")));
     expect!["cannot find qdevice"].assert_eq(&refused(Element::Qdevice));
 }

@@ -4,14 +4,13 @@ use std::collections::BTreeSet;
 
 use facts::name::enumerated;
 use facts::name::list::listed;
-use facts::proxmox::guests::GuestKind;
 use facts::report::Family;
-use facts::shell;
 
-use super::Words;
+use super::{Loss, Words};
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose;
+use crate::fault::NETWORK_FILE;
 use crate::fault::{Blockage, BootFault, BootProblem, Outlook, StartFault};
 
 /// The number of problems that are spelt out.
@@ -19,23 +18,7 @@ const MAX_NAMED: usize = 4;
 
 pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
     match kind {
-        BootFault::Files { reasons, .. } => {
-            let mut words = Words::new(
-                format!("{node} would not come back from a reboot as it is"),
-                "",
-            );
-            for (family, reason) in reasons {
-                words = words.and(reason);
-                if let Some(name) = node.node() {
-                    words = words.seen_on(name, *family, reason);
-                }
-            }
-            words
-                .fix(format!(
-                    "Fix this before you reboot {node}: `ifquery -a -c` and `ifreload -a -s` check the network \
-                     configuration, `dpkg --configure -a` finishes an upgrade, `df -h` shows full disks."
-                ))
-        }
+        BootFault::Files { reasons, .. } => describe_files(node, reasons),
         BootFault::Setup {
             outlook, problems, ..
         } => describe_setup(node, *outlook, problems),
@@ -45,6 +28,28 @@ pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
         } => describe_mounts(node, mount_points, stranded),
         BootFault::Connections(all) => describe_connections(all),
     }
+}
+
+fn describe_files(node: &Element, reasons: &[(Family, String)]) -> Words {
+    let Some((family, first)) = reasons.first() else {
+        return Words::default();
+    };
+    let step = match family {
+        Family::Packages => format!("Finish the upgrade on {node} before you reboot it."),
+        Family::Interfaces => format!("Correct {NETWORK_FILE} or its pending change on {node}."),
+        _ => format!("Repair that on {node} before you reboot it."),
+    };
+
+    let mut words = Words::new(first).harm(
+        Loss::Later,
+        format!("{node} would not come back from a reboot as it is"),
+    );
+    for (family, reason) in reasons {
+        if let Some(name) = node.node() {
+            words = words.seen_on(name, *family, reason);
+        }
+    }
+    words.look(step)
 }
 
 fn describe_mounts(
@@ -62,13 +67,12 @@ fn describe_mounts(
         count => format!("{count} guests would not start after a reboot of {node}"),
     };
 
-    Words::new(headline, format!("nothing mounts {places} at boot"))
+    Words::new(format!("nothing mounts {places} at boot"))
+        .harm(Loss::Later, headline)
         .seen(format!(
             "{places} is mounted, but not by /etc/fstab or an enabled unit"
         ))
-        .fix(format!(
-            "Add {places} to /etc/fstab on {node}. `findmnt --verify` checks that file."
-        ))
+        .look(format!("Add {places} to /etc/fstab on {node}."))
 }
 
 fn describe_connections(all: &[Blockage]) -> Words {
@@ -82,12 +86,13 @@ fn describe_connections(all: &[Blockage]) -> Words {
         all.iter().map(|blockage| &blockage.purpose),
     ));
 
-    let mut words = Words::new(
+    let mut words = Words::new(format!(
+        "{} cannot open a new connection to {}, though old ones work",
+        first.client, first.server
+    ))
+    .harm(
+        Loss::Later,
         format!("{clients} would lose {purposes} after a reboot"),
-        format!(
-            "old connections work, but {} cannot open a new one to {}",
-            first.client, first.server
-        ),
     );
     for Blockage { client, server, .. } in all.iter().take(MAX_NAMED) {
         words = words.seen_on(
@@ -96,57 +101,42 @@ fn describe_connections(all: &[Blockage]) -> Words {
             format!("no new connection to {server}"),
         );
     }
-    words.fix("Allow new connections in the firewall of both ends. `pve-firewall compile` shows the rules of a node.")
+    words.look(format!(
+        "Check the firewalls between {} and {}.",
+        first.client, first.server
+    ))
 }
 
 fn describe_setup(node: &Element, outlook: Outlook, problems: &[BootProblem]) -> Words {
     let news = match outlook {
-        Outlook::Fails => "would fail at its next boot",
-        Outlook::MightFail => "might fail at its next boot",
+        Outlook::Fails => "would not work after its next boot",
+        Outlook::MightFail => "might not work after its next boot",
         Outlook::WeakPoint => "has a weak point in its boot setup",
     };
 
-    let mut words = Words::new(format!("{node} {news}"), "");
-    for problem in problems.iter().take(MAX_NAMED) {
-        words = words
-            .and(&problem.text)
-            .seen(&problem.text)
-            .fix(&problem.remedy);
-    }
-    words.fix.dedup();
+    let Some(first) = problems.first() else {
+        return Words::default();
+    };
 
-    match problems.len().saturating_sub(MAX_NAMED) {
-        0 => words,
-        more => words.and(&format!("and {more} more")),
+    let mut words = Words::new(&first.text).harm(Loss::Later, format!("{node} {news}"));
+    for problem in problems {
+        words = words.seen(&problem.text);
     }
+    words.step(first.step.clone())
 }
 
 pub(super) fn describe_start(node: &Element, fault: &StartFault) -> Words {
     let with_error = fault.guests.iter().find(|(_, error)| error.is_some());
-    let Some((first, error)) = with_error.or(fault.guests.first()) else {
+    let Some((first, _)) = with_error.or(fault.guests.first()) else {
         return Words::default();
     };
 
-    let cause = match error {
-        Some(error) => format!("the task for {} says \"{error}\"", first.id),
-        None => "no task has tried it; see `systemctl status pve-guests`".to_owned(),
-    };
-    let start = match first.kind {
-        GuestKind::Container => shell!("pct start {}", first.id),
-        _ => shell!("qm start {}", first.id),
-    };
-
-    let mut words = Words::new(
-        format!("{node} has booted, but \"Start at boot\" failed"),
-        cause,
-    );
+    let mut words = Words::new(format!("{node} has booted, but \"Start at boot\" failed"));
     for (guest, error) in fault.guests.iter().take(MAX_NAMED) {
         words = words.seen(format!(
             "{guest}: {}",
             error.as_deref().unwrap_or("no start task")
         ));
     }
-    words.fix(format!(
-        "Remove the cause, and run `{start}` on {node}. If a guest should stay off, turn off its \"Start at boot\"."
-    ))
+    words.look(format!("Look at the task log of {first}, then start it."))
 }

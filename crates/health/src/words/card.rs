@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use facts::name::list::listed;
 use facts::network::filters::FilterTool;
 use facts::network::guest_ports::Attachment;
-use facts::proxmox::guests::GuestKind;
 use facts::report::Family;
 use facts::shell;
 
-use super::Words;
+use super::{Loss, Step, Words};
 use crate::element::Element;
 use crate::element::purpose;
 use crate::fault::{CardFault, CardTrouble, GuestCard};
@@ -26,25 +25,32 @@ pub(super) fn describe(at: &Element, fault: &CardFault) -> Words {
 
     let mut words = match (&fault.trouble, fault.cards.first()) {
         (CardTrouble::Filtered(tool), _) => filtered(*tool, &node, &bridge),
-        (CardTrouble::NotForwarded { .. }, _) => Words::new(
-            format!("{node} does not forward the packets of {bridge}"),
-            "IP forwarding is off, although its guests leave by NAT or routing",
-        )
-        .seen("forwarding is 0")
-        .fix(format!("On {node}, run `sysctl -w net.ipv4.ip_forward=1`.")),
-        (CardTrouble::PeerMissing { omitted, on }, _) => Words::new(
-            format!("{omitted} is no peer of {bridge} on {}", listed(on)),
-            format!("guests there cannot find those on {omitted}"),
+        (CardTrouble::NotForwarded { .. }, _) => {
+            Words::new(format!("{node} does not forward the packets of {bridge}"))
+                .seen("forwarding is 0")
+                .run(&node, "sysctl -w net.ipv4.ip_forward=1")
+        }
+        (CardTrouble::PeerMissing { omitted, on }, _) => Words::new(format!(
+            "{omitted} is no peer of {bridge} on {}",
+            listed(on)
+        ))
+        .harm(
+            Loss::Service,
+            format!("guests on {} cannot find those on {omitted}", listed(on)),
         )
         .seen(format!("{bridge} sends no broadcasts to {omitted}"))
-        .fix(format!("Add the address of {omitted} to the peers of the VXLAN zone, and apply the SDN configuration.")),
+        .look(format!(
+            "Add {omitted} to the peers of the VXLAN zone, and apply the SDN configuration."
+        )),
         (_, None) => Words::default(),
         (CardTrouble::Detached, Some(first)) => detached(first, fault.cards.len()),
-        (CardTrouble::Unheard, Some(first)) => Words::new(
-            format!("no other node hears {} on {node}", guests(fault, first)),
-            "other guests there get answers",
-        )
-        .fix(format!("Check the switch port of {bridge} on {node} for a limit on MAC addresses.")),
+        (CardTrouble::Unheard, Some(first)) => Words::new(format!(
+            "no other node hears {} on {node}",
+            guests(fault, first)
+        ))
+        .look(format!(
+            "Check the switch port of {bridge} on {node} for a limit on MAC addresses."
+        )),
         (CardTrouble::Unanswered { asks, is_doubt }, Some(first)) => {
             unanswered(fault, first, *asks, *is_doubt)
         }
@@ -59,42 +65,41 @@ pub(super) fn describe(at: &Element, fault: &CardFault) -> Words {
 fn detached(first: &GuestCard, count: usize) -> Words {
     let (guest, node, bridge) = (&first.guest, &first.guest.node, &first.port.bridge);
     let headline = match count {
-        1 => format!("the network card of {guest} is not attached to {bridge} on {node}"),
+        1 => format!("the card of {guest} is not attached to {bridge} on {node}"),
         _ => format!("{count} network cards of guests are not attached to {bridge} on {node}"),
     };
-    let command = match guest.kind {
-        GuestKind::Container => shell!("pct reboot {}", guest.id),
-        _ => shell!("qm reboot {}", guest.id),
-    };
 
-    Words::new(headline, reading(first))
-        .fix(format!("Migrate each guest, or restart it from {node}, as with `{command}`. Both plug its cards in again."))
-        .fix("In future, apply network changes with `ifreload -a`. A restart of networking detaches all guests.")
+    let step = match count {
+        1 => format!("Restart or migrate {guest}, which plugs its card in again."),
+        _ => "Restart or migrate these guests, which plugs their cards in again.".to_owned(),
+    };
+    Words::new(headline).look(step)
 }
 
 /// A rule that accepts the guests' traffic could come before those of their own firewalls, so the step
 /// only shows what drops it.
-pub fn filter_step(tool: FilterTool, node: &str) -> String {
-    let rules = match tool {
-        FilterTool::IptablesLegacy => {
-            "`iptables-legacy -S FORWARD`. Docker sets its policy to DROP"
-        }
-        FilterTool::IptablesNft => "`iptables-nft -S FORWARD`. Docker sets its policy to DROP",
-        FilterTool::Nftables => "the forward chains in `nft list ruleset`",
+pub fn filter_step(tool: FilterTool, node: &str) -> Step {
+    let command = match tool {
+        FilterTool::IptablesLegacy => "iptables-legacy -S FORWARD",
+        FilterTool::IptablesNft => "iptables-nft -S FORWARD",
+        FilterTool::Nftables => "nft list ruleset",
     };
-    format!("On {node}, look at {rules}.")
+    Step::Read {
+        node: node.to_owned(),
+        command: command.to_owned(),
+    }
 }
 
 fn filtered(tool: FilterTool, node: &str, bridge: &str) -> Words {
-    let name = match tool {
-        FilterTool::IptablesLegacy | FilterTool::IptablesNft => "iptables",
-        FilterTool::Nftables => "nftables",
+    let (name, hint) = match tool {
+        FilterTool::IptablesLegacy | FilterTool::IptablesNft => {
+            ("iptables", "Docker sets its policy to DROP.")
+        }
+        FilterTool::Nftables => ("nftables", ""),
     };
-    Words::new(
-        format!("{name} on {node} drops the traffic of {bridge}"),
-        "",
-    )
-    .fix(filter_step(tool, node))
+    Words::new(format!("{name} on {node} drops the traffic of {bridge}"))
+        .step(filter_step(tool, node))
+        .caution(hint)
 }
 
 fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubt: bool) -> Words {
@@ -104,13 +109,10 @@ fn unanswered(fault: &CardFault, first: &GuestCard, asks: bool, is_doubt: bool) 
         true => format!("{networks} has no answers for {who} on {node}"),
         false => format!("{who} on {node} fell silent together in {networks}"),
     };
-    let detail = match is_doubt {
-        true => "the cause can be the network, or the machines at the other end",
-        false => "the network works, so the machine at the other end may be off",
-    };
-
-    let command = shell!("tcpdump -eni {}", first.port.name);
-    Words::new(headline, detail).fix(format!("`{command}` on {node} shows what goes unanswered."))
+    let command = shell!("tcpdump -enc 20 -i {}", first.port.name);
+    let hint = (!is_doubt).then_some("The network works, so the other end may be off.");
+    let words = Words::new(headline).read(node, command);
+    words.caution(hint.unwrap_or_default())
 }
 
 fn guests(fault: &CardFault, first: &GuestCard) -> String {

@@ -4,55 +4,63 @@ use std::fmt;
 
 use facts::name::enumerated;
 use facts::report::Family;
-use facts::shell;
 
-use super::Words;
+use super::{Loss, Words};
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::fault::{HaFault, MigrationFault, Stuck};
 
 pub(super) fn describe(at: &Element, kind: &HaFault) -> Words {
     match kind {
-        HaFault::NoMaster => Words::new("no HA manager leads the cluster", "guests are not recovered when a node fails")
+        HaFault::NoMaster => Words::new("no HA manager leads the cluster")
+            .harm(Loss::Service, "HA would recover no guest")
             .in_short("no master")
             .seen("manager_status is no longer updated")
-            .fix("`systemctl restart pve-ha-crm` on one node after the other, until `ha-manager status` shows an active master."),
-        HaFault::Disarmed => Words::new("HA is disarmed", "no guest is recovered when a node fails")
+            .read("any node", "journalctl -u pve-ha-crm -n 30"),
+        HaFault::Disarmed => Words::new("HA is disarmed")
+            .harm(Loss::Service, "HA would recover no guest")
             .in_short("disarmed")
             .seen("manager_status: disarm")
-            .fix("`ha-manager crm-command arm-ha`"),
+            .look("Arm HA again when the work is done."),
         HaFault::SeenStalled { has_lost_lock } => {
-            let what = if *has_lost_lock { "has lost its lock" } else { "has stopped, or its clock is wrong" };
-            Words::new(format!("the HA manager on {at} {what}"), "")
+            let what = if *has_lost_lock {
+                "has lost its lock"
+            } else {
+                "has stopped, or its clock is wrong"
+            };
+            Words::new(format!("the HA manager on {at} {what}"))
                 .seen(format!("lrm_status of {at}"))
-                .fix(format!("Run `ha-manager status`, and `systemctl status pve-ha-lrm` on {at}."))
+                .read(at, "journalctl -u pve-ha-lrm -n 30")
         }
         HaFault::LongMaintenance { minutes } => {
-            let disable = shell!("ha-manager crm-command node-maintenance disable {}", at);
-            Words::new(format!("{at} has been in HA maintenance for {minutes} min"), "it takes no HA services")
+            Words::new(format!("{at} has been in HA maintenance for {minutes} min"))
                 .seen(format!("manager_status: {at} maintenance"))
-                .fix(format!("When the work is done, run `{disable}`. A reboot does not end it."))
+                .look("End that mode when the work is done. A reboot does not end it.")
         }
         HaFault::Migration(fault) => describe_migration(fault).unwrap_or_default(),
-        HaFault::Service { state: Stuck::InError, node } => {
-            let place = node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
-            let disable = shell!("ha-manager set {} --state disabled", at);
-            Words::new(format!("HA has given up on {at}{place}"), "it is in state error, and is not restarted or moved any more")
+        HaFault::Service {
+            state: Stuck::InError,
+            node,
+        } => {
+            let place = node
+                .as_ref()
+                .map(|node| format!(" on {node}"))
+                .unwrap_or_default();
+            Words::new(format!("HA has given up on {at}{place}"))
                 .seen(format!("manager_status: {at} error"))
-                .fix(format!(
-                    "Find out why it did not start (`journalctl -u pve-ha-lrm`, the task log), fix that, then \
-                     `{disable}` and `{}`.",
-                    shell!("ha-manager set {} --state started", at)
+                .look(format!(
+                    "Look at the task log of {at}. After the repair, disable and start it in HA."
                 ))
         }
-        HaFault::Service { state, .. } => Words::new(format!("{at} is {state}"), ""),
-        HaFault::PmxcfsFailed { line } => Words::new(format!("{at} has failed, and accepts no changes"), line)
-            .seen(line)
-            .fix(format!(
-                "On {}, check the disk: `df /var/lib/pve-cluster` and `journalctl -k -p err`. Free space if it is full.",
-                enumerated(at.nodes())
-            ))
-            .fix("Run `systemctl restart pve-cluster`. Guests and corosync keep running."),
+        HaFault::Service { state, .. } => Words::new(format!("{at} is {state}")),
+        HaFault::PmxcfsFailed { line } => {
+            Words::new(format!("{at} has failed, and accepts no changes"))
+                .seen(line)
+                .look(format!(
+                    "Check the disk under /var/lib/pve-cluster on {}, then restart pve-cluster.",
+                    enumerated(at.nodes())
+                ))
+        }
     }
 }
 
@@ -66,39 +74,33 @@ fn describe_migration(fault: &MigrationFault) -> Option<Words> {
             let node = &first.node;
             let names = Guest::name_some(guests.iter().map(|(guest, _)| guest));
 
-            let mut words = Words::new(format!("{names} cannot migrate from {node}"), error);
-            if guests.iter().any(|(_, other)| other != error) {
-                words = words.and(&format!("that is the error of {first}"));
-            }
+            let mut words = Words::new(format!("{names} cannot migrate from {node}"));
             if *is_shutting_down {
-                words = words.and("this holds up the shutdown");
+                words = words.harm(
+                    Loss::Service,
+                    format!("the shutdown of {node} cannot finish"),
+                );
             }
             words
-                .seen(format!("the migration log of {first}"))
+                .seen(format!("the migration log of {first}: {error}"))
                 .recovers_as(format!("no migration from {node} fails any more"))
-                .fix(format!(
-                    "Remove the cause. The task history of {node} has the whole log."
+                .look(format!(
+                    "Look at the failed migration in the task history of {node}."
                 ))
-                .fix("Or stop an HA guest: `ha-manager set SERVICE --state stopped`.")
         }
         MigrationFault::NotStarted(guests) => {
             let first = guests.first()?;
             let node = &first.node;
             let names = Guest::name_some(guests);
 
-            Words::new(
-                format!("{names} cannot migrate from {node}"),
-                "HA keeps trying, but no migration begins",
-            )
-            .seen_on(
-                node,
-                Family::Ha,
-                format!("manager_status: {first} is moving"),
-            )
-            .seen_on(node, Family::Tasks, "no migration task")
-            .fix(format!(
-                "`journalctl -u pve-ha-lrm` on {node} shows the reason."
-            ))
+            Words::new(format!("{names} cannot migrate from {node}"))
+                .seen_on(
+                    node,
+                    Family::Ha,
+                    format!("manager_status: {first} is moving"),
+                )
+                .seen_on(node, Family::Tasks, "no migration task")
+                .read(node, "journalctl -u pve-ha-lrm -n 30")
         }
     })
 }

@@ -1,6 +1,5 @@
 //! The words for a node as a machine.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
 use facts::journal::{Certainty, Meaning, Mishap, RECORD_DAYS, RecordEntry, Symptom, SymptomKind};
@@ -10,7 +9,7 @@ use facts::report::Family;
 use facts::shell;
 use facts::text::counted;
 
-use super::Words;
+use super::{Step, Words};
 use crate::cluster::witness::Topic;
 use crate::element::Element;
 use crate::fault::{Difference, Distress, Drift, HostFault, Shortage};
@@ -22,7 +21,12 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
     let node = at.node().map_or("any node", |node| node.as_str());
     match kind {
         HostFault::Fails { first, others } => {
-            let mut words = Words::new(symptom(&node, first), &first.quote).seen(&first.quote);
+            // Only the line tells which disk or card it is.
+            let mut words = Words::failed(
+                symptom(&node, first),
+                format!("{node} logs \"{}\"", first.quote),
+            )
+            .seen(&first.quote);
             for other in others {
                 // A container can choose the text of these lines, so they stay out of messages.
                 let is_foreign = matches!(
@@ -34,44 +38,36 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
                     words = words.seen(&other.quote);
                 }
             }
-            words.fix(format!("On {node}, {}", symptom_remedy(first)))
+            words.step(symptom_step(node, first))
         }
-        HostFault::Unsynchronised {
-            nodes,
-            without_server,
-        } => {
+        HostFault::Unsynchronised(nodes) => {
             let node = listed(nodes);
-            let detail = match without_server.as_slice() {
-                [] => String::new(),
-                nodes => format!("chrony follows no server on {}", listed(nodes)),
-            };
-            Words::new(format!("the clock is not synchronised on {node}"), detail)
+            Words::new(format!("the clock is not synchronised on {node}"))
                 .in_short("it is not synchronised")
                 .seen("the kernel's clock state: not synchronised")
-                .fix(format!("`chronyc sources -v` on {node}: is a server reachable (UDP 123)? `timedatectl` shows if NTP is active."))
+                .look(format!(
+                    "Check that a time server answers {node} (UDP port 123)."
+                ))
         }
         HostFault::Expires(certificates) => {
             let expiries = listed(certificates.iter().map(|(name, left_s)| match left_s {
                 ..0 => format!("{name} has expired"),
                 _ => format!("{name} expires in {}", counted(left_s / 86_400, "day")),
             }));
-            Words::new(format!("a certificate of {at} needs renewal"), &expiries)
+            Words::failed(format!("a certificate of {at} needs renewal"), &expiries)
                 .seen(expiries)
-                .fix(format!("`pvecm updatecerts` on {node} renews pve-ssl.pem; for ACME: `pvenode acme cert renew`."))
+                .look(format!("Renew it in the certificate settings of {node}."))
         }
-        HostFault::Drifted(drifts) => {
-            let mut words = Words::new(format!("corosync.conf of {node} has drifted"), "");
-            for drift in drifts {
-                words = words.and(&drift.to_string());
-            }
-            words
-                .seen("/etc/corosync/corosync.conf")
-                .fix(format!(
-                    "On {node}, run `diff /etc/pve/corosync.conf /etc/corosync/corosync.conf`; `journalctl -u corosync` says why a \
-                     reload failed. Keep a copy of both files. Write the right content to a third, with a config_version above both. Test it with \
-                     `corosync -t -c COPY`, and copy it to /etc/pve/corosync.conf. Do not restart corosync."
-                ))
-        }
+        HostFault::Drifted(drifts) => Words::failed(
+            format!("corosync.conf of {node} has drifted"),
+            listed(drifts.first()),
+        )
+        .seen(listed(drifts))
+        .read(
+            node,
+            "diff /etc/pve/corosync.conf /etc/corosync/corosync.conf",
+        )
+        .caution("Do not restart corosync."),
         HostFault::Unreliable(entries) => describe_record(node, entries),
         HostFault::Overloaded(shortage) => describe_overload(node, shortage),
         HostFault::Unstable { worst, all } => describe_complaints(worst, all),
@@ -91,9 +87,9 @@ pub(super) fn describe(at: &Element, kind: &HostFault) -> Words {
 fn describe_collector_skew(ahead_ms: i64, nodes: usize) -> Words {
     let offset = clock_offset(ahead_ms.saturating_neg());
     let headline = format!("the collector's clock is {offset} the clocks of its {nodes} nodes");
-    Words::new(headline, "they agree among themselves")
+    Words::new(headline)
         .seen(format!("skew {ahead_ms} ms"))
-        .fix("Check the collector's own clock: `timedatectl`, `chronyc tracking`.")
+        .look("Check the time service of the collector.")
 }
 
 fn describe_skew(node: &str, ahead_ms: i64, has_median: bool) -> Words {
@@ -103,12 +99,10 @@ fn describe_skew(node: &str, ahead_ms: i64, has_median: bool) -> Words {
         false => "the collector's",
     };
 
-    Words::new(format!("the clock of {node} is {offset} {reference}"), "")
+    Words::new(format!("the clock of {node} is {offset} {reference}"))
         .seen(format!("skew {ahead_ms} ms"))
-        .fix(format!(
-            "Run `chronyc tracking` and `chronyc sources` on {node}. HA and Ceph depend on the clock: do not let it \
-             jump back while guests are moved."
-        ))
+        .look(format!("Check the time service of {node}."))
+        .caution("Do not let the clock jump back while guests move.")
 }
 
 /// Formats an offset as `5.2 s behind`.
@@ -119,29 +113,18 @@ fn clock_offset(ahead_ms: i64) -> String {
 }
 
 fn describe_record(node: &str, entries: &[RecordEntry]) -> Words {
-    let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-    for entry in entries {
-        *counts.entry(mishap_name(&entry.mishap)).or_default() += 1;
-    }
-    let parts = Vec::from_iter(counts.iter().map(|(noun, count)| counted(*count, noun)));
-    let last = entries.last().map(format_entry_time).unwrap_or_default();
-
-    let mut words = Words::new(
-        format!(
-            "{node} failed {} times in {RECORD_DAYS} days",
-            entries.len()
-        ),
-        parts.join(", "),
-    )
-    .and(&format!("last on {last}"));
+    let mut words = Words::new(format!(
+        "{node} failed {} times in {RECORD_DAYS} days",
+        entries.len()
+    ));
     for entry in entries.iter().rev().take(MAX_QUOTED) {
-        let time = format_entry_time(entry);
-        words = match entry.quote.as_str() {
-            "" => words.seen(format!("{time}: {}", mishap_name(&entry.mishap))),
-            quote => words.seen(format!("{time}: {quote}")),
-        };
+        let time = super::clock(entry.at.as_millisecond());
+        let reading = format!("{time}, {}: {}", mishap_name(&entry.mishap), entry.quote);
+        words = words.seen(reading.trim_end_matches(": "));
     }
-    words.fix("Find the cause before you rely on this node: `quorate why` shows what preceded each outage.")
+    words.look(format!(
+        "Find the cause with `quorate why {node} --since 30d`."
+    ))
 }
 
 fn mishap_name(mishap: &Mishap) -> String {
@@ -156,10 +139,6 @@ fn mishap_name(mishap: &Mishap) -> String {
     }
 }
 
-fn format_entry_time(entry: &RecordEntry) -> String {
-    super::clock(entry.at.as_millisecond())
-}
-
 fn describe_overload(node: &str, shortage: &Shortage) -> Words {
     let (resource, percent) = (shortage.resource, shortage.waiting_percent);
     let mut detail = format!("processes wait for {resource} {percent} % of the time");
@@ -167,10 +146,11 @@ fn describe_overload(node: &str, shortage: &Shortage) -> Words {
         detail = format!("{detail}, at load {load} on {threads} threads");
     }
 
-    Words::new(format!("{node} is overloaded"), &detail).seen(detail).fix(format!(
-        "Wait, or stop or move guests: `top` on {node} shows the cause. An overloaded node can miss its HA \
-         watchdog when another node leaves."
-    ))
+    Words::new(format!("{node} is overloaded"))
+        .seen(detail)
+        .look(format!(
+            "Look for what takes the {resource} of {node}, and stop or move it."
+        ))
 }
 
 fn describe_complaints(worst: &Distress, all: &[Distress]) -> Words {
@@ -184,21 +164,13 @@ fn describe_complaints(worst: &Distress, all: &[Distress]) -> Words {
         _ => "the HA manager stalled",
     };
 
-    let mut words = Words::new(format!("{news} on {node}"), "");
-    let mut others = Vec::new();
+    let alike = all.iter().filter(|other| other.meaning == worst.meaning);
+    let mut words = Words::new(format!("{news} on {}", listed(alike.map(|it| &it.node))));
     for complaint in all {
         words = words.seen_on(&complaint.node, Family::Journal, &complaint.line);
-        if complaint.meaning == worst.meaning && complaint.node != *node {
-            others.push(&complaint.node);
-        }
     }
-    if !others.is_empty() {
-        words = words.and(&format!("also on {}", listed(others)));
-    }
-
-    words.and(&worst.line).fix(format!(
-        "Find the cause before you take a node down: `journalctl -u corosync -u pve-cluster -u pve-ha-lrm --since -15min` \
-         on {node}. Look for load on the node, its disk or corosync's network."
+    words.look(format!(
+        "Look for load on {node}, its disk or corosync's network."
     ))
 }
 
@@ -211,16 +183,14 @@ fn describe_disagreement(
         None => "the nodes contradict each other".to_owned(),
     };
     let names = enumerated(topics.iter().map(|(topic, _)| topic_name(*topic)));
-    let first_sides = topics.iter().take(1).flat_map(|(_, sides)| sides);
-    let parties = Vec::from_iter(first_sides.map(listed)).join(" against ");
 
-    let mut words = Words::new(headline, format!("about {names} ({parties})"));
+    let mut words = Words::new(format!("{headline} about {names}"));
     for (topic, sides) in topics {
         for node in sides.iter().filter_map(|side| side.first()) {
             words = words.seen_on(node, topic.family(), topic_name(*topic));
         }
     }
-    words.fix(dispute_remedy(dissenter))
+    words.look(dispute_remedy(dissenter))
 }
 
 fn topic_name(topic: Topic) -> &'static str {
@@ -267,27 +237,35 @@ pub fn symptom(node: &impl fmt::Display, symptom: &Symptom) -> String {
     }
 }
 
-fn symptom_remedy(symptom: &Symptom) -> String {
-    let advice = match (symptom.kind, symptom.daemon) {
+fn symptom_step(node: &str, symptom: &Symptom) -> Step {
+    let read = |command: String| Step::Read {
+        node: node.to_owned(),
+        command,
+    };
+    Step::Look(match (symptom.kind, symptom.daemon) {
         (SymptomKind::DaemonDead, Some(daemon)) => {
-            let unit = daemon.unit();
-            return format!("read `journalctl -b -u {unit}`, then run `systemctl start {unit}`.");
+            return read(format!("journalctl -u {} -n 30", daemon.unit()));
+        }
+        (SymptomKind::DaemonDead | SymptomKind::CardErrors | SymptomKind::OtherErrors, _) => {
+            return read("journalctl -k -p warning -n 30".to_owned());
         }
         (SymptomKind::DaemonCrash | SymptomKind::ProcessCrashes, _) => {
-            return "check the packages with `dpkg --verify`, and test the memory.".to_owned();
+            format!("Check the packages and the memory of {node}.")
         }
         (SymptomKind::StorageFailure | SymptomKind::StorageErrors, _) => {
-            "Check the disk with `smartctl -a`, and its cable. Move the guests and check their backups."
+            format!("Move the guests off {node}, and check that disk.")
         }
         (SymptomKind::MachineCheck | SymptomKind::CorrectedErrors, _) => {
-            "Move the guests away, and check memory, CPU and cooling."
+            format!("Move the guests off {node}, and check its memory, CPU and cooling.")
         }
-        (SymptomKind::KernelFault, _) => "Move the guests away, and reboot the node.",
-        (SymptomKind::OutOfMemory, _) => "Check which guest was killed, and free some memory.",
-        (SymptomKind::HungTasks, _) => "Look for a disk or a file server that does not answer.",
-        _ => "The lines name the driver or the device.",
-    };
-    format!("read `journalctl -k -p warning`. {advice}")
+        (SymptomKind::KernelFault, _) => format!("Move the guests off {node}, and reboot it."),
+        (SymptomKind::OutOfMemory, _) => {
+            format!("Check which guest {node} has killed, and free some memory.")
+        }
+        (SymptomKind::HungTasks, _) => {
+            format!("Look for a disk or a file server that does not answer {node}.")
+        }
+    })
 }
 
 impl fmt::Display for Drift {

@@ -5,61 +5,51 @@ use std::collections::BTreeSet;
 use facts::name::NodeName;
 use facts::name::list::listed;
 use facts::report::Family;
-use facts::shell;
-use facts::text::counted;
 
-use super::PING_HEADERS_BYTES;
-use super::{Words, path};
+use super::{Loss, Step, Words, name_port, path};
+use crate::world::World;
+
 use crate::fault::{KnetFault, KnetTrouble};
 use crate::world::place::Extent;
 use crate::world::transfer::Transfer;
 
-pub(super) fn describe(fault: &KnetFault, witnesses: &[(NodeName, Family)]) -> Words {
-    let (detail, reading) = match &fault.trouble {
-        KnetTrouble::Down { networks_left } if fault.is_whole_network => {
-            let left = match networks_left {
-                0 => "no link is left".to_owned(),
-                1 => "one link is left".to_owned(),
-                left => format!("{left} links are left"),
-            };
-            (left, "all peers are disconnected")
+pub(super) fn describe(
+    world: &World<'_>,
+    fault: &KnetFault,
+    witnesses: &[(NodeName, Family)],
+) -> Words {
+    let reading = match &fault.trouble {
+        KnetTrouble::Down { .. } => "peers are disconnected".to_owned(),
+        KnetTrouble::OneWay(_) => "the two ends disagree".to_owned(),
+        KnetTrouble::Flaps(rate) => format!("a link changed {rate}"),
+        KnetTrouble::Slow { us } => format!("{}.{} ms on average", us / 1_000, us % 1_000 / 100),
+        KnetTrouble::Lossy { permille } => {
+            format!("about {} % of the pings are lost", (permille + 5) / 10)
         }
-        KnetTrouble::Down { .. } => (String::new(), "peers are disconnected"),
-        KnetTrouble::OneWay(ways) => (describe_directions(ways), "the two ends disagree"),
-        KnetTrouble::Flaps(rate) => (
-            format!(
-                "it changed {} times within {} min",
-                rate.times,
-                rate.window_ms / 60_000
-            ),
-            "the state of its links",
-        ),
-        KnetTrouble::Slow { us } => (
-            format!("{}.{} ms on average", us / 1_000, us % 1_000 / 100),
-            "the latency of its links",
-        ),
-        KnetTrouble::Lossy { permille } => (
-            format!("about {} % of the pings", (permille + 5) / 10),
-            "unanswered pings on its links",
-        ),
-        KnetTrouble::Narrow { passes, allowed } => (
-            format!("corosync measures {passes} bytes, though the interfaces have MTU {allowed}"),
-            "the MTU of its links",
-        ),
-        KnetTrouble::Retransmits(counts) => (
-            listed(counts.iter().map(|(node, count)| format!("{node} {count}"))),
-            "stats.srp.mcast_retx rose",
-        ),
+        KnetTrouble::Narrow { passes, allowed } => {
+            format!("corosync measures {passes} bytes, though the interfaces have MTU {allowed}")
+        }
+        KnetTrouble::Retransmits(counts) => {
+            let counts = counts.iter().map(|(node, count)| format!("{node} {count}"));
+            format!("retransmits: {}", listed(counts))
+        }
     };
 
-    let mut words = Words::new(headline(fault), detail)
-        .and_all(&describe_place(fault))
-        .fix(fix(&fault.trouble));
+    let mut words = match &fault.transfer {
+        Some(transfer) => {
+            let wait =
+                "It ends with that task. Limit its bandwidth, or give corosync a card of its own.";
+            Words::new(describe_transfer(transfer))
+                .harm(Loss::Redundancy, headline(fault))
+                .step(Step::Wait(wait.to_owned()))
+                .in_short(headline(fault))
+        }
+        None => path::at(&fault.place, headline(fault))
+            .harm(Loss::Redundancy, "")
+            .look(step(world, fault)),
+    };
     for (node, family) in witnesses {
-        words = words.seen_on(node, *family, reading);
-    }
-    if let Some(transfer) = &fault.transfer {
-        words = words.and(&describe_transfer(transfer));
+        words = words.seen_on(node, *family, &reading);
     }
     words
 }
@@ -93,38 +83,6 @@ fn headline(fault: &KnetFault) -> String {
     }
 }
 
-fn describe_place(fault: &KnetFault) -> Vec<String> {
-    let place = &fault.place;
-    match &place.extent {
-        Extent::Node(_) => Vec::new(),
-        Extent::Port(plug) if plug.switch.is_none() && plug.peer.is_none() => {
-            vec![format!("it fails at {} or its switch port", plug.id.1)]
-        }
-        Extent::Between if fault.is_whole_network => vec![path::alternatives(place)],
-        Extent::Between => path::suspects(place),
-        _ => vec![
-            format!("it fails at {}", path::name(place)),
-            path::alternatives(place),
-        ],
-    }
-}
-
-fn describe_directions(ways: &[[NodeName; 2]]) -> String {
-    match ways {
-        [[deaf, heard]] => format!("{heard} hears {deaf}, and {deaf} does not hear {heard}"),
-        _ => {
-            let deaf = BTreeSet::from_iter(ways.iter().map(|[deaf, _]| deaf));
-            let unheard = BTreeSet::from_iter(ways.iter().map(|[_, unheard]| unheard));
-            format!(
-                "on {}, nothing from {} arrives at {}",
-                counted(ways.len(), "connection"),
-                listed(unheard),
-                listed(deaf)
-            )
-        }
-    }
-}
-
 fn describe_transfer(transfer: &Transfer) -> String {
     let Transfer {
         task,
@@ -149,25 +107,31 @@ fn describe_transfer(transfer: &Transfer) -> String {
     format!("the {what} {verb} {port} of {node}")
 }
 
-fn fix(trouble: &KnetTrouble) -> String {
-    match trouble {
-        KnetTrouble::Down { .. } => "Ping between the nodes over this link; `corosync-cfgtool -n` shows the addresses. Then check cables, \
-             switch ports, VLANs and the firewall (UDP 5405 and up).",
-        KnetTrouble::OneWay(_) => "Packets get through in one direction only. Check the firewall (UDP 5405 and up) on the node that does not \
-             hear, then VLANs and cables. `corosync-cfgtool -s` shows the link.",
-        KnetTrouble::Flaps(_) => "Check the ports under it (`ethtool -S`, carrier changes) and the switch's log. Look for two machines with \
-             one address. Do not restart corosync for it.",
-        KnetTrouble::Slow { .. } => "Look for load on that network (backup, storage, migration), for a slow or full uplink between switches, \
-             and at `ping -I OWN PEER`. Corosync needs less than 2 ms.",
-        KnetTrouble::Lossy { .. } => "Check the error and drop counters of the ports under that link (`ethtool -S`) and of their switch \
-             ports. Then check the cable, and look for traffic that fills the port.",
-        KnetTrouble::Retransmits(_) => "Something loses or delays packets. Check the errors and the load of the ports under corosync's addresses, \
-             the latency (`corosync-cmapctl -m stats | grep latency`), and whether backup, storage or migration shares the network.",
+fn step(world: &World<'_>, fault: &KnetFault) -> String {
+    let place = match &fault.place.extent {
+        Extent::Port(plug) => name_port(world, &plug.id.0, &plug.id.1),
+        _ => path::where_to_look(&fault.place),
+    };
+    match &fault.trouble {
+        KnetTrouble::Down { .. } => {
+            format!("Check the cable, the VLAN and the firewall at {place}.")
+        }
+        KnetTrouble::OneWay(ways) => {
+            let deaf = BTreeSet::from_iter(ways.iter().map(|[deaf, _]| deaf));
+            format!(
+                "Check the firewall of {} (UDP 5405 and up), then the cable.",
+                listed(deaf)
+            )
+        }
+        KnetTrouble::Flaps(_) | KnetTrouble::Lossy { .. } => {
+            format!("Check the cable and the error counters at {place}.")
+        }
+        KnetTrouble::Slow { .. } => format!("Look for traffic that fills {place}."),
+        KnetTrouble::Retransmits(_) => {
+            "Check the errors and the load of corosync's ports.".to_owned()
+        }
         KnetTrouble::Narrow { allowed, .. } => {
-            let ping = shell!("ping -M do -s {} ADDRESS", allowed.saturating_sub(PING_HEADERS_BYTES));
-            return format!("Allow frames of {allowed} bytes on every switch port of this network, or set the interfaces to \
-                 1500. `{ping}` between two nodes shows whether it passes.");
+            format!("Allow frames of {allowed} bytes at {place}.")
         }
     }
-    .to_owned()
 }

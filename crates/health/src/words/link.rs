@@ -3,16 +3,17 @@
 use std::fmt;
 
 use facts::name::{IfaceName, NodeName, enumerated};
-use facts::report::Family;
-use facts::shell;
+use facts::report::{Facts as _, Family};
 
-use super::Words;
+use super::{Step, Words, name_port};
 use crate::element::Element;
 use crate::fault::{LinkFault, PortCount, PortOutage, Rate, Than};
+use crate::topology::Defect;
+use crate::world::World;
 
-pub(super) fn describe(at: &Element, kind: &LinkFault) -> Words {
+pub(super) fn describe(world: &World<'_>, at: &Element, kind: &LinkFault) -> Words {
     let Some((node, name)) = at.interface() else {
-        return Words::new(format!("{at} {}", predicate(kind)), detail(kind));
+        return Words::new(format!("{at} {}", predicate(kind)));
     };
 
     let clause = format!("{name} {}", predicate(kind));
@@ -22,52 +23,52 @@ pub(super) fn describe(at: &Element, kind: &LinkFault) -> Words {
         ..
     } = kind
     {
-        return port_outage(node, name, *is_disabled, outage).in_short(clause);
+        return port_outage(world, node, name, *is_disabled, outage).in_short(clause);
     }
 
-    let reading = match kind {
-        LinkFault::Hung(hang) => hang.last_line.clone(),
-        _ => format!("{name}: {}", detail(kind)),
-    };
-    Words::new(
-        format!("{name} of {node} {}", predicate(kind)),
-        detail(kind),
-    )
-    .in_short(clause)
-    .seen(reading)
-    .fix(fix(node, name, kind))
+    Words::new(format!("{name} of {node} {}", predicate(kind)))
+        .in_short(clause)
+        .seen(format!("{name}: {}", detail(kind)))
+        .step(step(world, node, name, kind))
 }
 
-fn port_outage(node: &NodeName, name: &IfaceName, is_disabled: bool, outage: &PortOutage) -> Words {
+fn port_outage(
+    world: &World<'_>,
+    node: &NodeName,
+    name: &IfaceName,
+    is_disabled: bool,
+    outage: &PortOutage,
+) -> Words {
     let mut ends = vec![(node, name)];
     ends.extend(outage.other_end.as_ref().and_then(Element::interface));
     ends.sort();
 
-    let (headline, fix) = if is_disabled {
-        let enable = shell!("ip link set {} up", name);
-        (
-            format!("{node} {name} is disabled"),
-            format!("On {node}: `{enable}`."),
-        )
+    let mut words = if is_disabled {
+        // A card that was reset has lost its addresses too, so to bring its link up is not enough.
+        let defect = Defect::Disabled(name.clone());
+        Words::new(format!("{node} {name} is disabled")).step(Step::reload_or_look(
+            world,
+            node,
+            Some(&defect),
+            name,
+        ))
     } else if outage.other_end.is_some() {
         let ends = enumerated(ends.iter().map(|(node, name)| format!("{node} {name}")));
-        (
-            format!("the cable between {ends} is down"),
-            format!("Check the cable between {ends}."),
-        )
+        Words::new(format!("the cable between {ends} is down"))
+            .look("Check that cable at both ends.")
     } else {
         let state = match (outage.has_carrier, outage.was_seen_up) {
             (true, _) => "is not used by its bond",
             (false, true) => "lost link",
             (false, false) => "has no link",
         };
-        (
-            format!("{node} {name} {state}"),
-            format!("Check the cable of {name} on {node}, and its switch port."),
-        )
+        Words::new(format!("{node} {name} {state}")).step(check_cables(
+            world,
+            node,
+            std::slice::from_ref(name),
+        ))
     };
 
-    let mut words = Words::new(headline, "").fix(fix);
     for (node, name) in ends {
         words = words.seen_on(node, Family::Links, format!("{name}: no link"));
     }
@@ -106,9 +107,7 @@ fn predicate(kind: &LinkFault) -> String {
 fn detail(kind: &LinkFault) -> String {
     match kind {
         LinkFault::NoLink { .. } => String::new(),
-        LinkFault::Hung(hang) => {
-            format!("it stopped sending {}, while its link stayed up", hang.rate)
-        }
+        LinkFault::Hung(hang) => format!("{}: {}", hang.rate, hang.last_line),
         LinkFault::Flaps { changes, .. } => format!("its link changed {changes}"),
         LinkFault::HalfDuplex => "it loses frames under load".into(),
         LinkFault::Errors(errors) => format!(
@@ -143,78 +142,65 @@ fn detail(kind: &LinkFault) -> String {
     }
 }
 
-fn fix(node: &NodeName, name: &IfaceName, kind: &LinkFault) -> String {
-    match kind {
-        LinkFault::NoLink { .. } => check_cables(node, name, std::slice::from_ref(name)),
+/// No step takes a port down, because it can be the node's last one.
+fn step(world: &World<'_>, node: &NodeName, name: &IfaceName, kind: &LinkFault) -> Step {
+    let port = name_port(world, node, name);
+    Step::Look(match kind {
+        LinkFault::NoLink { .. } => return check_cables(world, node, std::slice::from_ref(name)),
         LinkFault::LacksPorts(count) if !count.down.is_empty() => {
-            check_cables(node, name, &count.down)
+            return check_cables(world, node, &count.down);
         }
-        LinkFault::LacksPorts(count) if count.refused.is_empty() => format!(
-            "Run `ip -br link` on {node}: was a port renamed? `journalctl -b -k` shows cards that did not start. \
-             `ifquery -a -c` compares the running network with the configuration."
-        ),
-        LinkFault::Hung(_) => format!(
-            "Only if the node is reachable without {name}: `{}`, then `up`. For e1000e, `{}` keeps it \
-             from coming back.",
-            shell!("ip link set {} down", name),
-            shell!("ethtool -K {} tso off gso off", name)
-        ),
-        LinkFault::Flaps { ports, .. } if ports.is_empty() => format!(
-            "Replace the cable or the transceiver of {name}, then the switch port. Until then `{}` \
-             keeps a bond from using it; only if the bond has another port that is up.",
-            shell!("ip link set {} down", name)
-        ),
-        LinkFault::Flaps { .. } => format!(
-            "All ports of {name} fail together: check the switch that they share, and its log at these \
-             times. `{}` on {node} has them.",
-            shell!("journalctl -k | grep {}", name)
-        ),
-        LinkFault::HalfDuplex | LinkFault::Slow { .. } => format!(
-            "Replace the cable of {name}, and check that it and its switch port use autonegotiation; \
-             `{}` on {node} shows what both sides offer.",
-            shell!("ethtool {}", name)
-        ),
-        LinkFault::Errors(_) => format!(
-            "Replace the cable or the transceiver of {name}, then the switch port; check the switch's \
-             counters of the other side too. `{}` on {node} shows what is counted.",
-            shell!("ip -s -s link show {}", name)
-        ),
-        LinkFault::Overflows { .. } => format!(
-            "Look for traffic that fills {name}, and for high CPU load. `{}` on {node} shows whether its \
-             receive ring can be larger.",
-            shell!("ethtool -g {}", name)
-        ),
-        LinkFault::FailsOver(_) => format!(
-            "Check the ports of {name}, and that its `arp_ip_target` always answers. \
-             `bond-primary-reselect failure` stops it from switching back each time."
-        ),
-        LinkFault::Unmonitored => format!(
-            "Write `bond-miimon 100` below `iface {name}` in /etc/network/interfaces, check with \
-             `ifreload -a -s` and apply it in a separate maintenance."
-        ),
-        LinkFault::PortUnanswered(_) | LinkFault::Churned { .. } => format!(
-            "Check that the cable of {name} is in the right switch port, and that this port is in the \
-             bond's LACP group and not suspended."
-        ),
-        LinkFault::LacpSplit { partners, .. } if partners.len() > 1 => format!(
-            "Check if a cable of {name} is in the wrong switch. If the switches are an MLAG pair, check \
-             their peer link: without it each uses its own LACP id."
-        ),
+        LinkFault::LacksPorts(count) if count.refused.is_empty() => {
+            return Step::reload_or_look(world, node, None, format!("the ports of {name}"));
+        }
+        LinkFault::Unmonitored => {
+            return Step::Set {
+                node: node.to_string(),
+                interfaces: vec![name.clone()],
+                line: "bond-miimon 100".to_owned(),
+            };
+        }
+        LinkFault::Hung(_) => format!("Check the driver and the offloading of {node} {name}."),
+        LinkFault::Flaps { ports, .. } if !ports.is_empty() => {
+            format!("Check the switch of {port}, and its log.")
+        }
+        LinkFault::Flaps { .. } | LinkFault::Errors(_) => {
+            format!("Replace the cable or the transceiver of {port}.")
+        }
+        LinkFault::HalfDuplex | LinkFault::Slow { .. } => {
+            format!("Check the cable of {port}, and autonegotiation at both ends.")
+        }
+        LinkFault::Overflows { .. } => format!("Look for the traffic that fills {node} {name}."),
+        LinkFault::FailsOver(_) => {
+            format!("Check that the ARP target of {node} {name} always answers.")
+        }
+        LinkFault::PortUnanswered(_) | LinkFault::Churned { .. } => {
+            format!("On the switch, check that {port} is in the bond's LACP group.")
+        }
+        LinkFault::LacpSplit { partners, .. } if partners.len() > 1 => {
+            format!("Check the cables of {port}, and the link between its switches.")
+        }
         LinkFault::LacksPorts(_)
         | LinkFault::BondUnanswered { .. }
-        | LinkFault::LacpSplit { .. } => format!(
-            "On the switch, put all ports of {name} into one LACP group with one key; a static group \
-             does not answer."
-        ),
-    }
+        | LinkFault::LacpSplit { .. } => {
+            format!("On the switch, put all ports of {port} into one LACP group.")
+        }
+    })
 }
 
-fn check_cables(node: &NodeName, name: &IfaceName, ports: &[IfaceName]) -> String {
-    format!(
-        "Check the cable and the switch port of {} on {node}; `{}` says whether there is a link.",
-        enumerated(ports),
-        shell!("ethtool {}", ports.first().unwrap_or(name))
-    )
+fn check_cables(world: &World<'_>, node: &NodeName, ports: &[IfaceName]) -> Step {
+    let mut links = ports.iter().filter_map(|port| world.node(node)?.link(port));
+    if let Some(link) = links.find(|link| link.admin_up == Some(false)) {
+        return Step::reload_or_look(
+            world,
+            node,
+            Some(&Defect::Disabled(link.name.clone())),
+            &link.name,
+        );
+    }
+
+    let ports = enumerated(ports.iter().map(|port| name_port(world, node, port)));
+    Step::Look(format!("Check the cable of {ports}."))
 }
 
 fn are(ports: &[IfaceName], what: &str) -> String {

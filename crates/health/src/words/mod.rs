@@ -1,4 +1,4 @@
-//! Puts faults into words. Nothing here decides anything, and no code reads the result.
+//! Puts faults into words. The facts choose the step here, and no code reads a sentence.
 
 mod boot;
 mod card;
@@ -8,6 +8,7 @@ mod host;
 mod knet;
 mod link;
 mod network;
+mod news;
 mod own;
 mod path;
 mod presence;
@@ -17,60 +18,61 @@ mod rejoin;
 mod setting;
 mod storage;
 mod time;
-mod vlan_set;
 mod watchdog;
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
-use facts::name::enumerated;
+use facts::name::{enumerated, first_few};
 
 use crate::element::purpose::{self, Purpose};
+use crate::fault::NETWORK_FILE;
 use crate::fault::{ExitReason, Fault, Kind};
+use crate::topology::Defect;
 use crate::topology::Need;
+use crate::world::World;
 use facts::name::IfaceName;
 use facts::name::NodeName;
+use facts::name::list::listed;
 use facts::report::Family;
+use facts::text::counted;
 
-/// The size of the IPv4 and ICMP headers.
-const PING_HEADERS_BYTES: u32 = 28;
+/// The number of needs that a harm names.
+const MAX_NEEDS: usize = 2;
 
+pub use crate::element::vlan_set::VlanSet;
+pub use crate::fault::Step;
 pub use card::filter_step;
 pub use host::{dispute_remedy, symptom};
+pub use news::{Attribution, Loss, News, PersonAction, describe_guests};
 pub use own::unmatched_route;
-pub use path::plugged_into;
-pub use time::{clock, exact_time, period, set_time_zone, time_of_day};
-pub use vlan_set::VlanSet;
-pub use watchdog::coming_resets;
+pub use time::{clock, exact_time, hour_and_minute, period, set_time_zone, time_of_day};
+pub(crate) use watchdog::announce_resets;
+pub use watchdog::describe as describe_stall;
 
 /// Everything that a person reads about one fault.
 #[derive(Debug, Default)]
 pub struct Words {
-    pub headline: String,
+    pub news: News,
     /// The headline for a place that already names the node.
     pub clause: String,
-    /// The numbers, lists and consequences.
-    pub details: Vec<String>,
     /// A short form of the readings that show the fault. Journal lines are verbatim.
     pub evidence: Vec<String>,
     /// The same, where the witnesses have read different things.
     pub readings: Vec<(NodeName, Family, String)>,
-    /// The steps of the fix.
-    pub fix: Vec<String>,
     /// The headline for its end, if that of its name is too general.
     pub recovery: String,
-    /// If the headline announces a reset: the headline and the details for when its time has passed.
-    pub without_reset: Option<(String, Vec<String>)>,
 }
 
-pub fn describe(fault: &Fault) -> Words {
+pub fn describe(world: &World<'_>, fault: &Fault) -> Words {
     match &fault.kind {
-        Kind::Setting(kind) => setting::describe(&fault.at, kind),
-        Kind::Network(kind) => network::describe(fault, kind),
-        Kind::Path(kind) => path::describe(kind),
+        Kind::Setting(kind) => setting::describe(world, &fault.at, kind),
+        Kind::Network(kind) => network::describe(world, fault, kind),
+        Kind::Path(kind) => path::describe(world, kind),
         Kind::Card(kind) => card::describe(&fault.at, kind),
-        Kind::Knet(kind) => knet::describe(kind, &fault.witnesses),
+        Kind::Knet(kind) => knet::describe(world, kind, &fault.witnesses),
         Kind::Loop(kind) => path::describe_loop(&fault.at, kind),
-        Kind::Storage(kind) => storage::describe(&fault.at, kind),
+        Kind::Storage(kind) => storage::describe(world, &fault.at, kind),
         Kind::Ceph(kind) => ceph::describe(&fault.at, kind),
         Kind::Ha(kind) => ha::describe(&fault.at, kind),
         Kind::Qdevice(kind) => qdevice::describe(kind),
@@ -83,81 +85,131 @@ pub fn describe(fault: &Fault) -> Words {
         Kind::Rejoin(kind) => rejoin::describe(kind),
         Kind::Replication(kind) => storage::describe_replication(&fault.at, kind),
         Kind::Own(kind) => own::describe(&fault.at, kind),
-        Kind::Unexplained => Words::new(
-            format!("{} is unreachable", fault.at),
-            "the cause is unknown",
-        )
+        Kind::Unexplained => Words::new(format!(
+            "{} is unreachable, for an unknown reason",
+            fault.at
+        ))
         .seen("no path works")
-        .fix(format!(
-            "`quorate network {}` shows the path, and what is known about each part of it.",
+        .look(format!(
+            "Follow its path with `quorate network {}`.",
             enumerated(fault.at.nodes())
         )),
-        Kind::Link(kind) => link::describe(&fault.at, kind),
+        Kind::Link(kind) => link::describe(world, &fault.at, kind),
     }
 }
 
-/// Adds to the headline of a port's fault that further ports of its node have no link either.
-pub fn with_further_ports(headline: &str, ports: &BTreeSet<&IfaceName>) -> String {
-    format!("{headline}, after {}", enumerated(ports))
+/// Adds to the cause of a port's fault that further ports of its node had lost their links before.
+pub(crate) fn with_further_ports(cause: &str, ports: &BTreeSet<&IfaceName>) -> String {
+    format!("{cause}, after {}", enumerated(ports))
 }
 
-/// Returns `no path to storage nas1, corosync link 1 is down`. Empty if no need is lost.
-pub fn lost_needs(needs: &[&Need]) -> String {
-    let purposes = BTreeSet::from_iter(needs.iter().map(|need| &need.purpose)).into_iter();
-    let (links, others): (Vec<&Purpose>, Vec<&Purpose>) =
-        purposes.partition(|purpose| matches!(purpose, Purpose::Corosync(_)));
+/// Describes the needs that are `lost`, or else those that are `impaired`. `None` if there are none.
+pub(crate) fn harm_to_needs(
+    lost: &[(&NodeName, &Need)],
+    impaired: &[(&NodeName, &Need)],
+) -> Option<(Loss, String)> {
+    let mut needs = Vec::from_iter(if lost.is_empty() { impaired } else { lost });
+    // One link of several is only redundancy, and so is a network in which no guest runs yet.
+    let is_spare = |need: &Need| {
+        need.is_corosync() || (need.purpose.is_guest_network() && need.guests.is_empty())
+    };
+    let mut loss = Loss::Redundancy;
+    if needs.iter().any(|(_, need)| !is_spare(need)) {
+        needs.retain(|(_, need)| !is_spare(need));
+        loss = Loss::Service;
+    }
 
-    let mut clauses = Vec::new();
-    if !others.is_empty() {
-        clauses.push(format!("no path to {}", purpose::listed(others)));
+    let nodes = BTreeSet::from_iter(needs.iter().map(|(node, _)| node));
+    let purposes: BTreeSet<&Purpose> = needs.iter().map(|(_, need)| &need.purpose).collect();
+    let names = purpose::names(purposes);
+    let is = if names.len() == 1 { "is" } else { "are" };
+    let (what, nodes) = (first_few(names, MAX_NEEDS), listed(nodes));
+    let guests = BTreeSet::from_iter(needs.iter().flat_map(|(_, need)| &need.guests));
+    let harm = match (lost.is_empty(), guests.len()) {
+        (false, _) => format!("{nodes} lost {what}"),
+        (true, 0) => format!("{what} {is} unreliable on {nodes}"),
+        (true, count) => format!(
+            "{what} {is} unreliable for {} on {nodes}",
+            counted(count, "guest")
+        ),
+    };
+    (!needs.is_empty()).then_some((loss, harm))
+}
+
+/// Names a port or bond with the switch ports of its cables: `pve-02 eno1 (sw-a port 3)`.
+fn name_port(world: &World<'_>, node: &NodeName, interface: &IfaceName) -> String {
+    let mut ends = Vec::new();
+    for plug in world.plugs_below(node, interface) {
+        ends.extend(plug.switch.map(|switch| match plug.switch_port {
+            Some(number) => format!("{switch} port {number}"),
+            None => switch,
+        }));
     }
-    if needs.iter().all(|need| need.guests.is_empty())
-        && let Some(guest) = needs.iter().find_map(|need| need.arriving_guest)
-    {
-        clauses.push(format!("HA could move guest {guest} there"));
+    ends.dedup();
+
+    match ends.is_empty() {
+        true => format!("{node} {interface}"),
+        false => format!("{node} {interface} ({})", first_few(ends, 2)),
     }
-    clauses.extend(links.iter().map(|link| format!("{link} is down")));
-    clauses.join(", ")
+}
+
+impl Step {
+    /// Returns a reload if the node's file undoes the `defect` and breaks nothing else. Otherwise the
+    /// mistake can be in the file, and a reload would only apply it again.
+    fn reload_or_look(
+        world: &World<'_>,
+        node: &NodeName,
+        defect: Option<&Defect>,
+        what: impl Display,
+    ) -> Self {
+        if !world.can_reload(node, defect) {
+            return Self::Look(format!("Check {what} in {NETWORK_FILE} on {node}."));
+        }
+        Self::Run {
+            node: node.to_string(),
+            command: "ifreload -a".to_owned(),
+        }
+    }
 }
 
 impl Words {
-    fn new(headline: impl Into<String>, detail: impl Into<String>) -> Self {
-        let headline = headline.into();
-        let words = Self {
-            clause: headline.clone(),
-            headline,
-            ..Self::default()
-        };
-        words.and(&detail.into())
-    }
-
-    fn in_short(self, clause: impl Into<String>) -> Self {
+    fn new(cause: impl Into<String>) -> Self {
+        let cause = cause.into();
         Self {
-            clause: clause.into(),
-            ..self
+            clause: cause.clone(),
+            news: cause.into(),
+            ..Self::default()
         }
     }
 
-    /// Appends a detail, unless it is empty or there already.
-    fn and(mut self, clause: &str) -> Self {
-        if !clause.is_empty() && !self.details.iter().any(|known| known == clause) {
-            self.details.push(clause.to_owned());
-        }
+    /// For a part whose own error message is the best cause that is known.
+    fn failed(harm: impl Into<String>, message: impl Into<String>) -> Self {
+        Self::new(message).harm(Loss::Part, harm)
+    }
+
+    /// Says who suffers. An empty sentence means that the cause says it.
+    fn harm(mut self, loss: Loss, sentence: impl Into<String>) -> Self {
+        (self.news.loss, self.news.harm) = (loss, sentence.into());
+        self.clause = self.news.headline().to_owned();
         self
     }
 
-    fn and_all(self, clauses: &[String]) -> Self {
-        clauses.iter().fold(self, |words, clause| words.and(clause))
+    fn in_short(mut self, clause: impl Into<String>) -> Self {
+        self.clause = clause.into();
+        self
     }
 
-    /// Appends the reason why a daemon has exited, if the journal has one.
-    fn quoting(self, reason: Option<&ExitReason>) -> Self {
-        match reason {
-            Some(ExitReason { node, line }) => {
-                self.and(&format!("the journal of {node} says \"{line}\""))
-            }
-            None => self,
+    /// Makes the reason why a daemon has exited the cause, if the journal has one.
+    fn quoting(mut self, reason: Option<&ExitReason>) -> Self {
+        let Some(ExitReason { node, line }) = reason else {
+            return self;
+        };
+        let state = std::mem::replace(&mut self.news.cause, format!("{node} logs \"{line}\""));
+        if self.news.harm.is_empty() {
+            self.news.harm = state;
+            self.news.loss = self.news.loss.min(Loss::Part);
         }
+        self
     }
 
     fn seen(mut self, reading: impl Into<String>) -> Self {
@@ -170,15 +222,32 @@ impl Words {
         self
     }
 
-    fn recovers_as(self, headline: impl Into<String>) -> Self {
-        Self {
-            recovery: headline.into(),
-            ..self
-        }
+    fn recovers_as(mut self, headline: impl Into<String>) -> Self {
+        self.recovery = headline.into();
+        self
     }
 
-    fn fix(mut self, step: impl Into<String>) -> Self {
-        self.fix.push(step.into());
+    fn step(mut self, step: Step) -> Self {
+        self.news.step = Some(step);
+        self
+    }
+
+    fn look(self, sentence: impl Into<String>) -> Self {
+        self.step(Step::Look(sentence.into()))
+    }
+
+    fn run(self, node: impl Display, command: impl Display) -> Self {
+        let (node, command) = (node.to_string(), command.to_string());
+        self.step(Step::Run { node, command })
+    }
+
+    fn read(self, node: impl Display, command: impl Display) -> Self {
+        let (node, command) = (node.to_string(), command.to_string());
+        self.step(Step::Read { node, command })
+    }
+
+    fn caution(mut self, sentence: impl Into<String>) -> Self {
+        self.news.caution = sentence.into();
         self
     }
 }

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 
 use facts::name::enumerated;
 use facts::name::list::listed;
-use facts::shell;
 
-use super::{VlanSet, Words};
+use super::{Loss, VlanSet, Words, name_port};
+use crate::world::World;
+
 use crate::element::Element;
 use crate::element::purpose;
 use crate::fault::{LoopFault, LoopSign, PathFault, Trouble};
@@ -18,52 +19,42 @@ use facts::report::Family;
 /// The maximum number of VLANs in a headline.
 const MAX_NAMED: usize = 3;
 
-const VXLAN_FIX: &str = "Check that no firewall drops VXLAN, usually UDP port 4789, and compare the zone's peers on all nodes.";
-
-pub(super) fn describe(fault: &PathFault) -> Words {
-    let (place, ports) = (&fault.place, list_ports(&fault.place.ports()));
+pub(super) fn describe(world: &World<'_>, fault: &PathFault) -> Words {
+    let place = &fault.place;
     let (mut words, reading) = match (&fault.trouble, place.ends.keys().next()) {
         (Trouble::Unrouted, _) => {
-            let detail =
-                format!("{ports} have a link, but their traffic passes through another node");
-            let words = Words::new(format!("{} carries no routes", name(place)), detail)
-                .fix("Check that cable, and the neighbours of the routing daemon at both ends.");
+            let words = Words::new(format!("{} carries no routes", name(place)))
+                .look("Check the routing daemon at both ends of that cable.");
             (words, "no route uses it")
         }
         (Trouble::Unreachable, Some(end)) => {
             let (node, card) = (&end.node, &end.port);
-            let words = Words::new(format!("{node} is unreachable over {card}"), "the node itself runs")
-                .and("its agent is silent for the same reason")
-                .fix(format!("Check the cable and the switch port of {card} on {node}. The node answers on its other corosync address."));
+            let words = Words::new(format!("{node} is unreachable over {card}")).look(format!(
+                "Check the cable of {}.",
+                name_port(world, node, card)
+            ));
             (words, "unreachable")
         }
         (Trouble::NoGateway(gateway), Some(first)) => {
             let nodes = listed(place.ends.keys().map(|end| &end.node));
             let words = match place.ends.len() {
-                1 => Words::new(
-                    format!("{nodes} does not reach its gateway {gateway}"),
-                    format!("it gets no answer on {}", first.port),
+                1 => Words::new(format!("{nodes} does not reach its gateway {gateway}")).look(
+                    format!(
+                        "Check the VLAN of {}, and the node's address.",
+                        name_port(world, &first.node, &first.port)
+                    ),
                 ),
-                _ => Words::new(
-                    format!("gateway {gateway} does not answer"),
-                    format!("{nodes} have no way out"),
-                ),
+                _ => Words::new(format!("gateway {gateway} does not answer"))
+                    .harm(Loss::Service, format!("{nodes} have no way out"))
+                    .look(format!("Check the router {gateway}.")),
             };
-            let fix = format!(
-                "Check the router, then the VLAN and the switch ports of {nodes}. `{}` shows whether it answers.",
-                shell!("ip neigh show {}", gateway)
-            );
-            (words.fix(fix), "the gateway does not answer")
+            (words, "the gateway does not answer")
         }
         (Trouble::GuestsCutOff, _) => (
             guests_cut_off(fault),
             "broadcasts of the guests' network are lost",
         ),
-        _ => {
-            let words =
-                failed_tests(fault).fix("`quorate network test` shows whether that has helped.");
-            (words, "test packets are lost")
-        }
+        _ => (failed_tests(fault), "test packets are lost"),
     };
 
     let family = fault.trouble.family();
@@ -77,24 +68,22 @@ fn guests_cut_off(fault: &PathFault) -> Words {
     let (place, networks) = (&fault.place, fault.users.iter().map(|(_, purpose)| purpose));
     let (name, networks) = (name(place), purpose::listed(BTreeSet::from_iter(networks)));
 
-    let fix = match place.extent {
+    let step = match place.extent {
         Extent::Port(_) => "Check the VLANs and the port security of that switch port.".to_owned(),
-        _ => format!(
-            "Check {} on the switches at {}.",
-            traffic(place).0,
-            list_ports(&place.ports())
-        ),
+        _ => format!("Check {} at {}.", traffic(place).0, where_to_look(place)),
     };
-    Words::new(format!("{name} does not pass {networks}"), "").fix(fix)
+    Words::new(format!("{name} does not pass {networks}")).look(step)
 }
 
 fn failed_tests(fault: &PathFault) -> Words {
     let place = &fault.place;
     let (name, (traffic, count)) = (name(place), traffic(place));
-    let at = |headline: String| Words::new(headline, "").and_all(&suspects(place));
-    let check_vlans = match place.is_at_ends {
-        true => "On the switch, compare the port's VLANs with those of another node's port.",
-        false => "Check the VLANs of these switch ports, and of the links between the switches.",
+    let at = |cause: String| at(place, cause);
+    let check_vlans = match &place.extent {
+        Extent::Port(_) => {
+            "Compare the VLANs of that switch port with those of another node.".to_owned()
+        }
+        _ => format!("Check the VLANs at {}.", where_to_look(place)),
     };
 
     let words = match &fault.trouble {
@@ -102,64 +91,69 @@ fn failed_tests(fault: &PathFault) -> Words {
         Trouble::Detour(detour) => return describe_detour(place, detour),
         Trouble::Narrow(bytes) => narrow(fault, *bytes),
         Trouble::LacksVlans if count == 1 => {
-            at(format!("{traffic} is missing on {name}")).fix(check_vlans)
+            at(format!("{traffic} is missing on {name}")).look(check_vlans)
         }
         Trouble::LacksVlans if count <= MAX_NAMED => {
-            at(format!("{traffic} are missing on {name}")).fix(check_vlans)
+            at(format!("{traffic} are missing on {name}")).look(check_vlans)
         }
-        Trouble::LacksVlans => at(format!("{count} VLANs are missing on {name}"))
-            .and(&traffic)
-            .fix(check_vlans),
-        Trouble::LacksUntagged if count == 1 => {
-            at(format!("{name} does not carry untagged traffic")).fix(check_vlans)
+        Trouble::LacksVlans => at(format!("{count} VLANs are missing on {name}")).look(check_vlans),
+        Trouble::LacksUntagged => {
+            at(format!("{name} does not carry untagged traffic")).look(check_vlans)
         }
-        Trouble::LacksUntagged => at(format!("{name} does not carry untagged traffic"))
-            .and(&format!("tests fail for {traffic}"))
-            .fix(check_vlans),
         Trouble::Tunnels if place.is_at_ends => at(format!(
             "the VXLAN tunnels of {} pass no packets",
             nodes(place)
         ))
-        .fix(VXLAN_FIX),
+        .look(check_tunnels(place)),
         Trouble::Tunnels => {
-            at("VXLAN tunnels between nodes pass no packets".to_owned()).fix(VXLAN_FIX)
+            at("VXLAN tunnels between nodes pass no packets".to_owned()).look(check_tunnels(place))
         }
         Trouble::ServerLost => at(format!("{} has lost a server", place.element()))
-            .fix("Check that server, its cable and its switch port."),
-        _ if !place.is_at_ends => at(format!("{name} drops all test packets"))
-            .fix("Check the switches between these ports, and the cables that join them."),
-        _ => {
-            let mut words = at(format!("{name} drops all test packets"));
-            if count == 1 && place.ends.keys().all(|end| end.vlan.is_some()) {
-                words = words.and(&format!("only {traffic} is tested"));
+            .look("Check the cable of that server."),
+        _ => at(format!("{name} drops all of Quorate's test packets")).look(match place.extent {
+            Extent::Port(_) if place.is_at_ends => {
+                "Check that switch port: its cable, its VLAN and its port security.".to_owned()
             }
-            words.fix("Check that the cable is in the right switch port. Is that port blocked, in another VLAN, or limited to known MAC addresses?")
-        }
+            Extent::Switch(_) => format!(
+                "Look at the console and the log of {}.",
+                where_to_look(place)
+            ),
+            _ => format!("Check {}.", where_to_look(place)),
+        }),
     };
 
     match place.is_at_ends && fault.is_needed && fault.users.is_empty() {
-        true => words.and("a failover would break that traffic"),
+        true => words.harm(
+            Loss::Redundancy,
+            format!("a failover on {} would cut traffic off", nodes(place)),
+        ),
         false => words,
     }
 }
 
 fn partial_loss(fault: &PathFault) -> Words {
     let (place, figures) = (&fault.place, fault.figures);
-    let (name, fix) = match place.ends.keys().next() {
+    let (name, step) = match place.ends.keys().next() {
         Some(end) if fault.trouble == Trouble::BlindBond => (
             format!("{} of {}", end.port, end.node),
-            "This bond does not negotiate with the switch. Check that its mode fits the switch ports, and that each member passes traffic. 802.3ad and active-backup are safer.",
+            "Check that the bond's mode fits its switch ports, and that each cable passes traffic."
+                .to_owned(),
         ),
         _ if figures.sample.lost == 0 && place.is_in_tunnels() => {
-            (format!("VXLAN on {}", nodes(place)), VXLAN_FIX)
+            (format!("VXLAN on {}", nodes(place)), check_tunnels(place))
         }
+        // A migration that fills a port is no fault of its cable.
         _ if fault.is_congested => (
             name(place),
-            "Traffic fills this port or a link behind it. Limit the bandwidth of backups and migrations, or give them another network.",
+            "Traffic fills it: limit the bandwidth of backups and migrations.".to_owned(),
+        ),
+        _ if matches!(place.extent, Extent::Port(_) | Extent::Cable(_)) => (
+            name(place),
+            "Check that cable, and the error counters at both ends.".to_owned(),
         ),
         _ => (
             name(place),
-            "Read the error counters with `ip -s link` on the node, and on its switch ports. Replace the cable or the transceiver of a port that has errors.",
+            format!("Check the error counters at {}.", where_to_look(place)),
         ),
     };
 
@@ -170,57 +164,30 @@ fn partial_loss(fault: &PathFault) -> Words {
         }
         _ => name,
     };
-    let mut words = match (figures.stalls, figures.loss_percent()) {
-        (0, 0) => Words::new(format!("{name} loses packets"), "the packets of some nodes"),
-        (0, percent) => Words::new(
-            format!("{name} loses packets"),
-            format!("about {percent} % of the test packets"),
-        ),
-        (times, _) => Words::new(
-            format!("{name} stalls"),
-            format!("it passed nothing for some seconds, at least {times} times within 5 min"),
-        ),
+    let cause = match (figures.stalls, figures.loss_percent()) {
+        (0, 0) => format!("{name} loses packets"),
+        (0, percent) => format!("{name} loses about {percent} % of its packets"),
+        _ => format!("{name} stalls for seconds, again and again"),
     };
-    words = words.and_all(&suspects(place));
+    at(place, cause).look(step)
+}
 
-    let purposes = BTreeSet::from_iter(fault.users.iter().map(|(_, purpose)| purpose));
-    if !purposes.is_empty() {
-        words = words.and(&format!("it carries {}", purpose::listed(purposes)));
-    }
-    words.fix(fix)
+fn check_tunnels(place: &Place) -> String {
+    let nodes = nodes(place);
+    format!(
+        "On {nodes}, check the zone's peers or BGP sessions, and the firewall for UDP port 4789."
+    )
 }
 
 fn narrow(fault: &PathFault, bytes: u32) -> Words {
     let place = &fault.place;
-    let traffic = if place.is_in_tunnels() {
-        "VXLAN tunnels".to_owned()
-    } else {
-        traffic(place).0
-    };
-    let small = match fault.figures.largest_bytes {
-        Some(largest) => format!("up to {largest} bytes"),
-        None => "small frames".to_owned(),
-    };
-    let fix = match place.extent {
-        _ if place.is_at_ends => {
-            "On the switch, compare the port's frame size with that of another node's port, and check that the cable is in the right port."
-        }
-        Extent::Servers { .. } => {
-            "Check the frame size of the server's switch port, and of the links on the way there."
-        }
-        _ => "Check the frame size of these switch ports, and of the links between the switches.",
+    let step = match place.extent {
+        Extent::Port(_) => format!("Allow frames of {bytes} bytes on that switch port."),
+        _ => format!("Check the MTU at {}.", where_to_look(place)),
     };
 
-    Words::new(drops_frames(&name(place), bytes), "")
-        .and_all(&suspects(place))
-        .and(&format!("{small} pass in {traffic}, but not {bytes} bytes"))
-        .fix(fix)
-}
-
-/// Returns the headline for a place that drops frames of this size.
-pub(super) fn drops_frames(place: &str, bytes: u32) -> String {
     let size = if bytes > 1_500 { "jumbo" } else { "large" };
-    format!("{place} drops {size} frames")
+    at(place, format!("{} drops {size} frames", name(place))).look(step)
 }
 
 fn describe_detour(place: &Place, detour: &Detour) -> Words {
@@ -233,25 +200,17 @@ fn describe_detour(place: &Place, detour: &Detour) -> Words {
             ..
         },
     ) = (nodes(place), detour);
-    let detail = format!("its packets leave by {used}, and get lost");
     if detour.is_duplicate {
-        return Words::new(
-            format!("{node} has the subnet of {address} on both {home} and {used}"),
-            detail,
-        )
-        .fix(format!(
-            "Remove the address from the wrong interface. `ip -brief address` on {node} lists them."
-        ));
+        return Words::new(format!(
+            "{node} has the subnet of {address} on both {home} and {used}"
+        ))
+        .look(format!("On {node}, remove that subnet from {used}."));
     }
 
-    Words::new(
-        format!("a route on {node} diverts the subnet of {address} from {home} to {used}"),
-        detail,
-    )
-    .fix(format!(
-        "Remove that route. `{}` on {node} shows it.",
-        shell!("ip route show dev {}", used)
+    Words::new(format!(
+        "a route on {node} diverts the subnet of {address} from {home} to {used}"
     ))
+    .look(format!("On {node}, remove that route."))
 }
 
 /// Names a place as the subject of a sentence.
@@ -261,16 +220,13 @@ pub(super) fn name(place: &Place) -> String {
         Extent::Switch(Some(switch)) => format!("switch {switch}"),
         Extent::Switch(None) => "an unknown switch".to_owned(),
         Extent::SwitchLink(one, other) => format!("the link between {one} and {other}"),
-        Extent::Cable(_) => format!(
-            "the cable between {}",
-            enumerated(place.ports().iter().map(|(node, _)| node))
-        ),
+        Extent::Cable(_) => format!("the cable between {}", list_ports(&place.ports())),
         Extent::Node(node) => node.to_string(),
         Extent::Servers {
             storage: Some(id), ..
-        } => format!("the way to storage {id}"),
+        } => format!("the path to storage {id}"),
         Extent::Servers { addresses, .. } => format!(
-            "the way from {} to {}",
+            "the path from {} to {}",
             list_ports(&place.ports()),
             enumerated(addresses)
         ),
@@ -291,55 +247,35 @@ pub(super) fn name_plug(plug: &Plug) -> String {
     }
 }
 
-/// Returns `eno3 is plugged into sw-a port 6`, or nothing if the switch is unknown.
-pub fn plugged_into(plug: &Plug) -> String {
-    let (_, port) = &plug.id;
-    match (&plug.switch, &plug.switch_port) {
-        (Some(switch), Some(number)) => format!("{port} is plugged into {switch} port {number}"),
-        (Some(switch), None) => format!("{port} is plugged into {switch}"),
-        (None, _) => String::new(),
-    }
-}
-
-/// Names the ports at which a place shows, and all that can be at fault. Both are empty if its name says it all.
-pub(super) fn suspects(place: &Place) -> Vec<String> {
-    vec![failing_ports(place), alternatives(place)]
-}
-
-pub(super) fn alternatives(place: &Place) -> String {
-    let names = Vec::from_iter(place.alternatives.iter().map(Element::to_string));
-    match names.is_empty() {
-        true => String::new(),
-        false => format!("{} can be the cause too", names.join(" or ")),
-    }
-}
-
-fn failing_ports(place: &Place) -> String {
-    let ports = place.ports();
-    let all = list_ports(&ports);
-    if let Some([from, to]) = &place.sides {
-        return format!("tests fail from {} to {}", list_ports(from), list_ports(to));
-    }
-
-    match (&place.extent, Vec::from_iter(&ports).as_slice()) {
-        (Extent::Port(_) | Extent::Node(_), _) | (_, []) => String::new(),
-        (
-            Extent::Servers {
-                addresses,
-                is_certain: true,
-                ..
-            },
-            _,
-        ) => format!("tests with {} fail from {all}", enumerated(addresses)),
-        (Extent::Servers { addresses, .. }, _) => format!(
-            "the fault is at {}, at {all}, or between them",
-            enumerated(addresses)
-        ),
-        _ if place.is_at_ends => format!("at {all}"),
-        (_, [(node, port), (peer, other)]) => {
-            format!("the fault is at {node} {port}, at {peer} {other}, or between them")
+/// Names what a person has to look at. If the place has no name, those are all its suspects.
+pub(super) fn where_to_look(place: &Place) -> String {
+    let ports = list_ports(&place.ports());
+    match &place.extent {
+        Extent::Servers {
+            addresses,
+            is_certain: true,
+            ..
+        } => format!("the switch port of server {}", enumerated(addresses)),
+        Extent::Servers { addresses, .. } => {
+            format!("{ports}, and the switch port of {}", enumerated(addresses))
         }
-        _ => format!("tests fail between {all}"),
+        Extent::Between => format!("{ports}, and the switches between them"),
+        Extent::Switch(None) => format!("the switch of {ports}"),
+        Extent::Node(_) if !place.ends.is_empty() => ports,
+        Extent::Port(_)
+        | Extent::Switch(Some(_))
+        | Extent::SwitchLink(..)
+        | Extent::Cable(_)
+        | Extent::Node(_) => name(place),
+    }
+}
+
+/// Begins the words about a place, with all else that can be at fault.
+pub(super) fn at(place: &Place, cause: String) -> Words {
+    let others = Vec::from_iter(place.alternatives.iter().map(Element::to_string));
+    match others.is_empty() {
+        true => Words::new(cause),
+        false => Words::new(cause).caution(format!("It can also be {}.", others.join(" or "))),
     }
 }
 
@@ -379,21 +315,19 @@ pub(super) fn describe_loop(at: &Element, fault: &LoopFault) -> Words {
 
     let mut words = match &fault.sign {
         LoopSign::FromGuest { id, line } => {
-            return Words::new(format!("guest {id} sends frames with the address of {nodes}"), format!("they arrive at {ports}"))
-                .seen(line)
-                .fix(format!("Check whether guest {id} bridges two of its interfaces. The MAC filter of its firewall stops such frames."));
+            return Words::new(format!(
+                "guest {id} sends frames with the address of {nodes}"
+            ))
+            .seen(line)
+            .look(format!(
+                "Check whether guest {id} bridges two of its cards."
+            ));
         }
         LoopSign::OwnFrames(lines) => {
-            let mut words = match lines.len() {
-                1 => Words::new(
-                    format!("network loop at {ports} of {nodes}"),
-                    "the node keeps receiving its own frames",
-                ),
-                _ => Words::new(
-                    format!("network loop{place}"),
-                    format!("{nodes} keep receiving their own frames on {ports}"),
-                ),
-            };
+            let mut words = Words::new(match lines.len() {
+                1 => format!("network loop at {ports} of {nodes}"),
+                _ => format!("network loop{place}"),
+            });
             words.readings.extend(
                 lines
                     .iter()
@@ -408,32 +342,15 @@ pub(super) fn describe_loop(at: &Element, fault: &LoopFault) -> Words {
             } else {
                 "many broadcasts"
             };
-            let verb = if fault.ports.len() == 1 {
-                "receives"
-            } else {
-                "each receive"
-            };
-            Words::new(
-                format!("{what}{place}"),
-                format!(
-                    "{nodes} {verb} a flood of {frames_per_s} small frames a second on {ports}"
-                ),
-            )
-            .seen(format!("{ports}: {frames_per_s} small frames a second"))
+            Words::new(format!("{what}{place}"))
+                .seen(format!("{ports}: {frames_per_s} small frames a second"))
         }
     };
 
     for (_, guest, port) in &fault.returned_guests {
         words = words.seen(format!("the frames of guest {guest} come back at {port}"));
     }
-    if !fault.cut_off.is_empty() {
-        words = words.and(&format!(
-            "{} no longer reach the collector",
-            listed(&fault.cut_off)
-        ));
-    } else if !fault.has_loss {
-        words = words.and("no loss is measured");
-    }
-    words.fix("Undo the last change of cables, switch ports or bridges. Look for two cables between the same switches, \
-               a bridge with two uplinks, a guest that bridges two interfaces, or a bond mode that the switch does not match.")
+    words.look(format!(
+        "Look for a new cable or bridge that closes a loop behind {ports}."
+    ))
 }

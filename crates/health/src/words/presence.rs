@@ -4,98 +4,109 @@ use facts::name::enumerated;
 use facts::name::list::listed;
 use facts::system::power::PowerState;
 
-use super::{Words, clock};
+use super::{Loss, Step, Words, clock};
 use crate::element::Element;
 use crate::fault::{Absence, CorosyncState, PresenceFault, Shutdown};
-use crate::world::membership::VoteMargin;
+
+pub(super) const COROSYNC_LOG: &str = "journalctl -u corosync -n 30";
 
 pub(super) fn describe(at: &Element, kind: &PresenceFault) -> Words {
     let name = enumerated(at.nodes());
     match kind {
-        PresenceFault::OutOfSight(agents) => Words::new("Quorate sees no node", format!("none of {agents} agents reaches the collector"))
-            .seen("its agent stopped reporting")
-            .fix(
-                "Check the collector's own network first: does it reach any node? Then `pvecm status` on a node, which \
-                 does not need the collector.",
-            ),
-        PresenceFault::AgentSilent { is_alone, card, earlier_report } => {
-            let mut words = match is_alone {
-                true => Words::new(format!("{name} does not answer"), "the node, its network or its agent is down"),
-                false => Words::new(format!("the agent on {name} stopped reporting"), "the node itself runs"),
-            };
-            if !is_alone && let Some(card) = card {
-                words = words.and(&format!("either the agent or its path over {card} has failed"));
-            }
-            if let Some(at) = earlier_report {
-                words = words.and(&format!("its last report was at about {at:.0}"));
-            }
-            words
+        PresenceFault::OutOfSight(agents) => {
+            Words::new(format!("the agents of all {agents} nodes are silent"))
+                .harm(Loss::Node, "the monitoring hears from no node")
                 .seen("its agent stopped reporting")
-                .recovers_as(format!("{name} reports again"))
-                .fix(format!(
-                    "`systemctl status quorate-agent` and `journalctl -u quorate-agent` on {name}; from there, does the \
-                     collector's port 7460 answer?"
+                .look("Check the network of Quorate's collector first, then the nodes' power.")
+        }
+        PresenceFault::AgentSilent {
+            is_alone,
+            card,
+            earlier_report,
+        } => {
+            let words = match is_alone {
+                true => Words::new(format!("{name} does not answer"))
+                    .harm(Loss::Node, "")
+                    .look(format!("Check the power and the network of {name}.")),
+                false => Words::new(format!("{name} runs, but its agent stopped reporting"))
+                    .read(&name, "journalctl -u quorate-agent -n 30"),
+            };
+            let doubt = card
+                .as_ref()
+                .filter(|_| !is_alone)
+                .map(|card| format!("It can also be the cable of {card}."));
+            let since = earlier_report.map(|at| format!(" at about {at:.0}"));
+            words
+                .caution(doubt.unwrap_or_default())
+                .seen(format!(
+                    "its agent stopped reporting{}",
+                    since.unwrap_or_default()
                 ))
+                .recovers_as(format!("{name} reports again"))
         }
 
-        PresenceFault::Leaving { has_corosync: true } => Words::new(format!("no node reaches {name}"), ""),
-        PresenceFault::Leaving { .. } => Words::new(format!("{name} runs without corosync"), ""),
+        PresenceFault::Leaving { has_corosync: true } => {
+            Words::new(format!("no node reaches {name}"))
+        }
+        PresenceFault::Leaving { .. } => Words::new(format!("{name} runs without corosync")),
         PresenceFault::Left(absence) => describe_absence(&name, absence),
 
         PresenceFault::ShutdownScheduled(at) => {
             let at = at.map(|at| format!(" for {at:.0}")).unwrap_or_default();
-            let words = Words::new(format!("a shutdown of {name} is scheduled{at}"), "");
+            let words = Words::new(format!("a shutdown of {name} is scheduled{at}"));
             with_shutdown_steps(words, &name, PowerState::ShutdownScheduled)
         }
-        PresenceFault::ShuttingDown(shutdown) => {
-            with_shutdown_steps(describe_shutdown(&name, shutdown), &name, PowerState::ShuttingDown)
-        }
-        PresenceFault::ShutdownHangs { since_unix_ms, units } => {
-            let mut words = Words::new(format!("the shutdown of {name} hangs"), format!("no progress since {}", clock(*since_unix_ms)));
-            if !units.is_empty() {
-                words = words.and(&format!("it waits for {}", listed(units)));
-            }
+        PresenceFault::ShuttingDown(shutdown) => with_shutdown_steps(
+            describe_shutdown(&name, shutdown),
+            &name,
+            PowerState::ShuttingDown,
+        ),
+        PresenceFault::ShutdownHangs {
+            since_unix_ms,
+            units,
+        } => {
+            let words = match units.is_empty() {
+                true => Words::new(format!("the shutdown of {name} hangs")),
+                false => Words::failed(
+                    format!("the shutdown of {name} hangs"),
+                    format!("it waits for {}", listed(units)),
+                ),
+            };
             words
-                .seen(PowerState::ShuttingDown.to_string())
+                .seen(format!("no progress since {}", clock(*since_unix_ms)))
                 .recovers_as(format!("the shutdown of {name} no longer hangs"))
-                .fix(format!("On {name}, `systemctl list-jobs` shows what the shutdown waits for."))
-                .fix(
-                    "If that is pve-ha-lrm, `ha-manager status` shows the guests that cannot move, or a \
-                     missing master. Move or stop those guests through HA.",
-                )
+                .read(&name, "systemctl list-jobs")
         }
     }
 }
 
 fn describe_absence(name: &str, absence: &Absence) -> Words {
-    let (what, fix) = match absence.corosync {
-        None => (
-            "is down or cut off",
-            format!(
-                "Check the console and the power of {name}. If it runs, check its cables and switch ports. Do not reboot another node before {name} is back."
-            ),
+    let state = |what: &str| Words::new(format!("{name} {what}")).harm(Loss::Node, "");
+    let words = match absence.corosync {
+        None => state("is down or cut off").look(format!(
+            "Check the power, the console and the cables of {name}."
+        )),
+        Some(CorosyncState::Answers) => state("runs, but is cut off from the others").look(
+            format!("Check the cables and switch ports of corosync on {name}."),
         ),
-        Some(CorosyncState::Answers) => (
-            "runs, but is cut off from the others",
-            format!(
-                "Check the cables and switch ports of {name}'s corosync networks; `corosync-cfgtool -s` there shows which are down."
-            ),
-        ),
-        Some(CorosyncState::Ended) => (
-            "runs without corosync, and has no vote",
-            format!("On {name}: `systemctl status corosync`, then `systemctl start corosync`."),
-        ),
-        Some(CorosyncState::Unresponsive) => (
-            "has no vote, and its corosync does not answer",
-            format!(
-                "Read `journalctl -u corosync` on {name}. If corosync keeps forming a membership, a network drops \
-                 packets, possibly at another node: check the links and bonds of all nodes."
-            ),
-        ),
+        // It has said why it exits, and would do so again.
+        Some(CorosyncState::Ended) if absence.exit_reason.is_some() => {
+            state("runs without corosync, and has no vote").read(name, COROSYNC_LOG)
+        }
+        Some(CorosyncState::Ended) => {
+            state("runs without corosync, and has no vote").run(name, "systemctl start corosync")
+        }
+        Some(CorosyncState::Unresponsive) => {
+            state("has no vote, and its corosync does not answer").read(name, COROSYNC_LOG)
+        }
     };
 
-    let votes = absence.votes_left.map(describe_votes).unwrap_or_default();
-    Words::new(format!("{name} {what}"), votes)
+    let caution = match absence.votes_left {
+        Some(votes) if votes.margin == 0 => "Reboot no other node: that would cost quorum.",
+        _ => "",
+    };
+    words
+        .caution(caution)
         .quoting(absence.exit_reason.as_ref())
         .in_short(format!(
             "{name} is not among the members of {}",
@@ -103,43 +114,21 @@ fn describe_absence(name: &str, absence: &Absence) -> Words {
         ))
         .seen(format!("{name} is not among the members"))
         .recovers_as(format!("{name} is back in the cluster"))
-        .fix(fix)
 }
 
 fn describe_shutdown(name: &str, shutdown: &Shutdown) -> Words {
     if !shutdown.already_down.is_empty() {
         let down = listed(&shutdown.already_down);
-        let votes = shutdown
-            .votes_left
-            .map_or_else(|| "no quorum".to_owned(), describe_votes);
-        Words::new(
-            format!("{name} shuts down while {down} is still down"),
-            votes,
-        )
+        Words::new(format!("{name} shuts down while {down} is still down"))
     } else if shutdown.is_reporting {
-        Words::new(format!("{name} is shutting down"), "its vote still counts")
+        Words::new(format!("{name} is shutting down"))
     } else {
-        Words::new(
-            format!("{name} was shutting down at its last report"),
-            "it is not back yet",
-        )
+        Words::new(format!("{name} was shutting down at its last report"))
     }
 }
 
 fn with_shutdown_steps(words: Words, name: &str, state: PowerState) -> Words {
-    words
-        .seen(state.to_string())
-        .fix(format!("Touch no other node until {name} is back. `systemctl list-jobs` there shows what it waits for."))
-}
-
-/// Returns `7 of 8 votes left, can lose 2 more`.
-fn describe_votes(votes: VoteMargin) -> String {
-    let can_lose = match votes.margin {
-        0 => "cannot lose another one".to_owned(),
-        margin => format!("can lose {margin} more"),
-    };
-    format!(
-        "{} of {} votes left, {can_lose}",
-        votes.total, votes.expected
-    )
+    words.seen(state.to_string()).step(Step::Wait(format!(
+        "Touch no other node until {name} is back."
+    )))
 }

@@ -5,13 +5,12 @@ use std::fmt;
 use facts::corosync::conf::{ConfCopy, KeyState, QDEVICE_DATABASE};
 use facts::name::list::listed;
 
-use super::Words;
+use super::{Loss, Words};
 use crate::fault::{RejoinFault, RejoinProblem};
 
 /// The number of problems that are spelt out.
 const MAX_NAMED: usize = 4;
-const EDIT: &str = "Copy /etc/pve/corosync.conf to /root/corosync.conf, correct the copy and raise its config_version. \
-    Test it with `corosync -t -c /root/corosync.conf`, then copy it back.";
+const EDIT: &str = "Correct /etc/pve/corosync.conf, with a higher config_version.";
 
 pub(super) fn describe(fault: &RejoinFault) -> Words {
     let nodes = listed(fault.risks.iter().map(|risk| &risk.node));
@@ -19,39 +18,23 @@ pub(super) fn describe(fault: &RejoinFault) -> Words {
         true => "would not rejoin the cluster after a reboot",
         false => "might not rejoin fully after a reboot",
     };
-    let mut words = Words::new(format!("{nodes} {news}"), "");
+    let Some(first) = fault.risks.iter().flat_map(|risk| &risk.problems).next() else {
+        return Words::default();
+    };
+    let words = Words::new(first.to_string()).look(first.remedy());
+    let mut words = words.harm(Loss::Later, format!("{nodes} {news}"));
 
-    let mut named = Vec::new();
     for risk in &fault.risks {
-        if let Some(first) = risk.problems.first() {
-            let (witness, family) = &risk.source;
-            words = words.seen_on(witness, *family, first.to_string());
-        }
-        for problem in &risk.problems {
-            if named.len() < MAX_NAMED && !named.contains(&problem) {
-                named.push(problem);
-            }
+        let (witness, family) = &risk.source;
+        for problem in risk.problems.iter().take(MAX_NAMED) {
+            words = words.seen_on(witness, *family, problem.to_string());
         }
     }
 
-    if !matches!(named.as_slice(), [RejoinProblem::MissedVersion { .. }]) {
-        words = words
-            .fix("Until this is fixed, do not reboot, and do not restart corosync or pve-cluster.");
+    match first {
+        RejoinProblem::MissedVersion { .. } => words,
+        _ => words.caution("Until then, do not reboot or restart corosync."),
     }
-    for problem in named {
-        let affected = fault
-            .risks
-            .iter()
-            .filter(|risk| risk.problems.contains(problem));
-        words = match listed(affected.map(|risk| &risk.node)) {
-            all if all == nodes => words.and(&problem.to_string()),
-            some => words.and(&format!("on {some}, {problem}")),
-        };
-        if !words.fix.iter().any(|step| step == problem.remedy()) {
-            words = words.fix(problem.remedy());
-        }
-    }
-    words
 }
 
 impl fmt::Display for RejoinProblem {
@@ -132,34 +115,22 @@ impl RejoinProblem {
     fn remedy(&self) -> &'static str {
         match self {
             Self::Rejected(ConfCopy::Local, _) => {
-                "Correct /etc/corosync/corosync.conf; `corosync -t` tests it. pmxcfs does not overwrite a higher config_version."
+                "Correct /etc/corosync/corosync.conf on that node."
             }
             Self::NoClusterCopy => "Copy /etc/corosync/corosync.conf to /etc/pve/corosync.conf.",
-            Self::Key(_, KeyState::Rewritten) => {
-                "Compare the key's `sha256sum` with another node's. If it differs, copy the key from there."
-            }
-            Self::Key(_, KeyState::Replaced) => {
-                "Copy the old key back from another node with `scp -p`. To change the key, copy the new one to all nodes, then raise config_version in /etc/pve/corosync.conf."
-            }
-            Self::Key(..) => {
-                "Copy the key from another node with `scp -p`. Do not generate a new one."
-            }
-            Self::NoQdeviceDatabase => {
-                "Corosync-qdevice does not start without it. Copy the directory from another node with `scp -rp`."
-            }
+            Self::Key(_, KeyState::Rewritten) => "Compare the key with that of another node.",
+            Self::Key(_, KeyState::Replaced) => "Copy the old key back from another node.",
+            Self::Key(..) => "Copy the key from another node. Do not generate a new one.",
+            Self::NoQdeviceDatabase => "Copy that directory from another node.",
             Self::NotListed(_) => "Put the node's name from corosync.conf back into /etc/hostname.",
             Self::Unresolved(_) | Self::ForeignAddress(..) => {
-                "In /etc/hosts, give the host name the node's management address. `getent ahosts $(hostname)` shows the result."
+                "In /etc/hosts, give the host name the node's management address."
             }
-            Self::RingName(..) => {
-                "Correct the name in /etc/hosts of the node that would not rejoin, or in DNS. `corosync-cmapctl runtime.members` lists the right addresses."
-            }
+            Self::RingName(..) => "Correct the name in /etc/hosts of that node, or in DNS.",
             Self::MissedVersion { .. } => {
-                "When the node is up again, copy /etc/corosync/corosync.conf to it from another node, and run `systemctl start corosync` there."
+                "When the node is up again, copy /etc/corosync/corosync.conf to it from another node, and start corosync."
             }
-            Self::Moved { .. } => {
-                "Put the running address back, in /etc/hosts if it is a name. To change an address, add a new link first, and then remove the old one."
-            }
+            Self::Moved { .. } => "Put the old address back into /etc/pve/corosync.conf.",
             Self::NoAddress(..) => {
                 "Add the address to /etc/network/interfaces, or correct corosync.conf."
             }

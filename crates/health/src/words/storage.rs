@@ -3,38 +3,63 @@
 use std::collections::BTreeSet;
 
 use facts::name::list::listed;
-use facts::shell;
 
-use super::Words;
+use super::{Loss, Words, name_port};
+use crate::world::World;
+
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::fault::{ReplicationFault, StorageFault};
 
-pub(super) fn describe(at: &Element, fault: &StorageFault) -> Words {
-    let id = match at {
-        Element::Storage(id) => id.as_str(),
-        _ => "",
+pub(super) fn describe(world: &World<'_>, at: &Element, fault: &StorageFault) -> Words {
+    let (Element::Storage(id), Some(first)) = (at, fault.outages.first()) else {
+        return Words::default();
     };
-    let outages = &fault.outages;
-    let nodes = listed(outages.iter().map(|outage| &outage.node));
+    let nodes = listed(fault.outages.iter().map(|outage| &outage.node));
+    let is_unanswered = fault.outages.iter().any(|outage| outage.is_unanswered);
+    let users = world
+        .nodes
+        .iter()
+        .filter(|node| world.graph.storage(node.name(), id).is_some());
 
-    let mut words =
-        Words::new(format!("{at} is down on {nodes}"), "").in_short(format!("{at} is down"));
-    if !outages.iter().any(|outage| outage.was_active) {
-        words = words.and("a guest that should run, or a job, needs it");
-    }
-    if let Some((hop, interface)) = outages.iter().find_map(|outage| outage.silent_hop.as_ref()) {
-        words = words.and(&format!("{hop} does not answer on {interface}"));
-    }
+    let (cause, step) = match (&fault.unresolved, fault.server) {
+        (Some(host), _) => (
+            format!("the name {host} of {at} does not resolve on {nodes}"),
+            format!("Check the DNS server of {nodes}."),
+        ),
+        // The server works for the other nodes.
+        (_, Some(server)) if is_unanswered && users.count() > fault.outages.len() => (
+            format!("{at} at {server} does not answer {nodes}"),
+            match &first.silent_hop {
+                Some((_, interface)) => format!(
+                    "Check the VLAN and the cable of {}.",
+                    name_port(world, &first.node, interface)
+                ),
+                None => format!("Check the path from {nodes} to {server}."),
+            },
+        ),
+        (_, Some(server)) if is_unanswered => (
+            format!("{at} at {server} does not answer {nodes}"),
+            format!("Check the power and the cable of server {server}."),
+        ),
+        (_, Some(server)) if fault.is_server_up => (
+            format!("{server} answers, but does not serve {at} to {nodes}"),
+            format!("Check the storage service on {server}."),
+        ),
+        _ => (
+            format!("{at} is down on {nodes}"),
+            format!("Look at the status of {at} on {}.", first.node),
+        ),
+    };
 
-    let reading = match outages.iter().any(|outage| outage.is_unanswered) {
+    let reading = match is_unanswered {
         true => format!("the server of storage {id} does not answer"),
         false => format!("{id} is inactive"),
     };
-    words.seen(reading).fix(format!(
-        "Run `{}` to see the error. If other nodes still reach the server of storage {id}, check the cable and the switch port. Otherwise check that server.",
-        shell!("pvesm status --storage {}", id)
-    ))
+    Words::new(cause)
+        .in_short(format!("{at} is down"))
+        .seen(reading)
+        .look(step)
 }
 
 pub(super) fn describe_replication(node: &Element, fault: &ReplicationFault) -> Words {
@@ -54,20 +79,21 @@ pub(super) fn describe_replication(node: &Element, fault: &ReplicationFault) -> 
             "a crash of {node} would lose the changes since {}",
             super::clock(at.as_millisecond())
         ),
-        None => format!("job {} has never made a replica", oldest.id),
+        None => format!(
+            "a crash of {node} would leave job {} without a replica",
+            oldest.id
+        ),
     };
 
-    let mut words = Words::new(
-        format!("replication of {guests} to {targets} {trouble}"),
-        risk,
-    );
+    let mut words = Words::new(format!("replication of {guests} to {targets} {trouble}"))
+        .harm(Loss::Redundancy, risk);
     if let Some(error) = &oldest.state.error {
-        words = words.and(&format!("the job says \"{error}\""));
+        words = words.seen(format!("job {}: {error}", oldest.id));
     }
 
     let jobs = listed(fault.jobs.iter().map(|(_, job)| &job.id));
-    words.seen(format!("replication jobs {jobs}")).fix(format!(
-        "`pvesr status` on {node} shows each job's error. After the repair, run `{}`.",
-        shell!("pvesr schedule-now {}", oldest.id)
+    words.seen(format!("replication jobs {jobs}")).look(format!(
+        "Look at the log of replication job {} on {node}.",
+        oldest.id
     ))
 }

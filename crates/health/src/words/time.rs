@@ -45,3 +45,8 @@ pub fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
         format(to_unix_ms, end)
     )
 }
+
+/// Formats a Unix time in milliseconds as `03:13 CET`.
+pub fn hour_and_minute(unix_ms: i64) -> String {
+    format(unix_ms, "%R %Z")
+}

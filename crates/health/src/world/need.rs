@@ -128,6 +128,39 @@ impl World<'_> {
         failed_neighbour(node, need).is_some()
             || (!need.paths.is_empty() && need.paths.iter().all(is_lost))
     }
+
+    /// Whether `ifreload -a` is known to break nothing on the node, and to leave it without this defect.
+    pub(crate) fn can_reload(&self, name: &NodeName, defect: Option<&Defect>) -> bool {
+        let (Some(node), Some(traced)) = (self.node(name), self.graph.nodes.get(name)) else {
+            return false;
+        };
+        // The prediction is then for the pending file, which a reload does not read.
+        if node
+            .interfaces()
+            .is_none_or(|files| files.pending.is_some())
+        {
+            return false;
+        }
+
+        let change = traced.change_by_reload.as_ref().or(traced.change.as_ref());
+        change.is_some_and(|change| {
+            change.harms.is_empty()
+                && change.conflicts.is_empty()
+                && change.missing_ports.is_empty()
+                && change.doubts.is_empty()
+                && defect.is_none_or(|defect| !change.defects.contains(defect))
+        })
+    }
+
+    /// Whether all of a node's corosync links stop while this interface does.
+    pub(crate) fn carries_all_corosync(&self, node: &NodeName, interface: &IfaceName) -> bool {
+        let mut links = self
+            .graph
+            .needs_of(node)
+            .iter()
+            .filter(|need| need.is_corosync());
+        links.clone().next().is_some() && links.all(|link| link.uses(interface))
+    }
 }
 
 /// If the first hop of every path to a server fails to answer ARP, returns one of them.

@@ -19,8 +19,6 @@ pub struct Place {
     pub ends: BTreeMap<End, Loss>,
     /// Whether the ends themselves are at fault, and not something between them.
     pub is_at_ends: bool,
-    /// The two groups of ports that it separates, if those work among themselves.
-    pub sides: Option<[BTreeSet<PortId>; 2]>,
     /// The switches and servers that all the failed probes pass too, and that no good probe clears.
     pub alternatives: BTreeSet<Element>,
 }
@@ -65,7 +63,6 @@ impl Place {
             extent,
             ends,
             is_at_ends,
-            sides: None,
             alternatives: BTreeSet::new(),
         }
     }
@@ -227,6 +224,10 @@ impl World<'_> {
 
     /// Returns one place for all splits: one switch or cable usually explains them.
     fn place_between(&self, splits: &[Split]) -> Option<Place> {
+        if splits.is_empty() {
+            return None;
+        }
+
         let mut ends = BTreeMap::new();
         let mut switches = BTreeSet::new();
         let mut has_one_switch_per_side = true;
@@ -241,12 +242,6 @@ impl World<'_> {
         }
 
         let ports = BTreeSet::from_iter(ends.keys().map(End::port_id));
-        let has_groups = splits.iter().any(|split| !split.is_one_pair());
-        let sides = splits
-            .first()?
-            .sides
-            .each_ref()
-            .map(|side| side.iter().map(End::port_id).collect());
         let extent = match Vec::from_iter(switches).as_slice() {
             [Some(one), Some(other)] if has_one_switch_per_side && ports.len() > 2 => {
                 Extent::SwitchLink((*one).to_owned(), (*other).to_owned())
@@ -268,7 +263,6 @@ impl World<'_> {
             ends,
             alternatives,
             is_at_ends: false,
-            sides: has_groups.then_some(sides),
         })
     }
 

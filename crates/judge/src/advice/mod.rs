@@ -42,7 +42,9 @@ pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
             nodes => format!("on {}", listed(nodes)),
         };
         let text = Text::new(row.headline, place).and(&values).and(row.why);
-        let mut finding = Finding::new(Severity::Info, Element::Cluster, text).remedy(row.fix);
+        let mut finding = text
+            .into_finding(Severity::Info, Element::Cluster)
+            .look(row.fix);
         finding.recovery = row.rule.recovery.to_owned();
         finding.rule = row.rule;
         finding = match nodes.as_slice() {

@@ -31,14 +31,18 @@ fn diagnose(fixture: &ClusterFixture) -> Diagnosis {
 fn weak_points(fixture: &ClusterFixture) -> Vec<String> {
     let mut entries = diagnose(fixture).entries;
     entries.retain(|entry| entry.section == Section::WeakPoint);
-    Vec::from_iter(entries.into_iter().map(|entry| entry.finding.text.headline))
+    Vec::from_iter(
+        entries
+            .into_iter()
+            .map(|entry| entry.finding.news.headline().to_owned()),
+    )
 }
 
 fn advises(fixture: &ClusterFixture, words: &str) -> bool {
     let mut is_found = false;
     for advice in findings(&fixture.scene()) {
-        assert_short(&advice.text);
-        is_found |= advice.text.headline.contains(words);
+        assert_short(&advice);
+        is_found |= advice.news.headline().contains(words);
     }
     is_found
 }
@@ -274,9 +278,12 @@ fn check<const N: usize>(name: &str, cases: [(ClusterFixture, &str); N]) {
         let found = crate::rule::findings_of(rule, &fixture.scene());
         match found.first() {
             Some(found) => assert!(
-                !start.is_empty() && found.text.detail().starts_with(start),
+                !start.is_empty()
+                    && crate::finding::text::Text::from(found)
+                        .detail()
+                        .starts_with(start),
                 "{index}: {}",
-                found.text
+                found.news
             ),
             None => assert!(start.is_empty(), "{index}: no advice"),
         }

@@ -9,10 +9,10 @@ use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
 use crate::finding::Finding;
 use crate::finding::cause::Causes;
-use crate::finding::text::{Attribution, PersonAction, Text};
+use crate::finding::text::{Attribution, PersonAction, Text, steps_of};
 use crate::forecast::placement::{Fate, GuestOutcome, Placement};
 use crate::request::answer::Answer;
-use crate::rule::{RuleId, faults};
+use crate::rule::{self, RuleId};
 use crate::scene::Scene;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
@@ -66,7 +66,7 @@ impl<'a> Case<'a> {
             names: agreed.unwrap_or_default(),
             fresh_nodes,
             found,
-            unreported: faults::unreported(scene),
+            unreported: rule::unreported(scene),
             what_if: OnceCell::new(),
             evacuations: OnceCell::new(),
         }
@@ -250,8 +250,8 @@ impl<'a> Case<'a> {
         let name = cause
             .problem
             .map_or("this".to_owned(), |number| format!("#{number}"));
-        let mut remedy = vec![format!("Repair {name} first: {}.", cause.text.headline)];
-        remedy.extend_from_slice(&cause.remedy);
+        let mut remedy = vec![format!("Repair {name} first: {}.", cause.news.headline())];
+        remedy.extend(steps_of(cause));
         Reason {
             problem: cause.problem,
             remedy,
@@ -262,7 +262,7 @@ impl<'a> Case<'a> {
     /// Returns the finding about the failed port that explains why this node's agent is silent.
     pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<&Finding> {
         self.problems()
-            .find(|found| found.rule == faults::PORT_UNREACHABLE && found.nodes.contains(name))
+            .find(|found| found.rule == rule::names::PORT_UNREACHABLE && found.nodes.contains(name))
     }
 
     /// Builds evidence from a node's fact of this family, with its age. `None` if there is no such
@@ -295,7 +295,7 @@ impl<'a> Case<'a> {
         reason
             .found_by(found)
             .seen(seen)
-            .remedy_in_steps(found.remedy.clone())
+            .remedy_in_steps(steps_of(found))
     }
 
     /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.

@@ -7,7 +7,7 @@ use super::witnesses::with_dispute;
 use crate::finding::text::Text;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
-use crate::rule::faults::NODE_LEFT;
+use crate::rule::names::NODE_LEFT;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
 use facts::system::power::PowerState;
@@ -87,7 +87,7 @@ fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason>
             "Run `systemctl status quorate-agent` on each of them.".to_owned(),
         ),
     };
-    Some(reason.remedy(port.map_or(remedy, |port| port.remedy.join(" "))))
+    Some(reason.remedy(port.map_or(remedy, |port| port.news.step_line())))
 }
 
 fn silent_agent_reason(case: &Case<'_>, name: &NodeName, port: Option<&Element>) -> Reason {

@@ -57,7 +57,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
 /// guests, and its files can have changed unseen.
 fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     let (text, remedy) = match case.cause_of_silence(name) {
-        Some(port) => (port.text.clone(), port.remedy.join(" ")),
+        Some(port) => (Text::from(port), port.news.step_line()),
         None if case.is_out(name) => (
             Text::new(
                 format!("{name} is out of the cluster and does not report"),

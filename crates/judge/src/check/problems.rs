@@ -78,8 +78,8 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
     let (answer, Reverse(consequence)) = worst?;
     let (kind, headline) = describe(&consequence, answer);
     let text = match headline {
-        Some(headline) => found.text.under(headline),
-        None => found.text.clone(),
+        Some(headline) => Text::from(found).under(headline),
+        None => Text::from(found),
     };
     let mut reason = case.with_finding_details(
         Reason::new(answer, kind, found.subject.clone(), text),
@@ -151,7 +151,7 @@ fn note(case: &Case<'_>, found: &Finding, reasons: &[Reason]) -> Option<Reason> 
     if found.rule.urgency == Urgency::WeakPoint {
         // A verdict is about the cluster, so it leaves out Quorate's own weak points.
         let is_own = matches!(subject, Element::Agent(_) | Element::Collector(_));
-        let advice = Reason::note(ReasonKind::WeakPoint, subject, found.text.clone());
+        let advice = Reason::note(ReasonKind::WeakPoint, subject, Text::from(found));
         return (!is_own).then(|| case.with_finding_details(advice, found));
     }
 
@@ -160,7 +160,7 @@ fn note(case: &Case<'_>, found: &Finding, reasons: &[Reason]) -> Option<Reason> 
             && (reason.answer > Answer::Go || reason.kind == ReasonKind::NodeDown)
     });
     let pointer = found.problem.map(|number| format!("see #{number}"));
-    let text = Text::new(&found.text.headline, pointer.unwrap_or_default());
+    let text = Text::new(found.news.headline(), pointer.unwrap_or_default());
     (!is_told).then(|| Reason::note(ReasonKind::Fault, subject, text).found_by(found))
 }
 

@@ -8,7 +8,7 @@ use super::verdict::Reason;
 use crate::finding::text::Text;
 use crate::forecast::placement::{GuestOutcome, Unproven};
 use crate::request::kind::ReasonKind;
-use crate::rule::faults::NETWORK_UNPROVEN;
+use crate::rule::names::NETWORK_UNPROVEN;
 use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName, first_few};
 use facts::report::Facts as _;
@@ -155,7 +155,7 @@ fn unproven_warning(case: &Case<'_>, paths: &[&Unproven]) -> Option<Reason> {
 fn step_to_test_path(case: &Case<'_>, node: &FreshNode<'_>, path: &Unproven) -> String {
     let name = node.name();
     if let Filtering::Drops(filter) = case.health.world.filtering(node, &path.purpose) {
-        return filter_step(filter.tool, name.as_str());
+        return filter_step(filter.tool, name.as_str()).to_string();
     }
     if path.proof == Proof::GuestsUnanswered {
         return format!(

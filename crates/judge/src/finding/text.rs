@@ -1,53 +1,29 @@
-//! Structured, human-readable text for findings, reasons, problems and messages.
-//!
-//! Each field is written where the facts are known. Terminal, web UI and chats combine the fields;
-//! no code parses them. [`Text::title`] and [`Text::details`] put the hurt guests into words.
+//! The text of a verdict's reason, or of an entry of `doctor`. Problems and alerts have
+//! [`News`] instead.
 //!
 //! Names of people, and whatever they typed, are only ever in an [`Attribution`].
 
 use std::fmt;
 
-use facts::name::identity::short_name;
-use health::state::{Guest, Harm, HurtGuest};
+use health::element::Element;
+use health::state::{Finding, Guest, HurtGuest, Severity};
+use health::words::{News, describe_guests};
 use serde::{Deserialize, Serialize};
 
-pub use health::words::{exact_time, set_time_zone};
+pub use health::words::{Attribution, PersonAction, exact_time, set_time_zone};
 
-/// The description of a finding, a reason, a problem or a message.
-///
 /// `Display` gives `title: details`, without people. [`Text::attributed`] adds them.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Text {
     /// The fault or other news, in about twelve words at most. It makes sense alone.
     pub headline: String,
-    /// Numbers, lists and consequences, each complete in itself. An alert shows them as lines.
+    /// Numbers, lists and consequences, each complete in itself.
     #[serde(default)]
     pub clauses: Vec<String>,
     pub people: Vec<Attribution>,
     /// The guests that suffer from the fault now, the worst first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hurt: Vec<HurtGuest>,
-}
-
-/// A person's part in something, with the reason that the person gave.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Attribution {
-    pub action: PersonAction,
-    /// The identity in the person's certificate or login.
-    pub name: String,
-    pub reason: String,
-}
-
-/// The action that an [`Attribution`] records.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum PersonAction {
-    /// Began a maintenance, and owns it.
-    Began,
-    /// Ended a maintenance by force.
-    Broke,
-    /// Accepted a warning.
-    Accepted,
 }
 
 impl Text {
@@ -95,25 +71,16 @@ impl Text {
         Self::from_clauses(headline, lines).by(self.people.clone())
     }
 
-    /// Puts a label such as `already over` before the title. The guests become plain words.
-    #[must_use]
-    pub fn labelled(&self, label: &str) -> Self {
-        Self {
-            headline: format!("{label}: {}", self.title()),
-            clauses: self.detail_lines(),
-            people: self.people.clone(),
-            hurt: Vec::new(),
+    /// Makes a finding of it, with the clauses as remarks.
+    pub(crate) fn into_finding(self, severity: Severity, subject: Element) -> Finding {
+        let news = News {
+            people: self.people,
+            ..self.headline.into()
+        };
+        Finding {
+            remarks: self.clauses,
+            ..Finding::new(severity, subject, news)
         }
-    }
-
-    /// Appends the fault that causes this one. The guests are named once.
-    #[must_use]
-    pub fn caused_by(mut self, cause: &Self) -> Self {
-        self.add_hurt(&cause.hurt);
-
-        self.clauses.push(format!("cause: {}", cause.headline));
-        self.clauses.extend_from_slice(&cause.clauses);
-        self.by(cause.people.clone())
     }
 
     /// Adds hurt guests. Each guest is listed once, with its worst harm.
@@ -124,7 +91,7 @@ impl Text {
     /// The consequence, then the headline: `VM 402 "db" has no network: vmbr0 of pve-04 is down`.
     pub fn title(&self) -> String {
         match self.hurt_guests_by_harm().next() {
-            Some(worst) => format!("{}: {}", describe_harm(worst), self.headline),
+            Some(worst) => format!("{}: {}", describe_guests(worst), self.headline),
             None => self.headline.clone(),
         }
     }
@@ -142,8 +109,8 @@ impl Text {
             match (index, group.len()) {
                 (0, 1) => {}
                 (0, _) => clauses.push(format!("affects {names}")),
-                (_, 1) => clauses.push(describe_harm(group)),
-                (_, _) => clauses.push(format!("{} ({names})", describe_harm(group))),
+                (_, 1) => clauses.push(describe_guests(group)),
+                (_, _) => clauses.push(format!("{} ({names})", describe_guests(group))),
             }
         }
         clauses
@@ -166,23 +133,22 @@ impl Text {
     }
 }
 
-/// Describes guests with the same harm: `VM 402 "db" has no network`, `3 guests are stopped`.
-fn describe_harm(group: &[HurtGuest]) -> String {
-    let Some(first) = group.first() else {
-        return String::new();
-    };
+/// Returns the step of a finding, for a list of them.
+pub fn steps_of(found: &Finding) -> Vec<String> {
+    Vec::from_iter(Some(found.news.step_line()).filter(|step| !step.is_empty()))
+}
 
-    let (who, is, has) = match group.len() {
-        1 => (first.guest.to_string(), "is", "has"),
-        count => (format!("{count} guests"), "are", "have"),
-    };
-    match first.harm {
-        Harm::Stopped => format!("{who} {is} stopped"),
-        Harm::StorageAndNetwork => format!("{who} lost storage and network"),
-        Harm::Storage => format!("{who} lost storage"),
-        Harm::NoNetwork => format!("{who} {has} no network"),
-        Harm::OneNetwork => format!("{who} lost a network"),
-        Harm::MayBeOffline => format!("{who} might be offline"),
+impl From<&Finding> for Text {
+    fn from(found: &Finding) -> Self {
+        let news = &found.news;
+        let other = match news.headline() == news.cause {
+            true => &news.harm,
+            false => &news.cause,
+        };
+        let mut text = Self::new(news.headline(), other).by(news.people.clone());
+        text.clauses.extend_from_slice(&found.remarks);
+        text.hurt.clone_from(&news.hurt);
+        text
     }
 }
 
@@ -205,17 +171,6 @@ impl fmt::Display for Text {
             "" => f.write_str(&self.title()),
             details => write!(f, "{}: {details}", self.title()),
         }
-    }
-}
-
-impl fmt::Display for Attribution {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let done = match self.action {
-            PersonAction::Began => "begun",
-            PersonAction::Broke => "ended by force",
-            PersonAction::Accepted => "accepted",
-        };
-        write!(f, "{done} by {} ({})", short_name(&self.name), self.reason)
     }
 }
 
@@ -247,6 +202,8 @@ mod tests {
     use expect_test::expect;
     use facts::proxmox::guests::{GuestConfig, GuestKind};
 
+    use health::state::Harm;
+
     use super::*;
     use crate::testing::name;
 
@@ -275,22 +232,11 @@ mod tests {
         let db = [hurt(402, "db", Harm::NoNetwork)];
         expect![[r#"VM 402 "db" has no network: switch sw-a is down: 8 ports lost link"#]]
             .assert_eq(&text(&db).to_string());
-        expect![[r#"already over: VM 402 "db" has no network: switch sw-a is down"#]]
-            .assert_eq(&text(&db).labelled("already over").title());
 
         let mut many = Vec::from_iter((101..=132).map(|id| hurt(id, "web", Harm::Storage)));
         many.extend(db);
-        expect![[r#"32 guests lost storage: switch sw-a is down: 8 ports lost link; affects VM 101 "web", VM 102 "web", VM 103 "web" and 29 more; VM 402 "db" has no network"#]]
+        expect![[r#"32 guests on pve-04 lost storage: switch sw-a is down: 8 ports lost link; affects VM 101 "web", VM 102 "web", VM 103 "web" and 29 more; VM 402 "db" has no network"#]]
             .assert_eq(&text(&many).to_string());
-    }
-
-    #[test]
-    fn guest_is_named_once_with_its_cause() {
-        let mut effect = Text::from("storage nas is down");
-        effect.add_hurt(&[hurt(402, "db", Harm::Storage)]);
-        let cause = text(&[hurt(402, "db", Harm::StorageAndNetwork)]);
-        expect![[r#"VM 402 "db" lost storage and network: storage nas is down: cause: switch sw-a is down; 8 ports lost link"#]]
-            .assert_eq(&effect.caused_by(&cause).to_string());
     }
 
     #[test]

@@ -60,7 +60,7 @@ fn alert_about_a_dead_node_has_the_same_fates() {
     fixture
         .leave(3)
         .connection("pve-03", ConnectionState::Silent);
-    expect![[r#"critical pve-03: 5 guests might be offline: pve-03 is down or cut off: 3 of 3 votes left, can lose 1 more; VM 111 stays down (its disk scsi0 is local, and not replicated to pve-02); VM 112 might stay down (it uses usb0 of the host); VM 103 "web-3" and VM 113 restart on other nodes within 3 min; affects VM 103 "web-3", VM 110 "mail", VM 111 and 2 more"#]].assert_eq(&fixture.sentences(crate::rule::faults::NODE_LEFT));
+    expect![[r#"critical pve-03: 5 guests on pve-03 might be offline: pve-03 is down or cut off: VM 111 stays down (its disk scsi0 is local, and not replicated to pve-02); VM 112 might stay down (it uses usb0 of the host); VM 103 "web-3" and VM 113 restart on other nodes within 3 min; affects VM 103 "web-3", VM 110 "mail", VM 111 and 2 more"#]].assert_eq(&fixture.sentences(crate::rule::names::NODE_LEFT));
 }
 
 #[test]
@@ -72,8 +72,8 @@ fn alerts_about_two_dead_nodes_promise_no_node_twice() {
     );
     fixture.leave(4).leave(5);
     expect![[r#"
-        critical pve-04: pve-04 runs, but is cut off from the others: pve-04 will reset itself at about 08:01:00 UTC; 5 of 5 votes left, can lose 2 more; VM 104 "web-4" restarts on pve-01 within 3 min
-        critical pve-05: pve-05 runs, but is cut off from the others: pve-05 will reset itself at about 08:01:00 UTC; 5 of 5 votes left, can lose 2 more; VM 105 "web-5" stays down (the HA rule a excludes the remaining nodes)"#]].assert_eq(&fixture.sentences(crate::rule::faults::NODE_LEFT));
+        critical pve-04: pve-04 will reset at about 08:01:00 UTC: pve-04 runs, but is cut off from the others; VM 104 "web-4" restarts on pve-01 within 3 min
+        critical pve-05: pve-05 will reset at about 08:01:00 UTC: pve-05 runs, but is cut off from the others; VM 105 "web-5" stays down (the HA rule a excludes the remaining nodes)"#]].assert_eq(&fixture.sentences(crate::rule::names::NODE_LEFT));
 }
 
 #[test]

@@ -21,7 +21,7 @@ pub struct Rollout {
     pub nodes: Vec<RolloutNode>,
     pub cancelled: Option<Decision>,
     /// The message for the chat. `None` from a change until its message is written.
-    pub news: Option<News>,
+    pub news: Option<Announcement>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -52,7 +52,7 @@ pub struct Decision {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct News {
+pub struct Announcement {
     pub text: Text,
     pub at_unix_ms: i64,
 }
@@ -99,7 +99,7 @@ impl Rollout {
             }
             (RolloutStep::Announced(text), Some(rollout)) => {
                 let text = text.clone();
-                rollout.news = Some(News { text, at_unix_ms });
+                rollout.news = Some(Announcement { text, at_unix_ms });
             }
             _ => {}
         }

@@ -68,10 +68,10 @@ fn people_and_rest(steps: &[&MaintenanceStep], is_forced: bool) -> (String, Stri
         check::check_as_holder(&scene, &found, &request("pve-02")),
     ];
     let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);
-    let texts = reasons.map(|reason| &mut reason.text);
-    let texts = texts.chain(found.iter_mut().map(|finding| &mut finding.text));
-    let people: Vec<_> = texts
-        .flat_map(|text| std::mem::take(&mut text.people))
+    let people: Vec<_> = reasons
+        .map(|reason| &mut reason.text.people)
+        .chain(found.iter_mut().map(|finding| &mut finding.news.people))
+        .flat_map(std::mem::take)
         .collect();
     (format!("{people:?}"), format!("{found:?} {verdicts:?}"))
 }

@@ -304,10 +304,11 @@ fn section_of(finding: &Finding) -> Section {
 /// Builds a warning for the section that lists what could not be read. Nodes with the same `values`
 /// share an entry.
 fn unread_entry(name: &NodeName, text: Text, remedy: &str, values: Vec<u32>) -> Entry {
-    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), text)
+    let finding = text
+        .into_finding(Severity::Warning, Element::Node(name.clone()))
         .affects([name])
         .identified_by(values)
-        .remedy(remedy);
+        .look(remedy);
     Entry::new(Section::Unread, finding)
 }
 
@@ -431,10 +432,7 @@ fn add_single_point(entries: &mut Vec<Entry>, group: &[Outcome]) {
         .find(|entry| entry.section == Section::WeakPoint && Some(entry.finding.rule) == rule);
     match of_rule {
         Some(Entry { finding, .. }) => {
-            finding
-                .text
-                .clauses
-                .extend_from_slice(&point.finding.text.clauses);
+            finding.remarks.extend_from_slice(&point.finding.remarks);
             finding.severity = finding.severity.max(point.severity());
         }
         None => entries.push(point),
@@ -481,7 +479,7 @@ fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     } else {
         Severity::Info
     };
-    let finding = Finding::new(severity, Element::Cluster, text).remedy(remedy);
+    let finding = text.into_finding(severity, Element::Cluster).look(remedy);
     Some(Entry::new(Section::WeakPoint, finding))
 }
 
@@ -510,7 +508,7 @@ fn restart_entries(mut all: Vec<Restart>) -> Vec<Entry> {
         let mut finding = Finding::new(Severity::Info, Element::Cluster, sentence);
         if first.ending != Ending::ShutDown {
             let remedy = "`quorate why --since 30d` explains it from all nodes' journals.";
-            finding = finding.remedy(remedy);
+            finding = finding.look(remedy);
         }
 
         entries.push(Entry {
@@ -551,8 +549,8 @@ mod tests {
         let line = |entry: &Entry| {
             format!(
                 "{} | {}",
-                entry.finding.text,
-                entry.finding.remedy.join(" ")
+                Text::from(&entry.finding),
+                entry.finding.news.step_line()
             )
         };
         Vec::from_iter(entries.map(line)).join("\n")
@@ -609,7 +607,7 @@ mod tests {
         for node in ["pve-06", "pve-07", "pve-08"] {
             fixture.cluster.forget(&name(node));
         }
-        expect!["no capture of pve-06; the same on pve-07, pve-08 | Run `quorate-agent capture` on pve-06, and add its tree to --root. Do the same for pve-07, pve-08."].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
+        expect!["no capture of pve-06; the same on pve-07, pve-08 | Run `quorate-agent capture` on pve-06, and add its tree to --root."].assert_eq(&lines(&diagnose(&fixture), Section::Unread));
     }
 
     #[test]
@@ -706,7 +704,8 @@ mod tests {
         let simulated = entries
             .iter()
             .find(|entry| entry.finding.rule == rule::RuleId::UNKNOWN);
-        expect![[r#"quorum depends on one switch pair: if all switches of LACP system 02:1c:73:aa:01:00 die, all three nodes lose corosync link 0, storage nas, storage pbs, guest VLAN 30 on vmbr0 and 3 more (affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"); quorum is lost everywhere: every node is isolated; all three nodes will keep running with a read-only /etc/pve"#]].assert_eq(&simulated.unwrap().finding.text.to_string());
+        expect!["quorum depends on one switch pair"]
+            .assert_eq(&simulated.unwrap().finding.news.to_string());
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::finding::Finding;
 use crate::finding::cause::Causes;
 use crate::rule;
-use crate::rule::faults;
+use crate::rule::names;
 use crate::scene::Scene;
 use facts::name::hardware_address::HardwareAddress;
 use facts::name::list::listed;
@@ -155,8 +155,8 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
     let mut summary = Summary {
         not_tested: describe_test_gaps(scene, faults.iter().any(is_tested)),
         faults,
-        unneeded: faults::in_unused_vlans(scene),
-        stops: rule::findings_of(faults::FRAME_TESTS_STOPPED, scene),
+        unneeded: rule::in_unused_vlans(scene),
+        stops: rule::findings_of(names::FRAME_TESTS_STOPPED, scene),
         ports: plan(scene),
         unproven: describe_unproven_needs(scene),
         ..Summary::default()
@@ -183,10 +183,10 @@ pub fn summary(scene: &Scene<'_>) -> Summary {
 fn is_in_the_network(found: &Finding) -> bool {
     // Ceph's faults name its networks only as possible causes, and a stop has its own list.
     let listed_elsewhere = [
-        faults::CEPH_DAEMONS_DOWN,
-        faults::CEPH_UNAVAILABLE,
-        faults::CEPH_ERROR,
-        faults::FRAME_TESTS_STOPPED,
+        names::CEPH_DAEMONS_DOWN,
+        names::CEPH_UNAVAILABLE,
+        names::CEPH_ERROR,
+        names::FRAME_TESTS_STOPPED,
     ];
     if listed_elsewhere.contains(&found.rule) {
         return false;

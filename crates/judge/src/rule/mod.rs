@@ -3,25 +3,34 @@
 //! A detector reads only fresh facts, and finds nothing when they are unknown. So a missing finding does
 //! not prove that a fault is over: `alerts::problem` decides that.
 
-pub mod faults;
+mod caveats;
+mod maintenance;
+pub mod names;
+mod presence;
+mod probes;
+
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer};
 
 use crate::advice;
-use crate::finding::Finding;
+use crate::finding::{Finding, Severity};
 use crate::scene::Scene;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
+use health::fault::{Fault, Kind};
 
-pub use faults::probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
+pub(crate) use caveats::{BACKUP_DAYS, guests_without_backup};
 pub use health::rule::{HelpPage, InMaintenance, Rule, RuleId, Urgency};
+pub use probes::{late_guests_on, no_answer_from, pmxcfs_hangs_on};
 
 /// The limit of findings that one rule derives from the reports of the same nodes.
 pub const MAX_FINDINGS: usize = 128;
 
 /// Returns the names of all faults and of all advice.
 pub fn all() -> impl Iterator<Item = RuleId> + Clone {
-    faults::all().chain(advice::all())
+    let own = names::RULES.iter().copied();
+    health::fault::rules().chain(own).chain(advice::all())
 }
 
 /// Looks a rule up by its name.
@@ -49,12 +58,12 @@ pub fn documentation(page: HelpPage) -> String {
 /// Returns the faults of the diagnosis, the records of maintenance, and the advice.
 pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
     let mut guard = PanicGuard::default();
-    let mut found = limit_findings(faults::evaluate(scene, &mut guard));
-    found.extend(guard.run("harm", || faults::unexplained_harm(scene, &found)));
+    let mut found = limit_findings(evaluate(scene, &mut guard));
+    found.extend(guard.run("harm", || unexplained_harm(scene, &found)));
     found.extend(guard.run("advice", || advice::findings(scene)));
 
     if let Some(fault) = guard.into_fault() {
-        found.extend(faults::finding_of(scene, &fault));
+        found.extend(scene.health().reported_finding(&fault));
     }
     found
 }
@@ -62,7 +71,7 @@ pub fn findings(scene: &Scene<'_>) -> Vec<Finding> {
 /// Returns the findings with one name, and any panic that can have hidden them.
 pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
     let mut found = findings(scene);
-    found.retain(|finding| [rule, faults::COLLECTOR_BUG].contains(&finding.rule));
+    found.retain(|finding| [rule, names::COLLECTOR_BUG].contains(&finding.rule));
     found
 }
 
@@ -70,14 +79,14 @@ pub fn findings_of(rule: RuleId, scene: &Scene<'_>) -> Vec<Finding> {
 pub fn has_panicked(found: &[Finding]) -> bool {
     found
         .iter()
-        .any(|finding| finding.rule == faults::COLLECTOR_BUG)
+        .any(|finding| finding.rule == names::COLLECTOR_BUG)
 }
 
 /// Applies [`MAX_FINDINGS`], and keeps the most severe findings.
 fn limit_findings(mut found: Vec<Finding>) -> Vec<Finding> {
     if found.len() > MAX_FINDINGS {
         found.sort_by_key(|finding| std::cmp::Reverse(finding.severity));
-        let mut counts = std::collections::BTreeMap::new();
+        let mut counts = BTreeMap::new();
         found.retain(|finding| {
             let reporters: Vec<_> = finding.reporters().into_iter().cloned().collect();
             let count = counts.entry((finding.rule, reporters)).or_insert(0);
@@ -88,19 +97,77 @@ fn limit_findings(mut found: Vec<Finding>) -> Vec<Finding> {
     found
 }
 
-/// Sets the rule of a finding, and the fields that were left empty.
-fn with_rule_defaults(rule: RuleId, mut finding: Finding) -> Finding {
-    finding.rule = rule;
-    if finding.recovery.is_empty() {
-        finding.recovery = match &finding.subject {
-            Element::Cluster | Element::Margin => rule.recovery.to_owned(),
-            subject => format!("{subject}: {}", rule.recovery),
+/// Returns a finding for each fault that has a name. Of several that show one thing, the most severe
+/// counts, and then the most certain.
+fn evaluate(scene: &Scene<'_>, guard: &mut PanicGuard) -> Vec<Finding> {
+    let mut found = guard.run("maintenance", || maintenance::evaluate(scene));
+
+    let mut places = BTreeMap::new();
+    for fault in guard.run("faults", || scene.health().faults()) {
+        let finding = guard.run("the effects of a fault", || {
+            scene
+                .health()
+                .reported_finding(fault)
+                .filter(|_| !is_in_unused_vlan(fault))
+        });
+        let Some(mut finding) = finding else {
+            continue;
         };
+        if let Some(cause) = presence::unplanned_shutdown(scene, fault) {
+            finding.news.cause = cause;
+        }
+
+        let place = *places
+            .entry((finding.rule, &fault.at))
+            .or_insert(found.len());
+        match found.get_mut(place) {
+            Some(known) if (finding.severity, known.delay) > (known.severity, finding.delay) => {
+                *known = finding
+            }
+            Some(_) => {}
+            None => found.push(finding),
+        }
     }
-    if finding.nodes.is_empty() {
-        finding.nodes = finding.implied_nodes();
-    }
-    finding
+
+    found.extend(guard.run("caveats", || caveats::evaluate(scene)));
+    guard.run("forecasts", || presence::add_forecasts(scene, &mut found));
+    found
+}
+
+/// Returns the failed tests in VLANs that only other nodes use. They are no problem yet.
+pub(crate) fn in_unused_vlans(scene: &Scene<'_>) -> Vec<Finding> {
+    let faults = scene
+        .health()
+        .faults()
+        .iter()
+        .filter(|it| is_in_unused_vlan(it));
+    faults
+        .filter_map(|fault| scene.health().reported_finding(fault))
+        .collect()
+}
+
+/// Returns the faults that are too little for a problem, and still put something at stake.
+pub(crate) fn unreported(scene: &Scene<'_>) -> Vec<Finding> {
+    let mut found = scene.health().findings();
+    found.retain(|it| it.severity == Severity::Info && !it.stakes.is_empty());
+    found
+}
+
+fn is_in_unused_vlan(fault: &Fault) -> bool {
+    matches!(&fault.kind, Kind::Path(path) if !path.is_needed)
+}
+
+/// Reports what guests have lost, unless something that was `found` is about it.
+fn unexplained_harm(scene: &Scene<'_>, found: &[Finding]) -> Vec<Finding> {
+    let faults = scene.health().unexplained_harm(|need| {
+        let told = found.iter().filter(|it| it.is_fault() || it.is_plan());
+        let mut elements = told.flat_map(Finding::elements);
+        elements.any(|element| *element != Element::Cluster && element.holds(need))
+    });
+    faults
+        .iter()
+        .filter_map(|fault| scene.health().reported_finding(fault))
+        .collect()
 }
 
 /// Reads a stored name. Use it with `#[serde(deserialize_with)]`.
@@ -109,95 +176,4 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<RuleId,
 }
 
 #[cfg(test)]
-mod tests {
-    mod cluster;
-    mod guests;
-    mod ordinary;
-    mod stories;
-
-    use std::collections::BTreeSet;
-
-    use facts::network::active_tests::Delivery;
-    use health::cluster::tested_testing::{bad_port, test_frames};
-
-    use super::*;
-    use crate::check::{self, Action, Answer, Request};
-    use crate::finding::Severity;
-    use crate::testing::network::{ACTIVE_BACKUP, trunk};
-
-    #[test]
-    fn every_name_leads_to_its_page() {
-        let mut names = BTreeSet::new();
-        for rule in all() {
-            assert!(names.insert(rule.name), "{rule} stands twice");
-            assert_eq!(help_page(rule.name), Some(rule.page), "{rule}");
-            assert!(documentation(rule.page).contains(&format!("\n- `{rule}`: ")));
-        }
-    }
-
-    #[test]
-    fn every_page_is_used_and_complete() {
-        for page in HelpPage::all() {
-            let text = page.markdown();
-            assert!(all().any(|rule| rule.page == page), "{page:?}: no rule");
-            assert!(text.starts_with("# "), "{page:?}: no title");
-            for section in ["\n## What it means\n", "\n## What to do\n"] {
-                assert!(text.contains(section), "{page:?} lacks {section:?}");
-            }
-
-            // The terminal or the web page cannot show tables, code blocks and links.
-            for markup in ["\n|", "```", "]("] {
-                assert!(!text.contains(markup), "{page:?} has {markup:?}");
-            }
-            for rest in text.split("`quorate explain ").skip(1) {
-                let (name, _) = rest.split_once('`').unwrap();
-                assert!(help_page(name).is_some(), "{page:?} refers to {name}");
-            }
-        }
-    }
-
-    #[test]
-    fn panic_gives_no_verdict() {
-        let healthy = crate::testing::ClusterFixture::healthy();
-        let mut guard = PanicGuard::default();
-        guard.run::<()>("switches", || panic!("a bug"));
-        let bug = faults::finding_of(&healthy.scene(), &guard.into_fault().unwrap()).unwrap();
-        assert_eq!(
-            (bug.rule, bug.severity),
-            (faults::COLLECTOR_BUG, Severity::Critical)
-        );
-        assert!(bug.text.detail().contains("switches"));
-
-        let request = Request::of_nodes([crate::testing::name("pve-01")], Action::Reboot);
-        let answer = |found| check::check(&healthy.scene(), found, &request).answer;
-        assert_eq!(answer(&[]), Answer::Go);
-        assert_eq!(answer(std::slice::from_ref(&bug)), Answer::Unknown);
-    }
-
-    /// Without the finding that names the cause, the harm is still reported.
-    #[test]
-    fn harm_without_a_cause_is_a_fault() {
-        let mut fixture = trunk(ACTIVE_BACKUP);
-        test_frames(
-            &mut fixture,
-            None,
-            bad_port((2, 0), Some(30), Delivery::Lost),
-        );
-        let is_unexplained = |found: &Finding| found.rule == faults::NEED_UNEXPLAINED;
-        assert!(!findings(&fixture.scene()).iter().any(is_unexplained));
-
-        let found = faults::unexplained_harm(&fixture.scene(), &[])
-            .into_iter()
-            .find(is_unexplained)
-            .unwrap();
-        expect_test::expect![[r#"VM 102 "web-2" has no network: guest VLAN 30 on vmbr0 on pve-02 is unreachable: the cause is unknown"#]].assert_eq(&found.text.to_string());
-        assert_eq!(found.severity, Severity::Critical);
-    }
-
-    #[test]
-    fn unknown_rule_name_deserializes_to_the_placeholder() {
-        let read = |name: &str| deserialize(serde_json::Value::from(name)).unwrap();
-        assert_eq!(read("switch-down"), crate::rule::faults::SWITCH_DOWN);
-        assert_eq!(read("retired-rule"), RuleId::UNKNOWN);
-    }
-}
+pub(crate) mod tests;

@@ -165,7 +165,7 @@ impl ClusterFixture {
                 "{} {}: {}",
                 found.severity,
                 found.subject,
-                found.text.attributed()
+                Text::from(&found).attributed()
             )
         });
         lines.collect::<Vec<_>>().join("\n")
@@ -173,17 +173,19 @@ impl ClusterFixture {
 
     fn findings(&self, rule: RuleId) -> Vec<Finding> {
         let findings = crate::rule::findings_of(rule, &self.scene());
-        findings.iter().for_each(|found| assert_short(&found.text));
+        findings.iter().for_each(|found| assert_short(found));
         findings
     }
 }
 
-/// Fails unless the headline is one short statement. A name or a number counts as a word.
+/// Fails unless the headline is one short statement, of a third of an alert at most. A name or a number
+/// counts as a word.
 #[track_caller]
-pub fn assert_short(text: &Text) {
+pub fn assert_short(text: impl Into<Text>) {
+    let text = text.into();
     let words = text.headline.split_whitespace().count();
     assert!(
-        (1..=14).contains(&words) && !text.headline.contains(';'),
+        (1..=20).contains(&words) && !text.headline.contains(';'),
         "{text:?}"
     );
 }
@@ -200,38 +202,5 @@ pub fn finding_of(rule: RuleId, severity: Severity, subject: Element, headline: 
 pub fn disk_errors(fixture: &mut ClusterFixture, node: &str, times: u32) {
     for _ in 0..times {
         fixture.log(node, "kernel", "I/O error, dev sda, sector 2048");
-    }
-}
-
-/// Gives a finding by hand what propagation gives a real one.
-impl Finding {
-    #[must_use]
-    pub fn showing_at(self, elements: impl IntoIterator<Item = Element>) -> Self {
-        Self {
-            shows_at: elements.into_iter().collect(),
-            ..self
-        }
-    }
-
-    #[must_use]
-    pub fn ends_with(self, element: Element) -> Self {
-        Self {
-            ends_with: Some(element),
-            ..self
-        }
-    }
-
-    #[must_use]
-    pub fn recovers_as(self, headline: &str) -> Self {
-        Self {
-            recovery: headline.to_owned(),
-            ..self
-        }
-    }
-
-    #[must_use]
-    pub fn causing(mut self, elements: impl IntoIterator<Item = Element>) -> Self {
-        self.effects.extend(elements);
-        self
     }
 }

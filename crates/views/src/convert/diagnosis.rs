@@ -2,6 +2,7 @@
 
 use super::IntoMessage as _;
 use judge::finding::merge;
+use judge::finding::text::{Text, steps_of};
 use judge::finding::{Finding, Severity};
 use judge::report::doctor::{Diagnosis, Entry, Section};
 use judge::rule::RuleId;
@@ -133,17 +134,18 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
         text: seen.words.clone(),
         age_ms: None,
     });
+    let text = Text::from(found);
     v1::DiagnosisEntry {
         section: section.into(),
         severity: v1::Severity::from_model(found.severity).into(),
         rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
         subject: Some((&found.subject).into_message()),
-        headline: found.text.title(),
-        details: found.text.detail_lines(),
-        guests: super::text::guests(&found.text),
+        headline: text.title(),
+        details: text.detail_lines(),
+        guests: super::text::guests(&text.hurt),
         other_subjects: Vec::new(),
         evidence: evidence.collect(),
-        remedy: found.remedy.clone(),
+        remedy: steps_of(found),
         effects: Vec::new(),
         at_unix_ms: None,
         source: None,

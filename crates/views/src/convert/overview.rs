@@ -9,12 +9,12 @@ use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::element::purpose::Purpose;
-use health::state::{Consequences, Guest, Harm, State};
+use health::state::Prediction;
+use health::state::{Finding, Guest, Harm, State};
 use health::topology::{
     GraphNode, Need, PathState, PortGrouping, Reporter, Stack, SwitchBasis, SwitchId, SwitchOf,
 };
 use health::world::knet;
-use judge::finding::prediction::Prediction;
 use judge::report::network::{Port, Survey};
 use judge::scene::Scene;
 use proto::v1;
@@ -57,7 +57,7 @@ pub fn pending_reset<'a>(
 struct Builder<'a> {
     scene: Scene<'a>,
     survey: Survey<'a>,
-    problems: Vec<Consequences<'a>>,
+    findings: Vec<Finding>,
     /// The worst harm of each guest that is hurt.
     harms: BTreeMap<u32, Harm>,
     /// The node of each guest. A silent node still lists those that HA has moved away.
@@ -67,10 +67,10 @@ struct Builder<'a> {
 impl<'a> Builder<'a> {
     fn new(scene: &'a Scene<'a>) -> Self {
         let survey = Survey::new(scene);
-        let problems = scene.health().problems();
+        let findings = scene.health().findings();
 
         let mut harms = BTreeMap::new();
-        for hurt in problems.iter().flat_map(|problem| &problem.hurt) {
+        for hurt in findings.iter().flat_map(|found| &found.news.hurt) {
             let worst = harms.entry(hurt.guest.id).or_insert(hurt.harm);
             *worst = hurt.harm.min(*worst);
         }
@@ -86,7 +86,7 @@ impl<'a> Builder<'a> {
         Self {
             scene: scene.clone(),
             survey,
-            problems,
+            findings,
             harms,
             homes,
         }
@@ -112,7 +112,7 @@ impl<'a> Builder<'a> {
         let health = &self.survey.health;
         let traced = self.survey.topology.graph.nodes.get(name);
         let membership = health.status(&Element::Membership(name.clone()));
-        let own = health.node_summary(name, &self.problems);
+        let own = health.node_summary(name, &self.findings);
 
         let mut message = v1::NodeOverview {
             name: name.to_string(),

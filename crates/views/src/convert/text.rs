@@ -1,7 +1,7 @@
 //! Conversions between the model's texts and the fields of messages.
 
 use facts::proxmox::guests::GuestKind;
-use health::state::Harm;
+use health::state::{Harm, HurtGuest};
 use judge::finding::text::{Attribution, PersonAction, Text};
 
 use proto::v1;
@@ -15,13 +15,13 @@ pub trait HasText {
 
 impl HasText for v1::Problem {
     fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.details, &self.people)
+        text_from_fields(&self.headline, &[], &self.people).and(&self.cause)
     }
 }
 
 impl HasText for v1::ProblemFinding {
     fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.details, &self.people)
+        text_from_fields(&self.headline, &[], &self.people)
     }
 }
 
@@ -38,9 +38,9 @@ impl HasText for v1::DiagnosisEntry {
 }
 
 /// Converts the people that a text mentions, and their actions, to protobuf messages.
-pub fn people(text: &Text) -> Vec<v1::Attribution> {
+pub fn people(all: &[Attribution]) -> Vec<v1::Attribution> {
     let mut people = Vec::new();
-    for person in &text.people {
+    for person in all {
         let action = match person.action {
             PersonAction::Began => v1::PersonAction::Began,
             PersonAction::Broke => v1::PersonAction::Broke,
@@ -56,9 +56,9 @@ pub fn people(text: &Text) -> Vec<v1::Attribution> {
 }
 
 /// Converts the guests that a text reports as hurt, the worst first.
-pub fn guests(text: &Text) -> Vec<v1::HurtGuest> {
+pub fn guests(all: &[HurtGuest]) -> Vec<v1::HurtGuest> {
     let mut guests = Vec::new();
-    for hurt in text.hurt.iter().take(MAX_GUESTS) {
+    for hurt in all.iter().take(MAX_GUESTS) {
         guests.push(v1::HurtGuest {
             id: hurt.guest.id,
             is_container: hurt.guest.kind == GuestKind::Container,

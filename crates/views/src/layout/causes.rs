@@ -1,6 +1,6 @@
 //! Selects and orders problems.
 
-use judge::rule::faults::{NODE_IN_MAINTENANCE, SWITCH_IN_MAINTENANCE};
+use judge::rule::names::{NODE_IN_MAINTENANCE, SWITCH_IN_MAINTENANCE};
 use judge::rule::{self, Urgency};
 use proto::v1::{ClusterStatus, Problem, Severity};
 

@@ -97,12 +97,6 @@ impl ProblemPage<'_> {
         }
     }
 
-    /// Whether the problem's detail says something else than its cause.
-    fn has_own_detail(&self) -> bool {
-        self.cause()
-            .is_none_or(|cause| cause.details != self.problem.details)
-    }
-
     /// Returns the changes that came just before the problem opened or came back.
     fn suspect_changes(&self) -> Vec<&SettingChange> {
         // Advice is often far older than its problem.

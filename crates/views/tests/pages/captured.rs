@@ -73,9 +73,9 @@ fn problem((finding, number): (&Finding, u64)) -> v1::Problem {
         rule: finding.rule.to_string(),
         subject: Some((&finding.subject).into_message()),
         severity: severity.into(),
-        headline: finding.text.headline.clone(),
-        details: finding.text.clauses.clone(),
-        remedy: finding.remedy.clone(),
+        headline: finding.news.title(),
+        cause: finding.news.cause_line(),
+        step: finding.news.step_line(),
         opened_unix_ms: sample::ago(120),
         is_found: true,
         ..v1::Problem::default()

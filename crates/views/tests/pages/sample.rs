@@ -399,7 +399,7 @@ fn weak_points(count: usize, links: usize) -> Vec<v1::Problem> {
             subject: Some((&Element::Cluster).into_message()),
             severity: v1::Severity::Info.into(),
             headline,
-            details,
+            cause: details.join("; "),
             opened_unix_ms: ago(900_000),
             is_found: true,
             ..v1::Problem::default()
@@ -509,7 +509,7 @@ fn problem(
         subject: Some(subject.into_message()),
         severity: severity.into(),
         headline,
-        details,
+        cause: details.join("; "),
         opened_unix_ms: ago(389),
         is_found: true,
         ..v1::Problem::default()
@@ -611,7 +611,7 @@ fn findings_of_switch(cause: &v1::Problem, nodes: &[String]) -> Vec<v1::ProblemF
                 .map(|name| (&bond_thing(name)).into_message())
                 .collect(),
             headline: "bond0 of pve-01..08 runs on 1 of 2 ports".to_owned(),
-            details: vec!["eno2 is down".to_owned()],
+            remarks: vec!["eno2 is down".to_owned()],
             ..v1::ProblemFinding::default()
         },
     ]
@@ -644,7 +644,7 @@ fn problems_of_switch(nodes: &[String]) -> Vec<v1::Problem> {
             delivery("ops-slack", v1::AlertKind::More, Some(9)),
             delivery("oncall", v1::AlertKind::More, None),
         ],
-        remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
+        step: "Check switch sw-b: its power, console and uplinks.".to_owned(),
         evidence: nodes.iter().take(3).map(evidence).collect(),
         findings: findings_of_switch(&cause, nodes),
         ..cause
@@ -794,7 +794,7 @@ fn troubled_three() -> Sample {
         set(status, 0, other, 2, v1::State::Broken);
     }
     status.problems.push(v1::Problem {
-        remedy: vec!["Check switch sw-b: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off.".to_owned()],
+        step: "Check switch sw-b: its power, console and uplinks.".to_owned(),
         ..problem(
             4,
             "corosync-node-left",
@@ -906,7 +906,7 @@ fn foreign() -> Sample {
     });
     let sentence = format!("switch {evil} is down: all 5 ports lost link {MARKUP}");
     sample.status.problems.push(v1::Problem {
-        remedy: vec![MARKUP.to_owned()],
+        step: MARKUP.to_owned(),
         evidence: vec![v1::Evidence {
             node: MARKUP.to_owned(),
             text: MARKUP.to_owned(),

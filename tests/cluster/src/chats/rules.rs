@@ -329,7 +329,7 @@ fn discord(came: &Came, body: &Json) -> Checked<Says> {
     }
     let mut together = 0;
     for embed in list(body, "embeds", 10)? {
-        only(embed, &["title", "description", "url", "color", "fields"])?;
+        only(embed, &["title", "description", "url", "color"])?;
         together += letters(text(embed, "title", 256)?);
         if embed.get("description").is_some() {
             together += letters(text(embed, "description", 4_096)?);
@@ -343,10 +343,6 @@ fn discord(came: &Came, body: &Json) -> Checked<Says> {
                 .is_some_and(|colour| colour <= 0xff_ff_ff),
             "no colour",
         )?;
-        for field in list(embed, "fields", 25)? {
-            only(field, &["name", "value", "inline"])?;
-            together += letters(text(field, "name", 256)?) + letters(text(field, "value", 1_024)?);
-        }
     }
     need(
         together <= 6_000,
@@ -721,12 +717,15 @@ fn webhook(came: &Came, body: &Json) -> Checked<Says> {
     for name in ["delivery", "thread", "kind", "summary"] {
         text(body, name, 20_000)?;
     }
-    for name in ["quorum", "link"] {
-        need(field(body, name).is_string(), name)?;
+    for path in [
+        "/problem/headline",
+        "/problem/cause",
+        "/problem/step",
+        "/link",
+    ] {
+        need(at(body, path).is_string(), path)?;
     }
-    for name in ["evidence", "others", "remedy"] {
-        need(field(body, name).is_array(), name)?;
-    }
+    need(field(body, "others").is_array(), "others")?;
     need(
         at(body, "/recorded").is_boolean() && at(body, "/problem/number").is_u64(),
         "recorded, problem",

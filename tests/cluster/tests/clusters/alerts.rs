@@ -61,8 +61,8 @@ fn check_dead_switch(hook: &Hook) -> Delivery {
     let headline = received[0].body["summary"].as_str().unwrap();
     let locked: String = headline.chars().take(80).collect();
     assert!(locked.contains(news), "{headline}");
-    let quorum = received[0].body["quorum"].as_str().unwrap();
-    expect!["OK"].assert_eq(quorum.split_once(',').unwrap().0);
+    let step = received[0].body["problem"]["step"].as_str().unwrap();
+    expect!["Check the power of switch sw-b."].assert_eq(step);
     received[0].clone()
 }
 

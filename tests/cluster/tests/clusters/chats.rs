@@ -130,7 +130,7 @@ fn command_receiver_gets_webhook_payload_and_verbatim_arguments() {
     assert_eq!(output.status.code(), Some(0), "{}", text(&output));
     let seen = fs::read_to_string(fakes.dir.path().join("seen")).unwrap();
     let (first, payload) = seen.split_once('\n').unwrap();
-    expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 has 1 of 2 ports: eno2 is down"].assert_eq(first);
+    expect!["a b|$HOME|warning WARNING test: this is a test: bond0 of pve-04 runs on 1 of 2 ports: pve-04 eno2 lost link"].assert_eq(first);
     let payload: Value = serde_json::from_str(payload).unwrap();
     assert_eq!(payload["problem"]["rule"], "bond-degraded");
     fs::write(

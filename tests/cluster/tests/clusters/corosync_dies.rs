@@ -5,7 +5,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
-use judge::rule::faults::NOT_RUNNING as RULE;
+use judge::rule::names::NOT_RUNNING as RULE;
 use quorate_collector::RELOADED;
 use quorate_tests::{Delivery, Hook, Line, Plan, Reply, TIMEOUT, TestCluster, wait_until};
 
@@ -37,9 +37,11 @@ fn alarm(hook: &Hook, node: &str, what: &str, since: Instant) -> Duration {
     let first = first.unwrap();
     assert_eq!(first.body["problem"]["rule"], RULE.name);
     let summary = first.body["summary"].as_str().unwrap();
-    for words in ["resets itself at about", what, "systemctl start corosync"] {
+    for words in ["will reset at about", what] {
         assert!(summary.contains(words), "{summary}");
     }
+    let step = format!("On {node}, run `systemctl start corosync`.");
+    assert_eq!(first.body["problem"]["step"], step);
     let delay = first.arrived - since;
     eprintln!("after {delay:.1?}: {summary}");
     delay

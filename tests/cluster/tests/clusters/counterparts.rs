@@ -142,7 +142,7 @@ fn alert_fires_and_resolves_in_alertmanager() {
     assert_eq!(alert["labels"]["alertname"], "bond-degraded");
     assert_eq!(alert["labels"]["cluster"], "test");
     let description = alert["annotations"]["description"].as_str().unwrap();
-    assert!(description.contains("ip -br link"), "{alert}");
+    assert!(description.contains("Check the cable"), "{alert}");
     // A reminder does not create a second alert.
     send("reminder");
     alertmanager.wait(&["warning"]);

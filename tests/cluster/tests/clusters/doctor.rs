@@ -178,7 +178,7 @@ fn cut_off_node_names_its_renamed_card() {
             let output = quorate(&cluster.rack, "pve-02", &[]);
             last = text(&output);
             let is_named = last.contains("vmbr0 of pve-02 has no port")
-                && last.contains("nic7 is now called nic8");
+                && last.contains("nic7 of pve-02 is now called nic8");
             Ok((is_named && last.contains("no quorum")).then_some(output.status.code()))
         });
         assert_eq!(found.ok(), Some(Some(3)), "{last}");

@@ -36,7 +36,7 @@ fn shut_down_one_of(nodes: usize) -> (TestCluster, Hook) {
     .unwrap();
 
     cluster.rack.begin_shutdown("pve-01").unwrap();
-    wait_for_problem(&cluster, judge::rule::faults::NODE_SHUTTING_DOWN);
+    wait_for_problem(&cluster, judge::rule::names::NODE_SHUTTING_DOWN);
     cluster.rack.stop_corosync("pve-01").unwrap();
     cluster.rack.stop_node("pve-01").unwrap();
     cluster.forget_stopped_agents();
@@ -51,14 +51,14 @@ fn reboot_that_loses_quorum_sends_an_alert() {
         Ok(hook.deliveries().into_iter().next())
     });
     let problem = &first.unwrap().body["problem"];
-    assert_eq!(problem["rule"], judge::rule::faults::QUORUM_LOST.name);
+    assert_eq!(problem["rule"], judge::rule::names::QUORUM_LOST.name);
 }
 
 #[test]
 #[ignore = "needs root"]
 fn reboot_that_keeps_quorum_sends_no_alert() {
     let (cluster, hook) = shut_down_one_of(3);
-    wait_for_problem(&cluster, judge::rule::faults::NODE_LEFT);
+    wait_for_problem(&cluster, judge::rule::names::NODE_LEFT);
     std::thread::sleep(QUIET_FOR);
     let sent = Vec::from_iter(hook.deliveries().into_iter().map(|one| one.body));
     assert!(sent.is_empty(), "{sent:#?}");

@@ -187,7 +187,7 @@ fn problems_are_sorted_by_the_attention_they_need() {
             ..problem(4, v1::Severity::Critical, "switch sw-b is down")
         },
         v1::Problem {
-            remedy: vec!["Look.".to_owned(), "Repair.".to_owned()],
+            step: "Look.".to_owned(),
             nodes: vec!["pve-02".to_owned()],
             periods: vec![v1::ProblemPeriod {
                 opened_unix_ms: START_UNIX_MS - 5 * 3_600_000,
@@ -201,9 +201,7 @@ fn problems_are_sorted_by_the_attention_they_need() {
           Quorum 2 of 2, no vote to spare; HA ok; Alerts go nowhere: no receiver
 
           #5 critical: switch sw-a is down
-            What to do:
-              1. Look.
-              2. Repair.
+            Look.
           #4 critical, last known state: switch sw-b is down
             Not confirmed now: the fault is changing. Look again in a minute.
           #3 recovering: switch sw-c is back

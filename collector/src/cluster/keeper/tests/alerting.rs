@@ -105,9 +105,8 @@ fn alert_stays_pending_until_delivered() {
         assert_eq!(pending(&alerts, receiver), [(1, MessageKind::Opened)]);
     }
     let message = &alerts.pending().next().unwrap().message;
-    expect!["bond0 of pve-01 runs on 1 of 2 ports: eno2 is down"]
-        .assert_eq(&message.text.to_string());
-    expect!["pve-01: bond0: eno2 is down"].assert_eq(&message.evidence.join("\n"));
+    expect!["bond0 of pve-01 runs on 1 of 2 ports"].assert_eq(&message.news.to_string());
+    expect!["Check the cable of pve-01 eno2."].assert_eq(&message.news.step_line());
     assert_eq!(
         message.link,
         format!(
@@ -195,7 +194,7 @@ fn unknown_symptom_does_not_hide_a_dead_disk() {
     }
 
     let alerts = harness.view().alerts;
-    let texts = Vec::from_iter(alerts.pending().map(|one| one.message.text.to_string()));
+    let texts = Vec::from_iter(alerts.pending().map(|one| one.message.news.to_string()));
     assert!(texts.concat().contains("controller is down"), "{texts:?}");
 }
 
@@ -327,7 +326,7 @@ fn alerted_without_ledger(ledger: Arc<Memory>) -> (KeeperHarness, StreamId) {
 
 fn open_bonds(view: &ClusterView) -> Vec<u64> {
     let open = view.problems.open();
-    let open = open.filter(|open| open.rule == judge::rule::faults::BOND_DEGRADED);
+    let open = open.filter(|open| open.rule == judge::rule::names::BOND_DEGRADED);
     open.map(|open| open.place.problem).collect()
 }
 

@@ -9,7 +9,7 @@ use super::*;
 const BOND: &str = r#"[{"name":"bond0","slaves":[
     {"name":"eno1","mii_status":"up"},
     {"name":"eno2","mii_status":"down"}]}]"#;
-use judge::rule::faults::BOND_DEGRADED as RULE;
+use judge::rule::names::BOND_DEGRADED as RULE;
 /// A wait long enough for a finding to open a problem and for the rules to run again.
 const SETTLED_MS: u64 = 5_500;
 /// A wait long enough for a problem to be sent to the ledger, but not for the ledger to be read
@@ -131,7 +131,7 @@ fn delayed_append_does_not_duplicate_a_problem() {
     assert_eq!(open(&mut harness), [1, 2]);
     let problems = harness.ledger.snapshot_now(&cluster()).unwrap();
     let problems = problems.kept.problems;
-    let sentence = |number| problems.get(number).unwrap().said.text.to_string();
+    let sentence = |number| problems.get(number).unwrap().said.news.to_string();
     assert!(sentence(1).contains("pve-01"), "{}", sentence(1));
     assert!(sentence(2).contains("pve-02"), "{}", sentence(2));
     assert_eq!(harness.kept_numbers("pve-02"), [1, 2, 3]);

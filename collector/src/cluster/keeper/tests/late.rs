@@ -41,8 +41,8 @@ fn beat(harness: &mut KeeperHarness, stream: StreamId, skew_ms: i64) {
 fn late_sentences(harness: &mut KeeperHarness) -> Vec<String> {
     let problems = harness.view().problems;
     let all = problems.open().chain(problems.closed());
-    let late = all.filter(|one| one.rule == judge::rule::faults::LATE_HISTORY);
-    late.map(|one| one.said.text.to_string()).collect()
+    let late = all.filter(|one| one.rule == judge::rule::names::LATE_HISTORY);
+    late.map(|one| one.said.news.to_string()).collect()
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn late_event_is_reported_once_as_history() {
     harness.say(stream, quorum_lost(2, at));
     let sentences = late_sentences(&mut harness);
     assert_eq!(sentences.len(), 1);
-    expect!["at 2023-11-14 22:43:20 UTC, reported late: pve-01 lost quorum"]
+    expect!["reported late: pve-01 lost quorum at about 2023-11-14 22:43 UTC"]
         .assert_eq(&sentences[0]);
 
     let mut again = KeeperHarness::with(Arc::clone(&harness.ledger), 2);
@@ -72,7 +72,7 @@ fn late_event_is_reported_once_as_history() {
     assert!(
         view.problems
             .closed()
-            .any(|one| one.said.text.to_string() == sentences[0])
+            .any(|one| one.said.news.to_string() == sentences[0])
     );
 }
 
@@ -109,10 +109,12 @@ fn clock_skew_does_not_make_events_late() {
 fn crash_with_the_collector_is_recorded_once() {
     use facts::journal::{Journal, Mishap, RecordEntry};
 
-    for (mishap, booted_s_ago, count) in [
-        (Mishap::NoTrace, 30, 1),
-        (Mishap::Planned, 30, 0),
-        (Mishap::NoTrace, 3_600, 0),
+    for (mishap, booted_s_ago, was_watched, count) in [
+        (Mishap::NoTrace, 30, true, 1),
+        (Mishap::Planned, 30, true, 0),
+        (Mishap::NoTrace, 3_600, true, 0),
+        // A new installation.
+        (Mishap::NoTrace, 30, false, 0),
     ] {
         let mut harness = KeeperHarness::new();
         let ago = |seconds: i64| {
@@ -141,6 +143,11 @@ fn crash_with_the_collector_is_recorded_once() {
                 0,
             ),
         ];
+
+        if was_watched {
+            let last_heard = ago(booted_s_ago + 100);
+            harness.state.remembered(&name("pve-01"), last_heard);
+        }
 
         for _ in 0..2 {
             let stream = harness.open(hello("pve-01"));

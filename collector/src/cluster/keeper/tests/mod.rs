@@ -458,7 +458,7 @@ fn malformed_fact_is_marked_failed_without_ending_the_stream() {
     let problems = harness.view().problems;
     assert!(
         problems
-            .about(judge::rule::faults::AGENT_PROBLEM, &subject)
+            .about(judge::rule::names::AGENT_PROBLEM, &subject)
             .is_some()
     );
 }
@@ -500,7 +500,7 @@ fn newer_agents_stay_connected_and_get_one_finding() {
     let rules = found.iter().map(|finding| finding.rule);
     let own =
         rules.filter(|rule| rule.name.starts_with("collector-") || rule.name == "agent-problem");
-    assert_eq!(Vec::from_iter(own), [judge::rule::faults::COLLECTOR_UPKEEP]);
+    assert_eq!(Vec::from_iter(own), [judge::rule::names::COLLECTOR_UPKEEP]);
 }
 
 #[test]
@@ -730,7 +730,7 @@ fn clock_skew_is_measured_and_reported() {
     assert_eq!(harness.node("pve-01").skew_ms, Some(2_500));
 
     harness.state.refresh(harness.now);
-    let rule = judge::rule::faults::NODE_CLOCK_SKEW;
+    let rule = judge::rule::names::NODE_CLOCK_SKEW;
     assert!(harness.view().found.iter().any(|found| found.rule == rule));
 }
 

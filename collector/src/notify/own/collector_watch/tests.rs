@@ -146,10 +146,11 @@ fn restart_neither_repeats_nor_forgets_a_fault() {
     harness.restart();
     harness.run(600, &healthy());
     expect![[r#"
-        120 s chat: WARNING Quorate: member b is down or cannot reach the store: the other members take over its clusters
+        120 s chat: WARNING Quorate: member b is down or cannot reach the store
         265 s chat: CRITICAL Quorate: the collector cannot use its store: why not
         390 s chat: RESOLVED Quorate: member b: it is no longer missing after 5 min
-        390 s chat: RESOLVED Quorate: the store: it works again after 1 min"#]].assert_eq(&harness.sent.join("\n"));
+        390 s chat: RESOLVED Quorate: the store: it works again after 1 min"#]]
+    .assert_eq(&harness.sent.join("\n"));
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn opened(number: u64) -> ProblemTransition {
         place: alerts::problem::Place::first(number),
         at_unix_ms: 5_000,
         step: ProblemStep::Opened {
-            rule: judge::rule::faults::BOND_DEGRADED,
+            rule: judge::rule::names::BOND_DEGRADED,
             subject: Element::Guest(u32::try_from(number).unwrap()),
             said,
         },

@@ -79,7 +79,7 @@ fn cause_and_effect(cause: (RuleId, Severity), effect: (RuleId, Severity)) -> [F
 
 fn rules_with_findings() -> impl Iterator<Item = RuleId> {
     let rules = rule::all();
-    rules.filter(|rule| *rule != rule::faults::LATE_HISTORY)
+    rules.filter(|rule| *rule != rule::names::LATE_HISTORY)
 }
 
 const SEVERITIES: [Severity; 3] = [Severity::Info, Severity::Warning, Severity::Critical];
@@ -162,11 +162,8 @@ fn message_is_about_the_critical_effect_if_its_cause_is_milder() {
 
 #[test]
 fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
-    let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
-    let both = cause_and_effect(
-        cause,
-        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
-    );
+    let cause = (judge::rule::names::ROUTE_DIVERTED, Severity::Warning);
+    let both = cause_and_effect(cause, (judge::rule::names::QUORUM_LOST, Severity::Critical));
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     let mut run = |findings: &[Finding]| -> Vec<(MessageKind, Severity)> {
@@ -187,8 +184,8 @@ fn end_of_the_worst_effect_is_sent_while_its_cause_remains() {
 
 #[test]
 fn muting_a_cause_also_mutes_its_minor_effects() {
-    let cause = judge::rule::faults::SWITCH_DOWN;
-    let effect = (judge::rule::faults::KNET_NETWORK_DOWN, Severity::Critical);
+    let cause = judge::rule::names::SWITCH_DOWN;
+    let effect = (judge::rule::names::KNET_NETWORK_DOWN, Severity::Critical);
     let both = cause_and_effect((cause, Severity::Critical), effect);
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
@@ -199,7 +196,7 @@ fn muting_a_cause_also_mutes_its_minor_effects() {
 
 #[test]
 fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
-    let lost = (judge::rule::faults::QUORUM_LOST, Severity::Critical);
+    let lost = (judge::rule::names::QUORUM_LOST, Severity::Critical);
     let mut both = cause_and_effect(lost, lost);
     both[0].subject = Element::Cluster;
     let mut pipeline =
@@ -214,11 +211,8 @@ fn cluster_wide_quorum_loss_notifies_again_after_partial_loss() {
 
 #[test]
 fn muted_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
-    let cause = (judge::rule::faults::SWITCH_DOWN, Severity::Critical);
-    let both = cause_and_effect(
-        cause,
-        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
-    );
+    let cause = (judge::rule::names::SWITCH_DOWN, Severity::Critical);
+    let both = cause_and_effect(cause, (judge::rule::names::QUORUM_LOST, Severity::Critical));
     let mut pipeline =
         AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
     pipeline.run(&both[..1], &[0, 4]);
@@ -230,11 +224,8 @@ fn muted_cause_is_sent_if_it_reopens_with_an_urgent_effect() {
 
 #[test]
 fn muting_a_cause_stops_reminders_of_its_worst_effect() {
-    let cause = (judge::rule::faults::ROUTE_DIVERTED, Severity::Warning);
-    let both = cause_and_effect(
-        cause,
-        (judge::rule::faults::QUORUM_LOST, Severity::Critical),
-    );
+    let cause = (judge::rule::names::ROUTE_DIVERTED, Severity::Warning);
+    let both = cause_and_effect(cause, (judge::rule::names::QUORUM_LOST, Severity::Critical));
     let route = Route {
         repeat_ms: Some(MIN),
         ..route(&["chat"])
@@ -253,9 +244,9 @@ fn muting_a_cause_stops_reminders_of_its_worst_effect() {
 
 #[test]
 fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
-    let quorum_lost = judge::rule::faults::QUORUM_LOST;
+    let quorum_lost = judge::rule::names::QUORUM_LOST;
     let [cause, of_node] = cause_and_effect(
-        (judge::rule::faults::PORT_DOWN, Severity::Critical),
+        (judge::rule::names::PORT_DOWN, Severity::Critical),
         (quorum_lost, Severity::Critical),
     );
     let of_cluster = finding_of(
@@ -272,12 +263,43 @@ fn effect_that_spreads_to_the_whole_cluster_takes_the_headline() {
         .run(&[cause.clone(), of_node], &[0, 4])
         .try_into()
         .unwrap();
-    assert_eq!(first.text.headline, EFFECT);
+    assert_eq!(first.news.title(), EFFECT);
 
     let [worse] = pipeline
         .run(&[cause, of_cluster], &[1, 4, 61])
         .try_into()
         .unwrap();
     assert_eq!(worse.kind, MessageKind::Worse);
-    assert_eq!(worse.text.headline, "no quorum");
+    assert_eq!(worse.news.title(), "no quorum");
+}
+
+#[test]
+fn vague_alert_gets_its_cause_in_one_more_message() {
+    let storage = Element::Storage("nas".to_owned());
+    let with_step = |rule, subject, sentence: &str| {
+        let mut found = finding_of(rule, Severity::Critical, subject, sentence);
+        found.news.step = Some(sentence.into());
+        found
+    };
+    let port = |name: &str| {
+        let subject = Element::Iface(node("pve-01"), IfaceName::new(name).unwrap());
+        with_step(rule::names::PORT_DOWN, subject, name).causing([storage.clone()])
+    };
+    let vague = with_step(rule::names::STORAGE_INACTIVE, storage.clone(), "nas")
+        .showing_at([storage.clone()]);
+
+    let mut pipeline =
+        AlertPipeline::new(&testing::ClusterFixture::with_nodes(2), route(&["chat"]));
+    let mut kinds = |findings: &[Finding]| {
+        let sent = pipeline.run(findings, &[0, 4, 61]).into_iter();
+        Vec::from_iter(sent.map(|sent| (sent.kind, sent.news.step_line())))
+    };
+    assert_eq!(
+        kinds(std::slice::from_ref(&vague)),
+        [(MessageKind::Opened, "nas".to_owned())]
+    );
+
+    let both = [vague, port("eno1")];
+    assert_eq!(kinds(&both)[0], (MessageKind::Located, "eno1".to_owned()));
+    assert!(kinds(&both).is_empty());
 }

@@ -2,7 +2,7 @@
 
 use facts::proxmox::guests::GuestKind;
 use health::state::{Guest, Harm, HurtGuest};
-use judge::finding::prediction::Prediction;
+use judge::finding::Prediction;
 
 use super::*;
 
@@ -20,7 +20,7 @@ fn predict_reset(details: &mut ProblemDetails) {
     details.prediction = Some(Box::new(Prediction {
         boot_ids: BTreeMap::new(),
         due_unix_ms: None,
-        without: details.text.clone(),
+        without: details.news.clone(),
     }));
 }
 
@@ -29,7 +29,7 @@ impl AlertHarness {
     fn muted() -> Self {
         let mut harness = Self::one();
         harness.degrades(1, "pve-01");
-        harness.change(|details| details.text.hurt = vec![hurt(100, Harm::NoNetwork)]);
+        harness.change(|details| details.news.hurt = vec![hurt(100, Harm::NoNetwork)]);
         harness.mute(1, 60 * MIN).unwrap();
         harness.after(MIN).check(&[]);
         harness
@@ -100,9 +100,9 @@ fn worse_news_unmutes() {
     let edits: [fn(&mut ProblemDetails); 6] = [
         |details| details.severity = Severity::Critical,
         |details| details.nodes.extend([node("pve-02")]),
-        |details| details.text.hurt.push(hurt(101, Harm::OneNetwork)),
-        |details| details.text.hurt = vec![hurt(99, Harm::NoNetwork)],
-        |details| details.text.hurt = vec![hurt(100, Harm::Stopped)],
+        |details| details.news.hurt.push(hurt(101, Harm::OneNetwork)),
+        |details| details.news.hurt = vec![hurt(99, Harm::NoNetwork)],
+        |details| details.news.hurt = vec![hurt(100, Harm::Stopped)],
         predict_reset,
     ];
     for edit in edits {
@@ -116,7 +116,7 @@ fn worse_news_unmutes() {
 #[test]
 fn better_news_stays_muted() {
     let mut harness = AlertHarness::muted();
-    harness.change(|details| details.text.hurt = vec![hurt(100, Harm::OneNetwork)]);
+    harness.change(|details| details.news.hurt = vec![hurt(100, Harm::OneNetwork)]);
     assert!(harness.is_muted(1));
 }
 
@@ -232,7 +232,7 @@ fn acceptance_ends_with_time_growth_or_repair() {
         assert_eq!(harness.accepted(), []);
 
         harness.accept(1).unwrap();
-        harness.change(|details| details.text.headline = "other words".to_owned());
+        harness.change(|details| details.news.cause = "other words".to_owned());
         assert_eq!(harness.accepted(), [bond("pve-01")]);
 
         end(&mut harness);

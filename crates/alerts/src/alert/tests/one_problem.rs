@@ -29,9 +29,9 @@ fn acute_rules() -> impl Iterator<Item = RuleId> {
     rule::all().filter(|rule| {
         rule.urgency > Urgency::WeakPoint
             && rule.maintenance != InMaintenance::Plan
-            && *rule != rule::faults::LATE_HISTORY
+            && *rule != rule::names::LATE_HISTORY
             // No problem ends while this one is found.
-            && *rule != rule::faults::COLLECTOR_BUG
+            && *rule != rule::names::COLLECTOR_BUG
     })
 }
 
@@ -69,7 +69,7 @@ fn any_finding_on_eight_nodes_notifies_once() {
 
 #[test]
 fn fault_that_is_located_later_notifies_once() {
-    let rule = judge::rule::faults::PATH_TEST_FAILED;
+    let rule = judge::rule::names::PATH_TEST_FAILED;
     let [first, second] =
         ["pve-01", "pve-02"].map(|name| Element::Iface(node(name), iface("eno3")));
     let mut between = of_cluster(rule);
@@ -89,7 +89,7 @@ fn fault_that_is_located_later_notifies_once() {
 
 #[test]
 fn ports_of_a_node_are_one_problem_only_if_they_fail_together() {
-    let rule = judge::rule::faults::PATH_TEST_FAILED;
+    let rule = judge::rule::names::PATH_TEST_FAILED;
     let ports = ["eno1", "eno2", "eno3"].map(|port| {
         let subject = Element::Iface(node("pve-02"), iface(port));
         finding_of(rule, Severity::Critical, subject, port)
@@ -105,7 +105,7 @@ fn ports_of_a_node_are_one_problem_only_if_they_fail_together() {
 #[test]
 fn warning_that_guests_feel_is_sent_sooner() {
     for (troubles_guests, wait_s) in [(true, 10), (false, 60)] {
-        let mut found = [on("pve-02", rule::faults::MTU_MISMATCH, Severity::Warning)];
+        let mut found = [on("pve-02", rule::names::MTU_MISMATCH, Severity::Warning)];
         found[0]
             .troubled_guests
             .extend(troubles_guests.then_some(101));
@@ -117,7 +117,7 @@ fn warning_that_guests_feel_is_sent_sooner() {
 
 fn loop_that_explains(port: &Element, nodes: &[&str]) -> Finding {
     let switch = Element::Switch("sw-a".to_owned());
-    let rule = judge::rule::faults::BRIDGE_LOOP;
+    let rule = judge::rule::names::BRIDGE_LOOP;
     let mut looped = finding_of(rule, Severity::Critical, switch, "a loop");
     looped.nodes = nodes.iter().map(|name| node(name)).collect();
     looped.effects.insert(port.clone());
@@ -127,7 +127,7 @@ fn loop_that_explains(port: &Element, nodes: &[&str]) -> Finding {
 #[test]
 fn much_later_cause_notifies_if_it_affects_further_nodes() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
-    let rule = judge::rule::faults::PATH_TEST_FAILED;
+    let rule = judge::rule::names::PATH_TEST_FAILED;
     let lossy = finding_of(rule, Severity::Critical, port.clone(), "the port loses");
     let lossy = lossy.affects(port.nodes());
 
@@ -150,7 +150,7 @@ fn much_later_cause_notifies_if_it_affects_further_nodes() {
 #[test]
 fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
     let port = Element::Iface(node("pve-02"), iface("eno3"));
-    let rule = judge::rule::faults::PATH_TEST_FAILED;
+    let rule = judge::rule::names::PATH_TEST_FAILED;
     let lossy = |severity| finding_of(rule, severity, port.clone(), "loss").affects(port.nodes());
     let looped = loop_that_explains(&port, &["pve-01", "pve-02"]);
 
@@ -166,24 +166,21 @@ fn wider_cause_notifies_even_just_after_an_old_fault_got_worse() {
 
 #[test]
 fn fault_that_gets_worse_on_one_node_is_not_claimed_for_the_other() {
-    let rule = rule::faults::NODE_OVERLOADED;
+    let rule = rule::names::NODE_OVERLOADED;
     let mut both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
     let mut pipeline = pipeline();
     let sent = pipeline.run(&both, &[0, 4, 61]);
-    assert_eq!(
-        sent[0].text.headline,
-        "trouble on pve-01; the same on pve-02"
-    );
+    assert_eq!(sent[0].news.cause, "trouble on pve-01; the same on pve-02");
 
     both[1].severity = Severity::Critical;
     let sent = pipeline.run(&both, &[1, 4]);
-    assert_eq!(sent[0].text.headline, "trouble on pve-02");
-    assert_eq!(sent[0].others, ["trouble on pve-01"]);
+    assert_eq!(sent[0].news.cause, "trouble on pve-02");
+    assert_eq!(sent[0].others, ["Also: trouble on pve-01."]);
 }
 
 #[test]
 fn same_finding_much_later_is_another_problem() {
-    let rule = judge::rule::faults::NODE_OVERLOADED;
+    let rule = judge::rule::names::NODE_OVERLOADED;
     let both = ["pve-01", "pve-02"].map(|name| on(name, rule, Severity::Warning));
     let mut pipeline = pipeline();
 
@@ -194,7 +191,7 @@ fn same_finding_much_later_is_another_problem() {
 
 #[test]
 fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
-    let stuck = judge::rule::faults::MEMBERSHIP_STUCK;
+    let stuck = judge::rule::names::MEMBERSHIP_STUCK;
     for rule in acute_rules().filter(|rule| *rule != stuck) {
         let both = [of_cluster(stuck), on("pve-02", rule, Severity::Warning)];
         let mut pipeline = pipeline();
@@ -220,18 +217,18 @@ fn any_finding_that_outlasts_a_cluster_wide_fault_is_told() {
 #[test]
 fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
     let all = [
-        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
+        of_cluster(judge::rule::names::CEPH_UNAVAILABLE),
         on(
             "pve-02",
-            judge::rule::faults::NODE_OVERLOADED,
+            judge::rule::names::NODE_OVERLOADED,
             Severity::Warning,
         ),
         on(
             "pve-01",
-            judge::rule::faults::PMXCFS_SILENT,
+            judge::rule::names::PMXCFS_SILENT,
             Severity::Critical,
         ),
-        of_cluster(judge::rule::faults::HA_NO_MASTER),
+        of_cluster(judge::rule::names::HA_NO_MASTER),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&all[..1], &[0, 4, 16]);
@@ -244,14 +241,14 @@ fn lasting_cluster_wide_fault_does_not_hide_news_for_long() {
     for count in [3, 4] {
         let sent = pipeline.run(&all[..count], &[0, 4, 16]);
         assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
-        assert!(sent[0].text().contains(&all[count - 1].text.headline));
+        assert!(sent[0].text().contains(&all[count - 1].news.cause));
     }
 }
 
 fn storage_down(id: &str) -> Finding {
     let subject = Element::Storage(id.to_owned());
     finding_of(
-        rule::faults::STORAGE_INACTIVE,
+        rule::names::STORAGE_INACTIVE,
         Severity::Critical,
         subject,
         id,
@@ -261,8 +258,8 @@ fn storage_down(id: &str) -> Finding {
 #[test]
 fn unrelated_critical_fault_notifies_during_a_cluster_wide_one() {
     let all = [
-        of_cluster(rule::faults::QUORUM_LOST),
-        on("pve-02", rule::faults::NODE_LEFT, Severity::Critical),
+        of_cluster(rule::names::QUORUM_LOST),
+        on("pve-02", rule::names::NODE_LEFT, Severity::Critical),
         storage_down("nas"),
     ];
     let mut pipeline = pipeline();
@@ -271,12 +268,12 @@ fn unrelated_critical_fault_notifies_during_a_cluster_wide_one() {
 
     let sent = pipeline.run(&all, &[0, 4, 16, 120, 120]);
     assert_eq!(kinds(&sent), [(MessageKind::More, 1)]);
-    assert_eq!(sent[0].text.headline, "nas");
+    assert_eq!(sent[0].news.cause, "nas");
 }
 
 #[test]
 fn unrelated_faults_that_begin_together_share_a_message() {
-    let mut all = vec![of_cluster(rule::faults::QUORUM_LOST)];
+    let mut all = vec![of_cluster(rule::names::QUORUM_LOST)];
     let mut pipeline = pipeline();
     pipeline.run(&all, &[0, 4]);
 
@@ -290,10 +287,10 @@ fn unrelated_faults_that_begin_together_share_a_message() {
 
 #[test]
 fn cluster_wide_fault_that_returns_after_resolved_notifies() {
-    let left = judge::rule::faults::NODE_LEFT;
+    let left = judge::rule::names::NODE_LEFT;
     let both = [
         on("pve-02", left, Severity::Critical),
-        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
+        of_cluster(judge::rule::names::CEPH_UNAVAILABLE),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4, 16]);
@@ -309,10 +306,10 @@ fn cluster_wide_fault_that_returns_after_resolved_notifies() {
 
 #[test]
 fn cluster_wide_fault_on_no_route_hides_nothing() {
-    let dead = rule::faults::BOND_DOWN;
-    let flapping = rule::faults::BOND_FLAPPING;
+    let dead = rule::names::BOND_DOWN;
+    let flapping = rule::names::BOND_FLAPPING;
     let all = [
-        of_cluster(judge::rule::faults::CEPH_UNAVAILABLE),
+        of_cluster(judge::rule::names::CEPH_UNAVAILABLE),
         on("pve-01", dead, Severity::Critical),
         on("pve-02", flapping, Severity::Critical),
     ];
@@ -332,8 +329,8 @@ fn cluster_wide_fault_on_no_route_hides_nothing() {
 #[test]
 fn muted_problem_still_sends_worse_news() {
     let both = [
-        on("pve-02", judge::rule::faults::NODE_LEFT, Severity::Critical),
-        of_cluster(judge::rule::faults::QUORUM_LOST),
+        on("pve-02", judge::rule::names::NODE_LEFT, Severity::Critical),
+        of_cluster(judge::rule::names::QUORUM_LOST),
     ];
     let mut pipeline = pipeline();
     pipeline.run(&both[..1], &[0, 4]);
@@ -348,15 +345,15 @@ fn muted_problem_still_sends_worse_news() {
 /// Builds a dead switch, and a storage that is down because of it. Both hurt these guests.
 fn switch_and_storage(guests: &[u32]) -> [Finding; 2] {
     let (switch, nas) = (Element::Switch("a".into()), Element::Storage("nas".into()));
-    let cause = judge::rule::faults::SWITCH_DOWN;
-    let effect = judge::rule::faults::STORAGE_INACTIVE;
+    let cause = judge::rule::names::SWITCH_DOWN;
+    let effect = judge::rule::names::STORAGE_INACTIVE;
 
     let mut both = [
         finding_of(cause, Severity::Critical, switch, "switch a is down").causing([nas.clone()]),
         finding_of(effect, Severity::Critical, nas, "storage nas is down"),
     ];
     for found in &mut both {
-        found.text.hurt = guests.iter().map(|id| hurt(*id, Harm::Storage)).collect();
+        found.news.hurt = guests.iter().map(|id| hurt(*id, Harm::Storage)).collect();
     }
     both
 }
@@ -371,7 +368,7 @@ fn later_effect_that_hurts_guests_notifies_once() {
     assert!(pipeline.run(&both, &[1, 4]).is_empty());
     let sent = pipeline.run(&both, &[15, 31]);
     assert_eq!(kinds(&sent), [(MessageKind::Worse, 1)]);
-    assert_eq!(sent[0].text.hurt, [hurt(101, Harm::Storage)]);
+    assert_eq!(sent[0].news.hurt, [hurt(101, Harm::Storage)]);
 
     let more = switch_and_storage(&[101, 102]);
     assert!(pipeline.run(&more, &[1, 31, 31]).is_empty());
@@ -407,7 +404,7 @@ fn cause_and_flaps(cause: RuleId, pipeline: &AlertPipeline) -> [Finding; 2] {
         "loss",
     );
     let mut flaps = finding_of(
-        rule::faults::LINK_FLAPPING,
+        rule::names::LINK_FLAPPING,
         Severity::Warning,
         port.clone(),
         "flaps",
@@ -419,7 +416,7 @@ fn cause_and_flaps(cause: RuleId, pipeline: &AlertPipeline) -> [Finding; 2] {
 #[test]
 fn count_from_before_a_repair_opens_nothing() {
     let mut pipeline = pipeline();
-    let mut both = cause_and_flaps(rule::faults::PATH_TEST_FAILED, &pipeline);
+    let mut both = cause_and_flaps(rule::names::PATH_TEST_FAILED, &pipeline);
     pipeline.run(&both, &[0, 4, 61]);
 
     let sent = pipeline.run(&both[1..], &[1, 31, 1, 61, 61]);
@@ -433,7 +430,7 @@ fn count_from_before_a_repair_opens_nothing() {
 #[test]
 fn count_is_sent_if_its_cause_was_too_short_for_an_alert() {
     let mut pipeline = pipeline();
-    let both = cause_and_flaps(rule::faults::PATH_TEST_FAILED, &pipeline);
+    let both = cause_and_flaps(rule::names::PATH_TEST_FAILED, &pipeline);
     assert_eq!(pipeline.run(&both, &[0, 4, 10]), []);
 
     let sent = pipeline.run(&both[1..], &[1, 31, 1, 61]);

@@ -35,7 +35,7 @@ pub(super) fn card_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Boot
     for card in &cards {
         problems.extend(driver_problem(kernels, card, if_lost));
         if let Some(new) = unconfigured_new_name(node, card) {
-            problems.push(if_lost.problem(
+            problems.push(if_lost.problem(&["link-file", card.name.as_str(), new], 
                 format!("a link file renames {} to {new}, but the network configuration uses the old name", card.name),
                 "Use the new name in /etc/network/interfaces.new, or remove the link file.",
             ));
@@ -113,15 +113,24 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Bo
                 MightFail
             };
             let text = format!("{module}, the driver of {name}, is blacklisted");
-            return Some(outlook.problem(text, modprobe_remedy(module)));
+            return Some(outlook.problem(
+                &["blacklisted", name.as_str()],
+                text,
+                modprobe_remedy(module),
+            ));
         }
         // The driver that loads first gets the card.
         NextDriver::Claimed => {
             let text = format!("vfio-pci or pci-stub is set to take {name} from {module}");
-            return Some(MightFail.problem(text, modprobe_remedy("the card's id")));
+            return Some(MightFail.problem(
+                &["claimed", name.as_str()],
+                text,
+                modprobe_remedy("the card's id"),
+            ));
         }
         NextDriver::Unsigned => {
             return Some(if_lost.problem(
+                &["unsigned", name.as_str(), version],
                 format!(
                     "Secure Boot refuses the unsigned {module} of {version}, the driver of {name}"
                 ),
@@ -158,7 +167,11 @@ fn driver_problem(kernels: &Kernels, card: &Card, if_lost: Outlook) -> Option<Bo
             shell!("proxmox-boot-tool kernel pin {}", kernels.running)
         ),
     };
-    Some(outlook.problem(format!("the next kernel, {version}, {text}"), remedy))
+    Some(outlook.problem(
+        &["driver", name.as_str(), version],
+        format!("the next kernel, {version}, {text}"),
+        remedy,
+    ))
 }
 
 /// Returns the name that the card gets at the next boot, if the configuration has only the old one.
@@ -191,7 +204,7 @@ fn orphaned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<BootProb
         "no link file or udev rule gives {} this name any more",
         listed(names)
     );
-    Some(MightFail.problem(text, PIN_NAMES))
+    Some(MightFail.problem(&["orphaned-names"], text, PIN_NAMES))
 }
 
 /// Finds cards that a kernel of another series can rename.
@@ -208,7 +221,7 @@ fn unpinned_names_problem(kernels: &Kernels, cards: &[&Card]) -> Option<BootProb
     }
 
     let text = format!("the next kernel, {next}, is of another series and can rename {names}");
-    Some(MightFail.problem(text, PIN_NAMES))
+    Some(MightFail.problem(&["unpinned-names", next], text, PIN_NAMES))
 }
 
 /// Whether a new kernel can give the card another name, because nothing pins the current one.

@@ -25,6 +25,7 @@ pub(super) fn ceph_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
     let has_osds = local.runs(&DaemonKind::Osd);
     if local.lacks_conf && (has_osds || local.runs(&DaemonKind::Mon)) {
         problems.push(MightFail.problem(
+            &["ceph-conf"],
             "/etc/ceph/ceph.conf is missing, and Ceph's daemons need it to start",
             "Run `ln -s /etc/pve/ceph.conf /etc/ceph/ceph.conf`.",
         ));
@@ -47,6 +48,7 @@ pub(super) fn ceph_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
             .any(|network| addresses.iter().any(|address| network.contains(address)));
         if !networks.is_empty() && !has_address {
             problems.push(MightFail.problem(
+                &["ceph-network", key],
                 format!(
                     "its OSDs need an address in Ceph's {key}, {}",
                     enumerated(networks)

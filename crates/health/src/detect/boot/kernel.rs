@@ -18,13 +18,13 @@ pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<BootProblem
     let version = &next.version;
     let mut problems = Vec::new();
     if let Some(pinned) = kernels.pinned.as_ref().filter(|pinned| *pinned != version) {
-        problems.push(MightFail.problem(
+        problems.push(MightFail.problem(&["pin", pinned], 
             format!("kernel {pinned} is pinned, but {version} boots"),
             "Pin an installed kernel with `proxmox-boot-tool kernel pin`, or run `proxmox-boot-tool kernel unpin`.",
         ));
     }
     if kernels.loader.has_unapplied_pin {
-        problems.push(MightFail.problem(
+        problems.push(MightFail.problem(&["unapplied-pin"], 
             "a kernel was pinned after the last refresh of the boot partitions, so another one can boot",
             "Run `proxmox-boot-tool refresh`.",
         ));
@@ -34,6 +34,7 @@ pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<BootProblem
     let root = file_systems.find(|mounted| mounted.mount_point == "/");
     match describe_missing_part(next, root) {
         Some(lack) => problems.push(Fails.problem(
+            &["kernel", version],
             format!("the next kernel, {version}, {lack}"),
             "Install that kernel again, or choose another with `proxmox-boot-tool kernel pin`.",
         )),
@@ -50,9 +51,13 @@ fn no_kernel_problem(loader: &Loader) -> BootProblem {
     };
 
     if loader.is_menu_empty {
-        Fails.problem("/boot/grub/grub.cfg is empty", remedy)
+        Fails.problem(&["empty-menu"], "/boot/grub/grub.cfg is empty", remedy)
     } else {
-        MightFail.problem("the boot loader starts no kernel from /boot", remedy)
+        MightFail.problem(
+            &["no-kernel"],
+            "the boot loader starts no kernel from /boot",
+            remedy,
+        )
     }
 }
 
@@ -96,6 +101,7 @@ fn initrd_problem(
 
     let version = &next.version;
     Some(outlook.problem(
+        &["initrd", version],
         format!("the next kernel, {version}, {lack}"),
         format!(
             "Check `df -h /boot`, then run `{}` and `update-grub`.",

@@ -19,7 +19,7 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
     }
 
     if loader.starts_empty_systemd_boot {
-        problems.push(Fails.problem(
+        problems.push(Fails.problem(&["systemd-boot-first"], 
             "the firmware starts systemd-boot, which has no kernel",
             "Run `bootctl remove` and `apt install --reinstall grub-efi-amd64`. Check that `efibootmgr` lists GRUB first.",
         ));
@@ -32,7 +32,7 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
         _ => MightFail,
     };
     if loader.has_stale_fallback {
-        problems.push(grub_outlook.problem(
+        problems.push(grub_outlook.problem(&["removable-path"], 
             "upgrades of GRUB do not replace /boot/efi/EFI/BOOT/BOOTX64.EFI",
             "Run `echo 'grub-efi-amd64 grub2/force_efi_extra_removable boolean true' | debconf-set-selections` \
              and `apt install --reinstall grub-efi-amd64`.",
@@ -41,6 +41,7 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
 
     let Some(packages) = node.packages() else {
         problems.push(MightFail.problem(
+            &["loader-packages"],
             "the boot loader's packages are unknown",
             "`quorate-agent snapshot` shows what the agent cannot read, and why.",
         ));
@@ -51,7 +52,7 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
         .into_iter()
         .any(|name| packages.versions.contains_key(name));
     if loader.kind == LoaderKind::Grub && !has_efi_grub {
-        problems.push(grub_outlook.problem(
+        problems.push(grub_outlook.problem(&["grub-efi"], 
             "it boots by UEFI without grub-efi-amd64, so upgrades of GRUB do not reach the EFI partition",
             "Run `apt install grub-efi-amd64`.",
         ));
@@ -61,11 +62,11 @@ pub(super) fn loader_problems(node: &FreshNode<'_>, kernels: &Kernels) -> Vec<Bo
         let remedy = "See https://pve.proxmox.com/wiki/Upgrade_from_8_to_9#sd-boot-warning, then run `apt remove systemd-boot`.";
         if version_numbers(version).next() >= Some(SELF_INSTALLING) {
             let text = "the package systemd-boot is installed, and can replace the boot loader";
-            problems.push(MightFail.problem(text, remedy));
+            problems.push(MightFail.problem(&["systemd-boot"], text, remedy));
         } else if loader.booted_by_grub {
             let text =
                 "the unused package systemd-boot can replace GRUB in the upgrade to Proxmox VE 9";
-            problems.push(WeakPoint.problem(text, remedy));
+            problems.push(WeakPoint.problem(&["unused-systemd-boot"], text, remedy));
         }
     }
     problems
@@ -83,12 +84,12 @@ fn missing_esp_problem(loader: &Loader) -> Option<BootProblem> {
     let remedy = "Run `proxmox-boot-tool status`. Set up new disks with its `format` and `init`, then run its `clean`.";
     if loader.kind == LoaderKind::BootTool && missing.len() == loader.esps.len() {
         let text = "none of the boot partitions of proxmox-boot-tool exists";
-        return Some(MightFail.problem(text, remedy));
+        return Some(MightFail.problem(&["no-esp"], text, remedy));
     }
     if missing.is_empty() {
         return None;
     }
 
     let text = format!("proxmox-boot-tool cannot find {}", enumerated(&missing));
-    Some(WeakPoint.problem(text, remedy))
+    Some(WeakPoint.problem(&["missing-esp"], text, remedy))
 }

@@ -65,7 +65,7 @@ fn all_boot_problems(node: &FreshNode<'_>) -> Vec<BootProblem> {
     for mount in &boot.deviceless_mounts {
         let (place, device) = (&mount.mount_point, &mount.device);
         // The kernel's command line names the root device, but `/` can stay read-only.
-        problems.push(Outlook::fails_if(place != "/").problem(
+        problems.push(Outlook::fails_if(place != "/").problem(&["fstab", place], 
             format!("/etc/fstab needs /dev/{device} for {place}, and there is no such device"),
             "Correct or remove the line in /etc/fstab, or add `nofail`. `findmnt --verify` checks the file.",
         ));

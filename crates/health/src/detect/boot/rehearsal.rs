@@ -24,6 +24,7 @@ pub(super) fn rejected_configurations(node: &FreshNode<'_>) -> Vec<BootProblem> 
             Tester::Lvm => (Outlook::MightFail, "LVM", "lvmconfig"),
         };
         problems.push(outlook.problem(
+            &["rejected", name],
             format!("{name} rejects its configuration: {}", rejection.error),
             format!("Correct that file, until `{test}` accepts it."),
         ));

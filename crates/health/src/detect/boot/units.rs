@@ -7,10 +7,12 @@ use facts::report::Facts as _;
 use facts::shell;
 use facts::system::kernel::version_numbers;
 use facts::system::units::{UnitStart, Units, is_essential};
+use facts::text::shell_command::ShellCommand;
 
 use crate::cluster::FreshNode;
 use crate::fault::BootProblem;
 use crate::fault::Outlook::{self, Fails, MightFail, WeakPoint};
+use crate::fault::Step;
 use crate::world::configured::next_boot_network_config;
 
 /// This version skips a unit that requires a masked or missing one. Version 252 still queues it.
@@ -27,6 +29,7 @@ pub(super) fn unit_problems(node: &FreshNode<'_>, units: &Units) -> Vec<BootProb
 
     for unit in &units.unread {
         problems.push(WeakPoint.problem(
+            &["unread", unit],
             format!("the agent cannot read {unit}, so it was not checked"),
             "Move the unit's files to /etc/systemd/system, and let everyone read them.",
         ));
@@ -47,8 +50,12 @@ fn ordering_cycle_problem(units: &Units) -> Option<BootProblem> {
     };
 
     Some(outlook.problem(
-        format!("{} wait for each other, so systemd skips one of them", enumerated(cycle)),
-        "Before the next reboot, remove the `After=` or `Before=` that was added to one of these units; `systemctl cat` shows their files. `systemd-analyze verify --generators=yes --man=no default.target` checks the result.",
+        &["cycle"],
+        format!(
+            "{} wait for each other, so systemd skips one of them",
+            enumerated(cycle)
+        ),
+        "Look for an `After=` or `Before=` that was added to one of these units.",
     ))
 }
 
@@ -60,38 +67,36 @@ fn skipped_unit_problem(
     start: &UnitStart,
 ) -> Option<BootProblem> {
     let is_basic = matches!(name, "networking.service" | "corosync.service");
-    let (state, remedy) = match start {
+    let run = |command: ShellCommand| Step::Run {
+        node: node.name().to_string(),
+        command: command.to_string(),
+    };
+    let read = |command: ShellCommand| Step::Read {
+        node: node.name().to_string(),
+        command: command.to_string(),
+    };
+    let (state, step) = match start {
         UnitStart::Starts => return None,
         UnitStart::NotInstalled if !is_basic => return None,
         UnitStart::NotInstalled => (
             "is not installed".to_owned(),
-            format!("Install the package of {name} again."),
+            format!("Install the package of {name} again.").into(),
         ),
         UnitStart::NotEnabled => (
             "is not enabled".to_owned(),
-            format!(
-                "Run `{}`, and check `systemctl get-default`.",
-                shell!("systemctl enable {}", name)
-            ),
+            run(shell!("systemctl enable {}", name)),
         ),
         UnitStart::Masked => (
             "is masked".to_owned(),
-            format!("Run `{}`.", shell!("systemctl unmask {}", name)),
+            run(shell!("systemctl unmask {}", name)),
         ),
         UnitStart::Invalid => (
-            "has no or several start commands".to_owned(),
-            format!(
-                "Check `{}`. An override needs an empty `ExecStart=` first.",
-                shell!("systemctl cat {}", name)
-            ),
+            "does not have exactly one `ExecStart=`".to_owned(),
+            read(shell!("systemctl cat {}", name)),
         ),
         UnitStart::Blocked(by) => (
             format!("requires {by}, which cannot start"),
-            format!(
-                "Check `{}` and `{}`.",
-                shell!("systemctl status {}", by),
-                shell!("systemctl cat {}", name)
-            ),
+            read(shell!("systemctl cat {} {}", name, by)),
         ),
     };
 
@@ -108,7 +113,7 @@ fn skipped_unit_problem(
     };
     let outlook =
         Outlook::fails_if(outlook_without_unit(node, units, name)? == Fails && is_certain);
-    Some(outlook.problem(format!("{name} {state}"), remedy))
+    Some(outlook.problem(&["unit", name], format!("{name} {state}"), step))
 }
 
 /// Returns the outlook of a boot without this unit, or `None` if the node does not need it.

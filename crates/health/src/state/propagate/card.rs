@@ -6,7 +6,7 @@ use facts::name::NodeName;
 use facts::network::guest_ports::GuestPort;
 use facts::report::Facts as _;
 
-use super::{Consequences, Stake, Stakes};
+use super::{Spread, Stake, Stakes};
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{CardFault, CardTrouble, GuestCard};
@@ -66,26 +66,20 @@ pub(super) fn stakes(at: &Element, fault: &CardFault) -> Stakes {
 }
 
 impl Health<'_> {
-    pub(super) fn spread_guest_cards<'h>(
-        &'h self,
-        fault: &'h CardFault,
-        problem: &mut Consequences<'h>,
-    ) {
-        problem
-            .nodes
-            .extend(fault.networks.iter().map(|(node, _)| node));
-        problem.hurt = self.cut_guests(fault);
+    pub(super) fn spread_guest_cards<'h>(&'h self, fault: &'h CardFault, spread: &mut Spread<'h>) {
+        spread.affect(fault.networks.iter().map(|(node, _)| node));
+        spread.found.news.hurt = self.cut_guests(fault);
 
         match fault.trouble {
             CardTrouble::Detached | CardTrouble::Unanswered { .. } => {}
-            CardTrouble::Unheard => problem.shows_at = needs(fault).collect(),
+            CardTrouble::Unheard => spread.found.shows_at = needs(fault).collect(),
             CardTrouble::Filtered(_)
             | CardTrouble::NotForwarded { .. }
             | CardTrouble::PeerMissing { .. } => {
-                problem.explains = needs(fault).collect();
+                spread.found.effects = needs(fault).collect();
                 for (node, purpose) in &fault.networks {
                     let need = self.world.graph.need(node, purpose);
-                    problem.impaired_needs.extend(need.map(|need| (node, need)));
+                    spread.impaired_needs.extend(need.map(|need| (node, need)));
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use facts::report::Facts as _;
 
-use super::Consequences;
+use super::Spread;
 use crate::element::Element;
 use crate::element::guest::{Harm, HurtGuest};
 use crate::fault::{BootFault, HostFault, RejoinFault, ReplicationFault, StartFault};
@@ -13,7 +13,7 @@ use crate::world::World;
 /// Returns the elements that one fault of several hosts lowers. The cluster's state is that of its votes.
 pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {
     match fault {
-        HostFault::Unsynchronised { nodes, .. } => nodes
+        HostFault::Unsynchronised(nodes) => nodes
             .iter()
             .map(|node| (Element::Clock(node.clone()), state))
             .collect(),
@@ -25,34 +25,30 @@ pub(super) fn marks(fault: &HostFault, state: State) -> Vec<(Element, State)> {
     }
 }
 
-pub(super) fn spread<'h>(fault: &'h HostFault, problem: &mut Consequences<'h>) {
+pub(super) fn spread<'h>(fault: &'h HostFault, spread: &mut Spread<'h>) {
     match fault {
-        HostFault::Unsynchronised { nodes, .. } => {
-            problem.nodes.extend(nodes);
-            problem.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
+        HostFault::Unsynchronised(nodes) => {
+            spread.affect(nodes);
+            spread.found.shows_at = nodes.iter().cloned().map(Element::Clock).collect();
         }
         // No other fault explains it.
         HostFault::Disagreement { dissenter, topics } => {
             match dissenter {
-                Some(node) => problem.nodes.extend([node]),
-                None => problem
-                    .nodes
-                    .extend(topics.iter().flat_map(|(_, sides)| sides).flatten()),
+                Some(node) => spread.affect([node]),
+                None => spread.affect(topics.iter().flat_map(|(_, sides)| sides).flatten()),
             }
-            problem.shows_at.clear();
+            spread.found.shows_at.clear();
         }
         _ => {}
     }
 }
 
-pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Consequences<'h>) {
+pub(super) fn spread_boot<'h>(fault: &'h BootFault, spread: &mut Spread<'h>) {
     if let BootFault::Connections(all) = fault {
-        problem.shows_at.clear();
+        spread.found.shows_at.clear();
         for blockage in all {
-            problem
-                .nodes
-                .extend([&blockage.client].into_iter().chain(&blockage.host));
-            problem.shows_at.insert(Element::Need(
+            spread.affect([&blockage.client].into_iter().chain(&blockage.host));
+            spread.found.shows_at.insert(Element::Need(
                 blockage.client.clone(),
                 blockage.purpose.clone(),
             ));
@@ -62,21 +58,21 @@ pub(super) fn spread_boot<'h>(fault: &'h BootFault, problem: &mut Consequences<'
     // The fault of a bond or bridge that lacks a port explains this one.
     if let BootFault::Files { incomplete, .. } = fault
         && !incomplete.is_empty()
-        && let Some(node) = problem.fault.at.node()
+        && let Some(node) = spread.fault.at.node()
     {
         let owners = incomplete
             .iter()
             .map(|owner| Element::Iface(node.clone(), owner.clone()));
-        problem.shows_at = owners.collect();
+        spread.found.shows_at = owners.collect();
     }
 }
 
 /// A guest stays down after the repair of its cause, so no other fault stands for this one.
-pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut Consequences<'_>) {
-    problem.shows_at.clear();
+pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, spread: &mut Spread<'_>) {
+    spread.found.shows_at.clear();
     for (guest, _) in &fault.guests {
         if fault.is_recent {
-            problem.hurt.push(HurtGuest {
+            spread.found.news.hurt.push(HurtGuest {
                 harm: Harm::Stopped,
                 guest: guest.clone(),
             });
@@ -97,31 +93,30 @@ pub(super) fn spread_start(world: &World<'_>, fault: &StartFault, problem: &mut 
                 .graph
                 .storage(&guest.node, id)
                 .filter(|need| need.guests.is_empty());
-            problem
-                .explains
+            spread
+                .found
+                .effects
                 .extend(need.map(|need| need.on(&guest.node)));
         }
     }
 }
 
-pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, problem: &mut Consequences<'h>) {
+pub(super) fn spread_rejoin<'h>(fault: &'h RejoinFault, spread: &mut Spread<'h>) {
     // No outage explains a bad file, and a maintenance is when it matters most.
-    problem.shows_at.clear();
-    problem
-        .nodes
-        .extend(fault.risks.iter().map(|risk| &risk.node));
+    spread.found.shows_at.clear();
+    spread.affect(fault.risks.iter().map(|risk| &risk.node));
 
     // The nodes of one fault share their file, so the first stands for all.
     let first = fault.risks.first();
-    problem.ends_with = first.map(|risk| Element::NextStart(risk.node.clone()));
+    spread.found.ends_with = first.map(|risk| Element::NextStart(risk.node.clone()));
 }
 
-pub(super) fn spread_replication(fault: &ReplicationFault, problem: &mut Consequences<'_>) {
-    problem.shows_at = fault
+pub(super) fn spread_replication(fault: &ReplicationFault, spread: &mut Spread<'_>) {
+    spread.found.shows_at = fault
         .targets()
         .into_iter()
         .cloned()
         .map(Element::Node)
         .collect();
-    problem.ends_with = problem.fault.at.node().cloned().map(Element::Replication);
+    spread.found.ends_with = spread.fault.at.node().cloned().map(Element::Replication);
 }

@@ -1,6 +1,7 @@
 //! Derives everything else from the faults: states, what fails with each, and how severe that is.
 
 mod card;
+mod describe;
 mod effect;
 mod host;
 mod loss;
@@ -17,9 +18,9 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Family;
 use serde::{Deserialize, Serialize};
 
-use super::{Health, HurtGuest, State, Status};
+use super::{Finding, Health, State, Status};
 use crate::element::Element;
-use crate::fault::{CephFault, Effect, Fault, Kind, LinkFault, OwnFault};
+use crate::fault::{CephFault, Effect, Fault, HaFault, Kind, LinkFault, MigrationFault, OwnFault};
 use crate::rule::RuleId;
 use crate::topology::{Failures, Need, PortFailure};
 use crate::words;
@@ -50,43 +51,34 @@ impl fmt::Display for Severity {
     }
 }
 
-/// A fault with its consequences.
-#[derive(Debug)]
-pub struct Consequences<'a> {
-    pub fault: &'a Fault,
-    pub severity: Severity,
-    /// The elements at which it shows. Whatever explains all of them is its cause.
-    pub shows_at: BTreeSet<Element>,
-    /// The elements whose trouble it explains.
-    pub explains: BTreeSet<Element>,
+/// A finding while it is worked out, with what only that work needs.
+struct Spread<'a> {
+    fault: &'a Fault,
+    found: Finding,
     /// The needs that it leaves without a path or a server.
-    pub lost_needs: Vec<(&'a NodeName, &'a Need)>,
+    lost_needs: Vec<(&'a NodeName, &'a Need)>,
     /// The needs that still work, but worse.
-    pub impaired_needs: Vec<(&'a NodeName, &'a Need)>,
-    pub hurt: Vec<HurtGuest>,
-    pub stakes: Stakes,
-    /// The places at one of which it is, if only probes show it.
-    pub suspects: BTreeSet<Element>,
-    /// The element that must work before it is over, if the fault's own is too coarse for that.
-    pub ends_with: Option<Element>,
+    impaired_needs: Vec<(&'a NodeName, &'a Need)>,
     /// The node's other ports without which it would do less harm. It stands for their faults too.
-    pub together_with: BTreeSet<&'a IfaceName>,
+    together_with: BTreeSet<&'a IfaceName>,
     /// The resets that it is about to cause.
-    pub resets: Vec<Reset>,
-    /// Whether its cause has just ended, so that it should pass by itself.
-    pub is_recovering: bool,
-    /// The nodes that suffer, unless the fault's element tells.
-    pub nodes: BTreeSet<&'a NodeName>,
+    resets: Vec<Reset>,
 }
 
-impl Consequences<'_> {
+impl Spread<'_> {
+    fn affect<'n>(&mut self, nodes: impl IntoIterator<Item = &'n NodeName>) {
+        self.found.nodes.extend(nodes.into_iter().cloned());
+    }
+
     /// Returns the name under which it is reported. `None` if it only shows as a state.
-    pub fn rule(&self) -> Option<RuleId> {
+    fn rule(&self) -> Option<RuleId> {
         match &self.fault.kind {
             // A backup server can sleep between jobs.
             Kind::Storage(_) if self.lost_needs.is_empty() => None,
             // Ceph warns during each recovery, and `ceph health` is the place for that.
-            Kind::Ceph(CephFault::Complains { .. }) if self.severity == Severity::Info => None,
+            Kind::Ceph(CephFault::Complains { .. }) if self.found.severity == Severity::Info => {
+                None
+            }
             _ => self.fault.rule(),
         }
     }
@@ -150,50 +142,79 @@ impl Health<'_> {
             .any(|(_, state)| state == State::Broken)
     }
 
-    /// Works out what one of the [`Self::faults`] does to the cluster.
-    pub fn problem<'h>(&'h self, fault: &'h Fault) -> Consequences<'h> {
-        let mut problem = Consequences {
+    /// Works out what one of the [`Self::faults`] does to the cluster. The finding has no rule yet.
+    pub fn finding(&self, fault: &Fault) -> Finding {
+        self.describe(self.follow(fault))
+    }
+
+    /// Returns the finding under which a fault is reported. `None` if it only shows as a state.
+    pub fn reported_finding(&self, fault: &Fault) -> Option<Finding> {
+        let spread = self.follow(fault);
+        let rule = spread.rule()?;
+
+        let mut found = self.describe(spread).named(rule);
+        for node in found
+            .nodes
+            .iter()
+            .filter_map(|name| self.world.cluster.nodes.get(name))
+        {
+            let changes = node.past.changes.iter().cloned();
+            found
+                .changes
+                .extend(changes.map(|change| (node.name.clone(), change)));
+        }
+        Some(found)
+    }
+
+    fn follow<'h>(&'h self, fault: &'h Fault) -> Spread<'h> {
+        let mut spread = Spread {
             fault,
-            severity: Severity::Info,
-            shows_at: BTreeSet::from([fault.at.clone()]),
-            explains: BTreeSet::new(),
+            found: Finding {
+                delay: fault.delay(),
+                values: fault.extent(),
+                can_be_spike: fault.can_be_spike(),
+                is_settling: matches!(
+                    fault.kind,
+                    Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))
+                ),
+                last_event_ms: fault.last_event_ms,
+                recalls: fault.recalls.iter().cloned().collect(),
+                ..Finding::new(Severity::Info, fault.at.clone(), "")
+            },
             lost_needs: Vec::new(),
             impaired_needs: Vec::new(),
-            suspects: BTreeSet::new(),
-            ends_with: None,
-            hurt: Vec::new(),
-            stakes: Stakes::new(),
             together_with: BTreeSet::new(),
             resets: Vec::new(),
-            is_recovering: false,
-            nodes: BTreeSet::new(),
         };
         let effect = fault.kind.effect();
         if effect.matters() {
-            problem.severity = Severity::Warning;
+            spread.found.severity = Severity::Warning;
         }
-        self.spread(effect, &mut problem);
-        self.join_cut_links(&mut problem);
-        self.add_connections(&mut problem.explains);
+        self.spread(effect, &mut spread);
+        self.join_cut_links(&mut spread);
+        self.add_connections(&mut spread.found.effects);
 
         // Guests can lose everything behind an element that is only degraded itself.
-        let is_severe = problem.severity == Severity::Critical
+        let is_severe = spread.found.severity == Severity::Critical
             && matches!(fault.kind, Kind::Network(_) | Kind::Loop(_));
-        if is_severe || effect.state() == State::Broken || !problem.lost_needs.is_empty() {
-            let mut lost = Vec::from_iter(problem.explains.iter().cloned());
+        if is_severe || effect.state() == State::Broken || !spread.lost_needs.is_empty() {
+            let mut lost = Vec::from_iter(spread.found.effects.iter().cloned());
             lost.push(fault.at.clone());
-            for (node, need) in &problem.lost_needs {
+            for (node, need) in &spread.lost_needs {
                 lost.push(need.on(node));
             }
-            problem.hurt = self.hurt_by(&lost);
+            spread.found.news.hurt = self.hurt_by(&lost);
         }
 
-        let loses_vital_need = problem.lost_needs.iter().any(|(_, need)| need.is_vital());
-        if loses_vital_need || !problem.hurt.is_empty() {
-            problem.severity = Severity::Critical;
+        let loses_vital_need = spread.lost_needs.iter().any(|(_, need)| need.is_vital());
+        if loses_vital_need || !spread.found.news.hurt.is_empty() {
+            spread.found.severity = Severity::Critical;
         }
-        problem.stakes = self.stakes(&problem);
-        problem
+        for (_, need) in &spread.impaired_needs {
+            spread.found.troubled_guests.extend(&need.guests);
+        }
+        spread.found.stakes = self.stakes(&spread);
+        spread
     }
 
     /// Lowers the `status` of a port or bond by its own faults, which all its traffic suffers.
@@ -205,7 +226,7 @@ impl Health<'_> {
 
             // A fault of both a bond and its ports is named only where it adds something.
             if state > status.state || kind.ports().is_empty() {
-                status.include(status_of(fault, state));
+                status.include(status_of(&self.world, fault, state));
             }
             if let LinkFault::NoLink {
                 driver_error: Some(line),
@@ -231,7 +252,7 @@ impl Health<'_> {
                 _ => {}
             }
 
-            let part = status_of(fault, state);
+            let part = status_of(&self.world, fault, state);
             if status.is_absent && fault.at == *element {
                 *status = part;
             } else if !status.is_absent
@@ -284,6 +305,6 @@ impl Health<'_> {
     }
 }
 
-fn status_of(fault: &Fault, state: State) -> Status {
-    Status::new(state, words::describe(fault).clause)
+fn status_of(world: &World<'_>, fault: &Fault, state: State) -> Status {
+    Status::new(state, words::describe(world, fault).clause)
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use facts::name::{IfaceName, LinkNumber, NodeName};
 
-use super::{Consequences, Severity};
+use super::{Severity, Spread};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -74,38 +74,35 @@ fn degraded(world: &World<'_>, at: &Element, fault: &NetworkFault) -> BTreeSet<E
 }
 
 impl Health<'_> {
-    pub(super) fn spread_network<'h>(
-        &'h self,
-        fault: &'h NetworkFault,
-        problem: &mut Consequences<'h>,
-    ) {
-        let at = &problem.fault.at;
+    pub(super) fn spread_network<'h>(&'h self, fault: &'h NetworkFault, spread: &mut Spread<'h>) {
+        let at = &spread.fault.at;
         match fault {
             NetworkFault::Switch(switch) => {
-                self.spread_switch(switch, problem);
-                problem.resets = self.world.resets(self.world.cluster.nodes.keys());
+                self.spread_switch(switch, spread);
+                spread.resets = self.world.resets(self.world.cluster.nodes.keys());
             }
-            NetworkFault::Vlans(vlans) => self.spread_vlans(vlans, problem),
-            NetworkFault::Mtu(mismatches) => self.spread_mtu(mismatches, problem),
+            NetworkFault::Vlans(vlans) => self.spread_vlans(vlans, spread),
+            NetworkFault::Mtu(mismatches) => self.spread_mtu(mismatches, spread),
             NetworkFault::SharedIp { .. } => {
-                problem.severity = Severity::Critical;
+                spread.found.severity = Severity::Critical;
                 if let Some(node) = at.node() {
                     // The node may look dead, but that is the effect and not the cause.
-                    problem.shows_at.clear();
-                    problem.explains.insert(Element::Node(node.clone()));
+                    spread.found.shows_at.clear();
+                    spread.found.effects.insert(Element::Node(node.clone()));
                 } else {
                     // Stopping the guest ends the problem too.
-                    problem.ends_with = Some(Element::Cluster);
+                    spread.found.ends_with = Some(Element::Cluster);
                 }
             }
             NetworkFault::SharedMac(conflict) => {
-                problem.severity = Severity::Critical;
+                spread.found.severity = Severity::Critical;
                 // The failures of the interfaces are the effect and not the cause.
-                problem.shows_at.clear();
+                spread.found.shows_at.clear();
                 for (node, name) in &conflict.interfaces {
-                    problem.nodes.insert(node);
-                    problem
-                        .explains
+                    spread.affect([node]);
+                    spread
+                        .found
+                        .effects
                         .extend(disturbed_elements(&self.world.graph, node, name));
                 }
             }
@@ -115,31 +112,27 @@ impl Health<'_> {
                 emptied,
             } => {
                 if let Some(node) = self.world.owner(at) {
-                    self.spread_cards(node, cards, stranded, problem);
+                    self.spread_cards(node, cards, stranded, spread);
                 }
                 if emptied.is_some() {
-                    problem.severity = Severity::Critical;
+                    spread.found.severity = Severity::Critical;
                 }
             }
-            NetworkFault::LeftLacp { link, .. } => self.spread_left_lacp(*link, problem),
+            NetworkFault::LeftLacp { link, .. } => self.spread_left_lacp(*link, spread),
         }
     }
 
     /// Adds what a port without a link takes down, at both ends if its cable joins two nodes.
-    pub(super) fn spread_outage<'h>(
-        &'h self,
-        outage: &'h PortOutage,
-        problem: &mut Consequences<'h>,
-    ) {
-        let at = &problem.fault.at;
+    pub(super) fn spread_outage<'h>(&'h self, outage: &'h PortOutage, spread: &mut Spread<'h>) {
+        let at = &spread.fault.at;
         if let Some((name, port)) = at.interface() {
             let lost = self.world.needs_lost_with(name, port);
-            problem
+            spread
                 .lost_needs
                 .extend(lost.into_iter().map(|need| (name, need)));
         }
         if let Some(silent) = &outage.silent_peer {
-            problem.shows_at = [Element::Node(silent.clone())].into();
+            spread.found.shows_at = [Element::Node(silent.clone())].into();
         }
 
         let ends = [Some(at), outage.other_end.as_ref()].into_iter().flatten();
@@ -149,63 +142,65 @@ impl Health<'_> {
             else {
                 continue;
             };
-            problem.nodes.insert(name);
-            problem.explains.extend(self.lost_with(node, [port]));
+            spread.affect([name]);
+            spread.found.effects.extend(self.lost_with(node, [port]));
 
             // A mesh is unstable until it has found another path, and for good if there is none.
             for need in traced.needs_on(port) {
                 if outage.other_end.is_some() && need.purpose.is_between_nodes() {
-                    problem.explains.insert(need.on(name));
+                    spread.found.effects.insert(need.on(name));
                 }
             }
         }
 
         // Whatever takes the port down, such as flapping, must be able to explain this fault.
-        problem.explains.remove(at);
+        spread.found.effects.remove(at);
     }
 
-    fn spread_switch<'h>(&'h self, switch: &'h SwitchFault, problem: &mut Consequences<'h>) {
+    fn spread_switch<'h>(&'h self, switch: &'h SwitchFault, spread: &mut Spread<'h>) {
         let mut by_node: BTreeMap<&NodeName, Vec<&IfaceName>> = BTreeMap::new();
         for ((node, port), _) in &switch.ports {
             by_node.entry(node).or_default().push(port);
         }
 
-        problem.explains.insert(problem.fault.at.clone());
+        spread.found.effects.insert(spread.fault.at.clone());
         for (name, ports) in by_node {
             if let Some(node) = self.world.node(name) {
-                problem
-                    .explains
+                spread
+                    .found
+                    .effects
                     .extend(self.servers_silenced_with(node, &ports));
-                problem
-                    .explains
+                spread
+                    .found
+                    .effects
                     .extend(self.lost_with_switch_ports(node, ports));
                 continue;
             }
 
-            problem.explains.insert(Element::Node(name.clone()));
+            spread.found.effects.insert(Element::Node(name.clone()));
             // Losing nodes goes beyond losing a switch, so its maintenance must not hide that.
             if switch.symptom == SwitchSymptom::AllLinksLost {
-                problem.shows_at.insert(Element::Node(name.clone()));
+                spread.found.shows_at.insert(Element::Node(name.clone()));
             }
         }
 
         for (name, node) in &self.world.graph.nodes {
             for need in &node.needs {
-                if problem.explains.contains(&need.on(name)) {
-                    problem.lost_needs.push((name, need));
+                if spread.found.effects.contains(&need.on(name)) {
+                    spread.lost_needs.push((name, need));
                 }
             }
         }
 
         if !matches!(switch.symptom, SwitchSymptom::SomeLinksLost { .. }) {
-            problem.severity = Severity::Critical;
+            spread.found.severity = Severity::Critical;
         }
         // No element stands for these ports. Each has a fault of its own.
         if switch.symptom == SwitchSymptom::Unidentified {
             for ((node, port), _) in switch.ports.clone() {
-                problem.suspects.insert(Element::Iface(node, port));
+                spread.found.suspects.insert(Element::Iface(node, port));
             }
-            problem.ends_with = Some(Element::Cluster);
+            spread.found.ends_with = Some(Element::Cluster);
         }
     }
 
@@ -230,38 +225,39 @@ impl Health<'_> {
         lost
     }
 
-    fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, problem: &mut Consequences<'h>) {
-        let Some(node) = self.world.owner(&problem.fault.at) else {
+    fn spread_vlans<'h>(&'h self, vlans: &MissingVlans, spread: &mut Spread<'h>) {
+        let Some(node) = self.world.owner(&spread.fault.at) else {
             return;
         };
         let name = node.name();
-        problem.shows_at = vlans.elements(name);
+        spread.found.shows_at = vlans.elements(name);
         // A suspicion explains only that guests get no answers in these VLANs.
         if !vlans.evidence.is_certain() {
             for (port, vlan) in &vlans.lacked {
                 let is_in_vlan = |need: &Need| need.uses_vlan(port, vlan.get());
-                problem
-                    .explains
+                spread
+                    .found
+                    .effects
                     .extend(self.unanswered_networks(name, is_in_vlan));
             }
             return;
         }
 
-        problem.explains.clone_from(&problem.shows_at);
+        spread.found.effects.clone_from(&spread.found.shows_at);
         for need in self.world.graph.needs_of(name) {
             if let Some(defect) = self.world.harmful_defect(need)
                 && let Some((interface, vlan)) = defect.vlan()
                 && vlans.lacked.contains(&(interface.clone(), vlan))
             {
-                problem.explains.insert(need.on(name));
-                problem.lost_needs.push((name, need));
+                spread.found.effects.insert(need.on(name));
+                spread.lost_needs.push((name, need));
             }
         }
     }
 
     /// Adds the storages of running guests. Their open connections hang when an MTU falls. New ones
     /// adapt to it, so the storages are not lost.
-    fn spread_mtu<'h>(&'h self, mismatches: &'h [MtuMismatch], problem: &mut Consequences<'h>) {
+    fn spread_mtu<'h>(&'h self, mismatches: &'h [MtuMismatch], spread: &mut Spread<'h>) {
         let mut senders = Vec::new();
         for mismatch in mismatches {
             match mismatch {
@@ -274,7 +270,7 @@ impl Health<'_> {
                     ..
                 } => {
                     let need = self.world.graph.need(&mtu.node, purpose);
-                    problem
+                    spread
                         .impaired_needs
                         .extend(need.map(|need| (&mtu.node, need)));
                 }
@@ -282,8 +278,8 @@ impl Health<'_> {
             }
         }
         for peer in tied_peers(mismatches) {
-            problem.nodes.insert(&peer.node);
-            problem.suspects.insert(peer.element());
+            spread.affect([&peer.node]);
+            spread.found.suspects.insert(peer.element());
             senders.push((&peer.node, &peer.name));
         }
 
@@ -296,9 +292,9 @@ impl Health<'_> {
             }
 
             for need in graph.needs_through(node, name) {
-                let is_new = !problem.impaired_needs.contains(&(node, need));
+                let is_new = !spread.impaired_needs.contains(&(node, need));
                 if is_new && need.purpose.is_storage() && !need.guests.is_empty() {
-                    problem.impaired_needs.push((node, need));
+                    spread.impaired_needs.push((node, need));
                 }
             }
         }
@@ -310,20 +306,20 @@ impl Health<'_> {
         node: &FreshNode<'_>,
         cards: &[ChangedCard],
         stranded: &[IfaceName],
-        problem: &mut Consequences<'_>,
+        spread: &mut Spread<'_>,
     ) {
         let name = node.name();
         let element = |interface: &IfaceName| Element::Iface(name.clone(), interface.clone());
         let mut lost = Vec::from_iter(cards.iter().map(|change| &change.card.name));
-        problem.shows_at = lost.iter().copied().map(element).collect();
+        spread.found.shows_at = lost.iter().copied().map(element).collect();
 
         lost.extend(stranded);
-        problem.explains = self.lost_with(node, lost.iter().copied());
+        spread.found.effects = self.lost_with(node, lost.iter().copied());
         for need in self.world.graph.needs_of(name) {
             if let Some((at, _)) = self.world.blamed_setting(name, need)
-                && problem.explains.contains(&at)
+                && spread.found.effects.contains(&at)
             {
-                problem.explains.insert(need.on(name));
+                spread.found.effects.insert(need.on(name));
             }
         }
 
@@ -336,21 +332,22 @@ impl Health<'_> {
             if configured::member_ports(interface).into_iter().any(is_lost)
                 && let Ok(master) = IfaceName::new(&interface.name)
             {
-                problem.explains.insert(element(&master));
+                spread.found.effects.insert(element(&master));
             }
         }
 
-        let loses_need = problem
-            .explains
+        let loses_need = spread
+            .found
+            .effects
             .iter()
             .any(|lost| matches!(lost, Element::Need(..)));
         if loses_need || loses_address {
-            problem.severity = Severity::Critical;
+            spread.found.severity = Severity::Critical;
         }
     }
 
-    fn spread_left_lacp(&self, link: Option<LinkNumber>, problem: &mut Consequences<'_>) {
-        let Some((name, bond)) = problem.fault.at.interface() else {
+    fn spread_left_lacp(&self, link: Option<LinkNumber>, spread: &mut Spread<'_>) {
+        let Some((name, bond)) = spread.fault.at.interface() else {
             return;
         };
         let (lost, kept): (Vec<&Need>, Vec<&Need>) = self
@@ -360,28 +357,28 @@ impl Health<'_> {
             .iter()
             .partition(|need| need.only_stack().is_some_and(|stack| stack.uses(bond)));
         // The loss of the node must not count as the cause of the change.
-        problem.shows_at.clear();
+        spread.found.shows_at.clear();
 
         if let (Some(link), Some(node)) = (link, self.world.node(name)) {
-            problem.explains = self.lost_with(node, [bond]);
-            let mut all = problem.explains.iter();
+            spread.found.effects = self.lost_with(node, [bond]);
+            let mut all = spread.found.effects.iter();
             let to_peer =
                 all.find(|lost| matches!(lost, Element::Knet { link: own, .. } if *own == link));
-            problem.ends_with = to_peer.cloned();
+            spread.found.ends_with = to_peer.cloned();
             if lost.iter().any(|need| need.is_vital()) {
-                problem.severity = Severity::Critical;
+                spread.found.severity = Severity::Critical;
             }
             return;
         }
 
         for need in lost {
-            problem.explains.insert(need.on(name));
+            spread.found.effects.insert(need.on(name));
         }
         if !kept
             .iter()
             .any(|need| matches!(need.purpose, Purpose::Corosync(_)))
         {
-            problem.explains.insert(Element::Node(name.clone()));
+            spread.found.effects.insert(Element::Node(name.clone()));
         }
     }
 }

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 
 use facts::name::NodeName;
 
-use super::{Consequences, Severity};
+use super::{Severity, Spread};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::{Kind, KnetFault, KnetTrouble, LoopFault, LoopSign, PathFault, Trouble};
@@ -139,10 +139,10 @@ fn flooded(world: &World<'_>, fault: &LoopFault) -> BTreeSet<Element> {
 }
 
 impl Health<'_> {
-    pub(super) fn spread_path<'h>(&'h self, fault: &'h PathFault, problem: &mut Consequences<'h>) {
+    pub(super) fn spread_path<'h>(&'h self, fault: &'h PathFault, spread: &mut Spread<'h>) {
         let (world, place) = (&self.world, &fault.place);
-        problem.suspects = place.suspects();
-        problem.nodes.extend(place.ends.keys().map(|end| &end.node));
+        spread.found.suspects = place.suspects();
+        spread.affect(place.ends.keys().map(|end| &end.node));
 
         let mut users = Vec::new();
         for (name, purpose) in &fault.users {
@@ -158,54 +158,52 @@ impl Health<'_> {
             let is_certain = !self.lacks_second_witness(name, need);
             let is_lost = is_certain && self.breaks(fault, name, need);
             if is_lost {
-                problem.explains.insert(need.on(name));
-            }
-            if !is_lost {
-                problem.impaired_needs.push((name, need));
-            } else if need.purpose != Purpose::Collector {
-                problem.lost_needs.push((name, need));
+                spread.found.effects.insert(need.on(name));
+                let is_named = need.purpose != Purpose::Collector;
+                spread.lost_needs.extend(is_named.then_some((name, need)));
+            } else {
+                spread.impaired_needs.push((name, need));
             }
 
             if is_certain && fault.figures.is_heavy_loss() && need.is_vital() {
-                problem.severity = Severity::Critical;
+                spread.found.severity = Severity::Critical;
             }
         }
-        self.explain_needs(fault, &users, problem);
+        self.explain_needs(fault, &users, spread);
 
         match fault.trouble {
             Trouble::NoGateway(_) => {
-                problem.shows_at = users
+                spread.found.shows_at = users
                     .iter()
                     .map(|(name, need)| world.server_or_need(name, need))
                     .collect();
                 // Guests on the same ports usually have the same router.
                 for (name, gateway) in &users {
                     let is_beside = |need: &Need| gateway.ports().any(|port| need.uses(&port.name));
-                    problem
-                        .explains
-                        .extend(self.unanswered_networks(name, is_beside));
+                    let networks = self.unanswered_networks(name, is_beside);
+                    spread.found.effects.extend(networks);
                 }
             }
             Trouble::Unreachable => {}
             // Whatever a node can read about these networks comes first.
             Trouble::GuestsCutOff => {
-                problem.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+                spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
                 let first = fault.cut_off.first().cloned();
-                problem.ends_with = first.map(|(name, purpose)| Element::Need(name, purpose));
+                spread.found.ends_with = first.map(|(name, purpose)| Element::Need(name, purpose));
             }
             // A fault of the ports at which it shows explains a loss on the way to a server.
             _ if matches!(place.extent, Extent::Servers { .. }) => {
-                problem.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
-                problem.explains = problem
+                spread.found.shows_at = users.iter().map(|(name, need)| need.on(name)).collect();
+                spread.found.effects = spread
                     .lost_needs
                     .iter()
                     .map(|(name, need)| need.on(name))
                     .collect();
             }
-            _ if place.is_at_ends => self.spread_from_ports(fault, problem),
+            _ if place.is_at_ends => self.spread_from_ports(fault, spread),
             // A fault that takes all these ports explains a loss at an unknown place between them.
-            _ if problem.fault.at == Element::Cluster => {
-                problem.shows_at = place.ends.keys().map(End::element).collect();
+            _ if spread.fault.at == Element::Cluster => {
+                spread.found.shows_at = place.ends.keys().map(End::element).collect();
             }
             _ => {}
         }
@@ -213,10 +211,13 @@ impl Health<'_> {
         let is_critical = match fault.trouble {
             Trouble::NoGateway(_) => users.len() > 1,
             Trouble::Tunnels => users.iter().any(|(_, need)| need.is_vital()),
-            _ => self.endangers_token(fault.figures.sample.permille().into(), &problem.explains),
+            _ => self.endangers_token(
+                fault.figures.sample.permille().into(),
+                &spread.found.effects,
+            ),
         };
         if is_critical {
-            problem.severity = Severity::Critical;
+            spread.found.severity = Severity::Critical;
         }
     }
 
@@ -226,7 +227,7 @@ impl Health<'_> {
         &self,
         fault: &PathFault,
         users: &[(&NodeName, &Need)],
-        problem: &mut Consequences<'_>,
+        spread: &mut Spread<'_>,
     ) {
         let place = &fault.place;
         let mut needs = users.to_vec();
@@ -234,16 +235,19 @@ impl Health<'_> {
 
         for &(name, need) in &needs {
             let (Purpose::Corosync(link), false) = (&need.purpose, place.is_at_ends) else {
-                problem.explains.insert(need.on(name));
+                spread.found.effects.insert(need.on(name));
                 continue;
             };
             for &(peer, other) in &needs {
                 if peer != name && other.purpose == need.purpose {
-                    problem.explains.insert(Element::knet(name, peer, *link));
+                    spread
+                        .found
+                        .effects
+                        .insert(Element::knet(name, peer, *link));
                 }
             }
         }
-        self.add_connections(&mut problem.explains);
+        self.add_connections(&mut spread.found.effects);
     }
 
     /// Whether the fault leaves the need without a path.
@@ -284,7 +288,7 @@ impl Health<'_> {
     }
 
     /// Adds what else suffers from ports that fail their tests.
-    fn spread_from_ports(&self, fault: &PathFault, problem: &mut Consequences<'_>) {
+    fn spread_from_ports(&self, fault: &PathFault, spread: &mut Spread<'_>) {
         let (graph, place) = (&self.world.graph, &fault.place);
 
         let mut troubled = BTreeSet::new();
@@ -297,13 +301,14 @@ impl Health<'_> {
                 }
             }
             for (name, port) in ports {
-                problem
-                    .explains
+                spread
+                    .found
+                    .effects
                     .extend(end.vlan.map(|vlan| Element::Vlan(name, port, vlan.get())));
             }
             // The port can differ from those of the other nodes, but only because it is the wrong one.
             if let Trouble::Detour(_) = fault.trouble {
-                problem.explains.insert(end.element());
+                spread.found.effects.insert(end.element());
             }
             if !hits_all_vlans(graph, fault, end) {
                 continue;
@@ -325,9 +330,9 @@ impl Health<'_> {
                 )
             });
             if !troubled.is_empty() {
-                problem.shows_at = troubled;
+                spread.found.shows_at = troubled;
             }
-            self.explain_parted_nodes(problem);
+            self.explain_parted_nodes(spread);
         } else if let Extent::Switch(Some(_)) = place.extent {
             // The failure of a single VLAN does not show that a switch hangs.
             let vlans = BTreeSet::from_iter(place.ends.keys().map(|end| end.vlan));
@@ -336,7 +341,10 @@ impl Health<'_> {
                     .ends
                     .keys()
                     .find_map(|end| self.world.last_switch(&end.node, &end.port));
-                problem.explains.extend(self.silent_nodes_behind(switch));
+                spread
+                    .found
+                    .effects
+                    .extend(self.silent_nodes_behind(switch));
             }
         }
     }
@@ -367,9 +375,10 @@ impl Health<'_> {
 
     /// Lets a lossy port explain a loss of quorum. It can break corosync's ring for everybody, so that
     /// nodes part although their links are up. That holds unless a link is down elsewhere.
-    fn explain_parted_nodes(&self, problem: &mut Consequences<'_>) {
-        let is_on_ring = problem
-            .explains
+    fn explain_parted_nodes(&self, spread: &mut Spread<'_>) {
+        let is_on_ring = spread
+            .found
+            .effects
             .iter()
             .any(|element| matches!(element, Element::Knet { .. }));
         if !is_on_ring || !self.world.nodes.iter().any(lacks_quorum) {
@@ -378,55 +387,57 @@ impl Health<'_> {
 
         for (trouble, pair) in self.bad_connections() {
             if matches!(trouble, KnetTrouble::Down { .. })
-                && !problem.explains.contains(&pair.element())
+                && !spread.found.effects.contains(&pair.element())
             {
                 return;
             }
         }
-        problem
-            .explains
+        spread
+            .found
+            .effects
             .extend(self.knet_networks().into_iter().map(Element::Network));
     }
 
-    pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, problem: &mut Consequences<'h>) {
+    pub(super) fn spread_knet<'h>(&'h self, fault: &'h KnetFault, spread: &mut Spread<'h>) {
         if fault.pairs.is_empty() {
             return;
         }
-        problem.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
-        problem.suspects = fault.place.suspects();
+        spread.found.shows_at = fault.pairs.iter().flat_map(NodePair::elements).collect();
+        spread.found.suspects = fault.place.suspects();
 
         // The peers see the links to a node come back, even if its agent does not.
         if let Extent::Node(name) = &fault.place.extent {
-            let mut links = problem.shows_at.iter();
+            let mut links = spread.found.shows_at.iter();
             let towards = links.find(|link| matches!(link, Element::Knet { to, .. } if to == name));
-            problem.ends_with = towards.cloned();
+            spread.found.ends_with = towards.cloned();
         }
 
         let is_critical = match fault.trouble {
             KnetTrouble::Down { networks_left } if fault.is_whole_network => {
-                problem.explains.insert(problem.fault.at.clone());
-                problem.nodes.extend(self.world.cluster.nodes.keys());
+                spread.found.effects.insert(spread.fault.at.clone());
+                spread.affect(self.world.cluster.nodes.keys());
                 networks_left <= 1
             }
-            KnetTrouble::Down { .. } if matches!(problem.fault.at, Element::Switch(_)) => {
-                problem
-                    .explains
+            KnetTrouble::Down { .. } if matches!(spread.fault.at, Element::Switch(_)) => {
+                spread
+                    .found
+                    .effects
                     .extend(fault.links().into_iter().map(Element::Network));
-                problem.ends_with = problem.explains.first().cloned();
-                self.has_no_spare_link(&problem.shows_at, &fault.trouble)
+                spread.found.ends_with = spread.found.effects.first().cloned();
+                self.has_no_spare_link(&spread.found.shows_at, &fault.trouble)
             }
             KnetTrouble::Lossy { permille } => {
-                problem.explains.clone_from(&problem.shows_at);
-                self.endangers_token(permille, &problem.shows_at)
+                spread.found.effects.clone_from(&spread.found.shows_at);
+                self.endangers_token(permille, &spread.found.shows_at)
             }
             KnetTrouble::Slow { us } => {
                 us >= u64::from(self.world.thresholds.latency_critical_us)
-                    && self.has_no_spare_link(&problem.shows_at, &fault.trouble)
+                    && self.has_no_spare_link(&spread.found.shows_at, &fault.trouble)
             }
             _ => false,
         };
         if is_critical {
-            problem.severity = Severity::Critical;
+            spread.found.severity = Severity::Critical;
         }
     }
 
@@ -470,22 +481,22 @@ impl Health<'_> {
         connections
     }
 
-    pub(super) fn spread_loop<'h>(&'h self, fault: &'h LoopFault, problem: &mut Consequences<'h>) {
-        problem.nodes.extend(fault.ports.keys());
+    pub(super) fn spread_loop<'h>(&'h self, fault: &'h LoopFault, spread: &mut Spread<'h>) {
+        spread.affect(fault.ports.keys());
         if !fault.does_harm() {
             return;
         }
 
-        problem.severity = Severity::Critical;
-        problem.explains = flooded(&self.world, fault);
-        if let Element::Switch(_) = problem.fault.at {
-            problem.explains.insert(problem.fault.at.clone());
+        spread.found.severity = Severity::Critical;
+        spread.found.effects = flooded(&self.world, fault);
+        if let Element::Switch(_) = spread.fault.at {
+            spread.found.effects.insert(spread.fault.at.clone());
         }
 
         // The silence came after the flood, so it must not count as its cause.
-        problem.shows_at.clear();
+        spread.found.shows_at.clear();
         for (name, ports) in fault.ports.iter().filter(|_| fault.cut_off.is_empty()) {
-            problem.shows_at.extend(
+            spread.found.shows_at.extend(
                 ports
                     .iter()
                     .map(|port| Element::Iface(name.clone(), port.clone())),

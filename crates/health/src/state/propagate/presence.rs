@@ -6,7 +6,7 @@ use facts::corosync::conf::CorosyncConf;
 use facts::name::NodeName;
 use facts::report::Facts as _;
 
-use super::{Consequences, Severity};
+use super::{Severity, Spread};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -52,44 +52,47 @@ pub(super) fn marks(world: &World<'_>, fault: &Fault) -> Vec<(Element, State)> {
 }
 
 impl Health<'_> {
-    pub(super) fn spread_presence(&self, fault: &PresenceFault, problem: &mut Consequences<'_>) {
+    pub(super) fn spread_presence(&self, fault: &PresenceFault, spread: &mut Spread<'_>) {
         let world = &self.world;
         let agent_path = |name: &NodeName| Element::Need(name.clone(), Purpose::Collector);
 
-        match (fault, problem.fault.at.node()) {
+        match (fault, spread.fault.at.node()) {
             (PresenceFault::OutOfSight(_), _) => {
-                problem.severity = Severity::Critical;
-                problem.shows_at.clear();
+                spread.found.severity = Severity::Critical;
+                spread.found.shows_at.clear();
                 for node in world.enrolled() {
-                    problem.shows_at.insert(agent_path(&node.name));
-                    problem.explains.insert(Element::Node(node.name.clone()));
+                    spread.found.shows_at.insert(agent_path(&node.name));
+                    spread
+                        .found
+                        .effects
+                        .insert(Element::Node(node.name.clone()));
                 }
             }
             (PresenceFault::AgentSilent { is_alone, .. }, Some(name)) => {
-                problem.shows_at = [agent_path(name)].into();
+                spread.found.shows_at = [agent_path(name)].into();
                 if *is_alone {
-                    problem.severity = Severity::Critical;
+                    spread.found.severity = Severity::Critical;
                 }
             }
-            (PresenceFault::Leaving { .. }, _) => problem.severity = Severity::Info,
+            (PresenceFault::Leaving { .. }, _) => spread.found.severity = Severity::Info,
             (PresenceFault::Left(absence), Some(name)) => {
-                problem.severity = Severity::Critical;
-                problem.ends_with = Some(Element::Membership(name.clone()));
-                problem.resets = world.resets([name]);
+                spread.found.severity = Severity::Critical;
+                spread.found.ends_with = Some(Element::Membership(name.clone()));
+                spread.resets = world.resets([name]);
                 match world.node(name) {
-                    Some(node) => self.spread_cut_off(node, &absence.missed_by, problem),
-                    None => problem.explains = [Element::Node(name.clone())].into(),
+                    Some(node) => self.spread_cut_off(node, &absence.missed_by, spread),
+                    None => spread.found.effects = [Element::Node(name.clone())].into(),
                 }
             }
             (PresenceFault::ShuttingDown(shutdown), Some(name)) => {
                 if !shutdown.already_down.is_empty() {
-                    problem.severity = Severity::Critical;
+                    spread.found.severity = Severity::Critical;
                 }
-                problem.explains = self.lost_with_nodes(&[name.clone()].into());
+                spread.found.effects = self.lost_with_nodes(&[name.clone()].into());
 
                 // During a maintenance, the shutdown is a symptom of that. Otherwise it is a root cause.
                 if !world.in_maintenance.contains(name) {
-                    problem.shows_at.clear();
+                    spread.found.shows_at.clear();
                 }
             }
             _ => {}
@@ -99,141 +102,134 @@ impl Health<'_> {
     /// Limits the problem of a node that still runs to its links to the `peers` that miss it. Its
     /// other faults may be the cause and must stay visible, and it may share a partition with other
     /// nodes.
-    fn spread_cut_off(
-        &self,
-        node: &FreshNode<'_>,
-        peers: &[NodeName],
-        problem: &mut Consequences<'_>,
-    ) {
+    fn spread_cut_off(&self, node: &FreshNode<'_>, peers: &[NodeName], spread: &mut Spread<'_>) {
         let mut links = self.lost_with_nodes(&[node.name().clone()].into());
         links.retain(|link| link.nodes().into_iter().any(|end| peers.contains(end)));
         if !links.is_empty() {
-            problem.shows_at.clone_from(&links);
-            self.leave_out_working_links(problem);
+            spread.found.shows_at.clone_from(&links);
+            self.leave_out_working_links(spread);
         }
 
         // If the node itself reports no quorum, that fault explains its links instead.
         if !lacks_quorum(node) {
-            problem.explains = links;
+            spread.found.effects = links;
         }
     }
 
-    pub(super) fn spread_quorum<'h>(
-        &'h self,
-        fault: &'h QuorumFault,
-        problem: &mut Consequences<'h>,
-    ) {
+    pub(super) fn spread_quorum<'h>(&'h self, fault: &'h QuorumFault, spread: &mut Spread<'h>) {
         let world = &self.world;
-        problem.severity = Severity::Critical;
+        spread.found.severity = Severity::Critical;
 
         match fault {
-            QuorumFault::Lost(loss) => self.spread_loss(loss, problem),
+            QuorumFault::Lost(loss) => self.spread_loss(loss, spread),
             QuorumFault::Split { .. } => {
-                problem.nodes.extend(world.cluster.nodes.keys());
+                spread.affect(world.cluster.nodes.keys());
                 // Lowered votes are reported as a part of the split brain.
-                problem.explains.insert(Element::Margin);
+                spread.found.effects.insert(Element::Margin);
             }
             QuorumFault::Lowered { node, .. } => {
-                problem.nodes.extend(world.cluster.nodes.keys());
-                problem.shows_at = [Element::Margin].into();
+                spread.affect(world.cluster.nodes.keys());
+                spread.found.shows_at = [Element::Margin].into();
                 if let (Some(node), Some(conf)) = (world.node(node), world.nodelist()) {
-                    problem.explains = written_off(world, node, conf);
+                    spread.found.effects = written_off(world, node, conf);
                 }
             }
             // All members wait for each other. A single one is cut off, or its journal lost a line.
-            QuorumFault::Stuck(stuck) if stuck.len() == 1 => problem.severity = Severity::Warning,
+            QuorumFault::Stuck(stuck) if stuck.len() == 1 => {
+                spread.found.severity = Severity::Warning
+            }
             QuorumFault::Stuck(_) => {}
         }
     }
 
-    fn spread_loss<'h>(&'h self, loss: &'h QuorumLoss, problem: &mut Consequences<'h>) {
+    fn spread_loss<'h>(&'h self, loss: &'h QuorumLoss, spread: &mut Spread<'h>) {
         let world = &self.world;
-        problem.ends_with = Some(match problem.fault.at.node() {
+        spread.found.ends_with = Some(match spread.fault.at.node() {
             Some(name) => Element::Membership(name.clone()),
             None => Element::Cluster,
         });
 
-        problem.suspects = loss.cuts.iter().flat_map(Place::suspects).collect();
+        spread.found.suspects = loss.cuts.iter().flat_map(Place::suspects).collect();
 
         let mut members = BTreeSet::new();
         if let Some(conf) = world.nodelist() {
             for partition in loss.partitions.keys() {
                 let inside = partition.members.iter().filter_map(|id| name_of(conf, *id));
                 let inside = BTreeSet::from_iter(inside);
-                problem.explains.extend(links_across(conf, &inside));
+                spread.found.effects.extend(links_across(conf, &inside));
                 members.extend(inside);
             }
         }
         // Whatever took down all links between the partitions is the cause.
-        if !problem.explains.is_empty() {
-            problem.shows_at.clone_from(&problem.explains);
-            self.leave_out_working_links(problem);
+        if !spread.found.effects.is_empty() {
+            spread.found.shows_at.clone_from(&spread.found.effects);
+            self.leave_out_working_links(spread);
         }
 
-        problem.resets = world.resets(world.cluster.nodes.keys());
+        spread.resets = world.resets(world.cluster.nodes.keys());
         match loss.extent {
             // Its silent members have lost quorum too.
             LossExtent::Partition { .. } => {
-                problem.resets = world.resets(loss.reporters());
-                problem.nodes.extend(loss.reporters());
+                spread.resets = world.resets(loss.reporters());
+                spread.affect(loss.reporters());
                 members.retain(|name| !world.presence(name).reports());
                 let known = world.cluster.nodes.keys();
-                problem
-                    .nodes
-                    .extend(known.filter(|name| members.contains(*name)));
-                problem
-                    .explains
+                spread.affect(known.filter(|name| members.contains(*name)));
+                spread
+                    .found
+                    .effects
                     .extend(members.into_iter().map(Element::Node));
             }
             // The absence of the silent nodes is why the others have no quorum.
             LossExtent::Cluster { ref down } => {
-                problem
+                spread
+                    .found
                     .suspects
                     .extend(down.iter().cloned().map(Element::Node));
                 for (_, name) in world.nodelist().into_iter().flat_map(names) {
                     if !world.presence(&name).reports() {
-                        problem.explains.insert(Element::Node(name));
+                        spread.found.effects.insert(Element::Node(name));
                     }
                 }
             }
             LossExtent::Stopped { .. } => {
-                problem.shows_at = loss.stopped.iter().cloned().map(Element::Node).collect();
+                spread.found.shows_at = loss.stopped.iter().cloned().map(Element::Node).collect();
             }
         }
     }
 
     /// A membership needs every pair of nodes, so some links to a lost node can still work.
-    fn leave_out_working_links(&self, problem: &mut Consequences<'_>) {
-        let links = &mut problem.shows_at;
+    fn leave_out_working_links(&self, spread: &mut Spread<'_>) {
+        let links = &mut spread.found.shows_at;
         if links.iter().any(|link| self.state(link) == State::Broken) {
             links.retain(|link| self.state(link) != State::Working);
         }
     }
 
-    pub(super) fn spread_watchdog(&self, fault: &WatchdogFault, problem: &mut Consequences<'_>) {
-        let Some(name) = problem.fault.at.node() else {
+    pub(super) fn spread_watchdog(&self, fault: &WatchdogFault, spread: &mut Spread<'_>) {
+        let Some(name) = spread.fault.at.node() else {
             return;
         };
-        problem.severity = Severity::Critical;
-        problem.ends_with = Some(Element::Lrm(name.clone()));
-        problem.resets = Vec::from_iter(fault.reset.clone().filter(|reset| reset.is_ahead));
+        spread.found.severity = Severity::Critical;
+        spread.found.ends_with = Some(Element::Lrm(name.clone()));
+        spread.resets = Vec::from_iter(fault.reset.clone().filter(|reset| reset.is_ahead));
 
         let mut is_fencing = false;
         match fault.stall {
             Stall::Corosync { .. } => {
-                problem.ends_with = Some(Element::Membership(name.clone()));
-                problem.explains = self.lost_with_nodes(&[name.clone()].into());
+                spread.found.ends_with = Some(Element::Membership(name.clone()));
+                spread.found.effects = self.lost_with_nodes(&[name.clone()].into());
                 // No other fault counts as its cause.
-                problem.shows_at.clear();
+                spread.found.shows_at.clear();
             }
             Stall::Pmxcfs { hangs, .. } => {
-                problem.ends_with = Some(Element::Pmxcfs(name.clone()));
+                spread.found.ends_with = Some(Element::Pmxcfs(name.clone()));
                 is_fencing = hangs || fault.reset.is_some();
                 if !is_fencing {
-                    problem.severity = Severity::Warning;
+                    spread.found.severity = Severity::Warning;
                 }
             }
-            Stall::Lrm { is_expected: true } => problem.severity = Severity::Info,
+            Stall::Lrm { is_expected: true } => spread.found.severity = Severity::Info,
             Stall::Lrm { .. } => is_fencing = fault.reset.is_some(),
             Stall::Alarm { .. } | Stall::LostLock => {}
         }
@@ -242,7 +238,7 @@ impl Health<'_> {
         // that maintenance must not suppress the alert.
         let node = self.world.node(name);
         if is_fencing && node.is_some_and(|node| !node.is_booting() && !node.is_shutting_down()) {
-            problem.shows_at.insert(Element::Margin);
+            spread.found.shows_at.insert(Element::Margin);
         }
     }
 }

@@ -4,7 +4,7 @@ use facts::name::{IfaceName, NodeName};
 use facts::report::Facts as _;
 
 use super::effect::ceph_storages;
-use super::{Consequences, Severity, host};
+use super::{Severity, Spread, host};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::element::purpose::Purpose;
@@ -14,82 +14,77 @@ use crate::topology::{Failures, Need, PathState, PortFailure, SharedService};
 use crate::world::{Bond, ceph};
 
 impl Health<'_> {
-    pub(super) fn spread<'h>(&'h self, effect: Effect, problem: &mut Consequences<'h>) {
-        match &problem.fault.kind {
+    pub(super) fn spread<'h>(&'h self, effect: Effect, spread: &mut Spread<'h>) {
+        match &spread.fault.kind {
             Kind::Link(LinkFault::NoLink { outage, .. }) => match outage {
-                Some(outage) => self.spread_outage(outage, problem),
-                None => problem.severity = Severity::Info,
+                Some(outage) => self.spread_outage(outage, spread),
+                None => spread.found.severity = Severity::Info,
             },
-            Kind::Link(fault) => self.spread_link(fault, effect, problem),
-            Kind::Setting(fault) => self.spread_setting(fault, effect, problem),
-            Kind::Network(fault) => self.spread_network(fault, problem),
-            Kind::Path(fault) if fault.is_needed => self.spread_path(fault, problem),
+            Kind::Link(fault) => self.spread_link(fault, effect, spread),
+            Kind::Setting(fault) => self.spread_setting(fault, effect, spread),
+            Kind::Network(fault) => self.spread_network(fault, spread),
+            Kind::Path(fault) if fault.is_needed => self.spread_path(fault, spread),
             Kind::Path(_) => {}
-            Kind::Card(fault) => self.spread_guest_cards(fault, problem),
-            Kind::Knet(fault) => self.spread_knet(fault, problem),
-            Kind::Loop(fault) => self.spread_loop(fault, problem),
-            Kind::Storage(fault) => self.spread_storage(fault, problem),
-            Kind::Ceph(fault) => self.spread_ceph(fault, problem),
-            Kind::Presence(fault) => self.spread_presence(fault, problem),
-            Kind::Quorum(fault) => self.spread_quorum(fault, problem),
-            Kind::Watchdog(fault) => self.spread_watchdog(fault, problem),
+            Kind::Card(fault) => self.spread_guest_cards(fault, spread),
+            Kind::Knet(fault) => self.spread_knet(fault, spread),
+            Kind::Loop(fault) => self.spread_loop(fault, spread),
+            Kind::Storage(fault) => self.spread_storage(fault, spread),
+            Kind::Ceph(fault) => self.spread_ceph(fault, spread),
+            Kind::Presence(fault) => self.spread_presence(fault, spread),
+            Kind::Quorum(fault) => self.spread_quorum(fault, spread),
+            Kind::Watchdog(fault) => self.spread_watchdog(fault, spread),
 
             Kind::Ha(HaFault::Service { node, state }) => {
-                problem.nodes.extend(node);
+                spread.affect(node);
                 // The guest counts as lost unless a node sees it run.
-                if *state == Stuck::InError && !self.is_seen_running(&problem.fault.at) {
-                    problem.severity = Severity::Critical;
+                if *state == Stuck::InError && !self.is_seen_running(&spread.fault.at) {
+                    spread.found.severity = Severity::Critical;
                 }
             }
             // The node can neither start a guest nor keep its HA lock.
-            Kind::Ha(HaFault::PmxcfsFailed { .. }) => problem.severity = Severity::Critical,
+            Kind::Ha(HaFault::PmxcfsFailed { .. }) => spread.found.severity = Severity::Critical,
             // The timer restarts with the collector, so a vanished fault does not prove an end.
             Kind::Ha(HaFault::LongMaintenance { .. }) => {
-                problem.ends_with = problem.fault.at.node().cloned().map(Element::Lrm);
+                spread.found.ends_with = spread.fault.at.node().cloned().map(Element::Lrm);
             }
             Kind::Ha(HaFault::Migration(_) | HaFault::SeenStalled { .. }) => {}
-            Kind::Ha(_) => problem.nodes.extend(self.world.cluster.nodes.keys()),
-            Kind::Host(fault) => host::spread(fault, problem),
-            Kind::Boot(fault) => host::spread_boot(fault, problem),
-            Kind::Start(fault) => host::spread_start(&self.world, fault, problem),
-            Kind::Rejoin(fault) => host::spread_rejoin(fault, problem),
-            Kind::Replication(fault) => host::spread_replication(fault, problem),
+            Kind::Ha(_) => spread.affect(self.world.cluster.nodes.keys()),
+            Kind::Host(fault) => host::spread(fault, spread),
+            Kind::Boot(fault) => host::spread_boot(fault, spread),
+            Kind::Start(fault) => host::spread_start(&self.world, fault, spread),
+            Kind::Rejoin(fault) => host::spread_rejoin(fault, spread),
+            Kind::Replication(fault) => host::spread_replication(fault, spread),
             Kind::Unexplained => {}
             Kind::Own(fault) => {
-                problem.shows_at.clear();
+                spread.found.shows_at.clear();
                 if fault.endangers_alerts() {
-                    problem.severity = Severity::Critical;
+                    spread.found.severity = Severity::Critical;
                 }
             }
             Kind::Qdevice(_) => {
-                problem.explains.insert(Element::Qdevice);
+                spread.found.effects.insert(Element::Qdevice);
                 if let Some(host) = self.world.host_of(SharedService::Qdevice)
                     && self.world.node(&host).is_none()
                 {
-                    problem.shows_at = [Element::Node(host)].into();
+                    spread.found.shows_at = [Element::Node(host)].into();
                 }
             }
         }
     }
 
-    fn spread_link<'h>(
-        &'h self,
-        fault: &LinkFault,
-        effect: Effect,
-        problem: &mut Consequences<'h>,
-    ) {
-        let Some((name, interface)) = problem.fault.at.interface() else {
+    fn spread_link<'h>(&'h self, fault: &LinkFault, effect: Effect, spread: &mut Spread<'h>) {
+        let Some((name, interface)) = spread.fault.at.interface() else {
             return;
         };
         let ports = fault.ports();
         if !ports.is_empty() {
             let element = |port: &IfaceName| Element::Iface(name.clone(), port.clone());
-            problem.shows_at = ports.into_iter().map(element).collect();
+            spread.found.shows_at = ports.into_iter().map(element).collect();
         }
 
         let node = self.world.node(name);
         let Some(node) = node.filter(|node| self.world.is_in_use(node.node, interface)) else {
-            problem.severity = Severity::Info;
+            spread.found.severity = Severity::Info;
             return;
         };
         if matches!(effect, Effect::Harmless | Effect::Latent) {
@@ -98,29 +93,29 @@ impl Health<'_> {
 
         // A bond that lacks a port is not the cause of that port's own faults.
         if !matches!(fault, LinkFault::LacksPorts(_)) {
-            problem.explains.clone_from(&problem.shows_at);
+            spread.found.effects.clone_from(&spread.found.shows_at);
         }
         match effect {
-            Effect::Interrupts => problem.explains.extend(self.lost_with(node, [interface])),
-            Effect::Cuts(failure) => self.add_losses(node, interface, failure, problem),
+            Effect::Interrupts => spread
+                .found
+                .effects
+                .extend(self.lost_with(node, [interface])),
+            Effect::Cuts(failure) => self.add_losses(node, interface, failure, spread),
             _ => {}
         }
     }
 
-    fn spread_setting<'h>(
-        &'h self,
-        fault: &SettingFault,
-        effect: Effect,
-        problem: &mut Consequences<'h>,
-    ) {
-        let at = &problem.fault.at;
+    fn spread_setting<'h>(&'h self, fault: &SettingFault, effect: Effect, spread: &mut Spread<'h>) {
+        let at = &spread.fault.at;
         let Some(node) = self.world.owner(at) else {
             return;
         };
         let name = node.name();
 
         match (fault, effect, at.interface()) {
-            (SettingFault::Missing(InterfaceKind::Other), ..) => problem.severity = Severity::Info,
+            (SettingFault::Missing(InterfaceKind::Other), ..) => {
+                spread.found.severity = Severity::Info
+            }
             // If a path needs the interface, the defect of that path has the losses.
             (SettingFault::Missing(InterfaceKind::Vlan), ..) => {}
             (SettingFault::Diverted { links, .. }, ..) => {
@@ -128,18 +123,18 @@ impl Health<'_> {
                     .needs_of(name)
                     .filter(|need| links.contains(&need.purpose))
                 {
-                    problem.explains.insert(need.on(name));
+                    spread.found.effects.insert(need.on(name));
                 }
             }
             (_, Effect::Interrupts, Some((_, port))) => {
-                problem.explains = self.lost_with(node, [port])
+                spread.found.effects = self.lost_with(node, [port])
             }
             (_, Effect::Cuts(failure), Some((_, bridge))) => {
-                self.add_losses(node, bridge, failure, problem)
+                self.add_losses(node, bridge, failure, spread)
             }
             (_, Effect::Breaks, _) => {
                 if let SettingFault::Missing(_) = fault {
-                    problem.explains.insert(at.clone());
+                    spread.found.effects.insert(at.clone());
                 }
                 for need in self.world.graph.needs_of(name) {
                     if self
@@ -147,8 +142,8 @@ impl Health<'_> {
                         .blamed_setting(name, need)
                         .is_some_and(|(blamed, _)| blamed == *at)
                     {
-                        problem.explains.insert(need.on(name));
-                        problem.lost_needs.push((name, need));
+                        spread.found.effects.insert(need.on(name));
+                        spread.lost_needs.push((name, need));
                     }
                 }
 
@@ -157,24 +152,27 @@ impl Health<'_> {
                 if others
                     .any(|(other, _)| matches!(other.kind, Kind::Link(LinkFault::NoLink { .. })))
                 {
-                    let lost = problem.lost_needs.iter();
-                    problem.shows_at = lost.map(|(_, need)| need.on(name)).collect();
+                    let lost = spread.lost_needs.iter();
+                    spread.found.shows_at = lost.map(|(_, need)| need.on(name)).collect();
                 }
             }
             _ => {}
         }
     }
 
-    fn spread_storage<'h>(&'h self, fault: &'h StorageFault, problem: &mut Consequences<'h>) {
-        let at = &problem.fault.at;
-        problem.shows_at.clear();
+    fn spread_storage<'h>(&'h self, fault: &'h StorageFault, spread: &mut Spread<'h>) {
+        let at = &spread.fault.at;
+        spread.found.shows_at.clear();
         for (outage, need) in self.needed_outages(at, fault) {
-            problem.shows_at.insert(self.first_suspect(outage, need));
-            problem.lost_needs.push((&outage.node, need));
-            problem.nodes.insert(&outage.node);
+            spread
+                .found
+                .shows_at
+                .insert(self.first_suspect(outage, need));
+            spread.lost_needs.push((&outage.node, need));
+            spread.affect([&outage.node]);
         }
-        if problem.lost_needs.is_empty() {
-            problem.severity = Severity::Info;
+        if spread.lost_needs.is_empty() {
+            spread.found.severity = Severity::Info;
         }
 
         // The storages of one server fail together. The first one stands for the others.
@@ -189,8 +187,10 @@ impl Health<'_> {
             }
         }
         match neighbours.split_first() {
-            Some((first, others)) if first == at => problem.explains.extend(others.iter().cloned()),
-            Some(_) => problem.shows_at = [at.clone()].into(),
+            Some((first, others)) if first == at => {
+                spread.found.effects.extend(others.iter().cloned())
+            }
+            Some(_) => spread.found.shows_at = [at.clone()].into(),
             None => {}
         }
     }
@@ -234,7 +234,7 @@ impl Health<'_> {
         self.world.server_or_need(name, need)
     }
 
-    fn spread_ceph<'h>(&'h self, fault: &'h CephFault, problem: &mut Consequences<'h>) {
+    fn spread_ceph<'h>(&'h self, fault: &'h CephFault, spread: &mut Spread<'h>) {
         let world = &self.world;
         let public = |node: &NodeName| Element::Need(node.clone(), Purpose::CephPublic);
         match fault {
@@ -243,14 +243,14 @@ impl Health<'_> {
                     true => Purpose::CephCluster,
                     false => Purpose::CephPublic,
                 };
-                problem.shows_at = [ceph::need_of_host(&problem.fault.at, network)].into();
+                spread.found.shows_at = [ceph::need_of_host(&spread.fault.at, network)].into();
             }
             CephFault::Blocked { hosts, .. } => {
                 let needs = hosts
                     .iter()
                     .map(|host| ceph::need_of_host(host, Purpose::CephCluster));
-                problem.shows_at = needs.collect();
-                problem.explains.clone_from(&problem.shows_at);
+                spread.found.shows_at = needs.collect();
+                spread.found.effects.clone_from(&spread.found.shows_at);
             }
             CephFault::Unanswered { nodes, .. } => {
                 // If half of the nodes are gone, they took the monitors' quorum with them.
@@ -259,20 +259,21 @@ impl Health<'_> {
                 if causes.len() < world.nodes.len() {
                     causes = Vec::from_iter(nodes);
                 }
-                problem.shows_at = causes.iter().copied().map(public).collect();
-                problem.explains = causes.into_iter().chain(nodes).map(public).collect();
+                spread.found.shows_at = causes.iter().copied().map(public).collect();
+                spread.found.effects = causes.into_iter().chain(nodes).map(public).collect();
             }
             CephFault::SlowHeartbeats {
                 hosts,
                 blamed,
                 networks,
             } => {
-                problem.shows_at.clear();
+                spread.found.shows_at.clear();
                 for host in hosts
                     .iter()
                     .filter(|host| blamed.as_ref().is_none_or(|blamed| blamed == *host))
                 {
-                    problem
+                    spread
+                        .found
                         .shows_at
                         .extend(networks.iter().map(|network| self.ceph_card(host, network)));
                 }
@@ -281,23 +282,26 @@ impl Health<'_> {
         }
 
         // An outage that has only partly ended, such as one of two lost nodes, is still an outage.
-        let involved = problem.shows_at.iter().filter_map(Element::node);
-        problem
-            .nodes
-            .extend(involved.filter_map(|name| Some(&world.cluster.nodes.get(name)?.name)));
-        if !problem.nodes.is_empty()
-            && problem
+        let involved: Vec<_> = spread
+            .found
+            .shows_at
+            .iter()
+            .filter_map(|element| Some(&world.cluster.nodes.get(element.node()?)?.name))
+            .collect();
+        spread.affect(involved);
+        if !spread.found.nodes.is_empty()
+            && spread
+                .found
                 .nodes
                 .iter()
                 .all(|name| world.has_returned_to_ceph(name, ceph::RETURNS_MS))
         {
-            problem.severity = Severity::Info;
-            problem.is_recovering = true;
-            problem.explains.clear();
+            spread.found.severity = Severity::Info;
+            spread.found.effects.clear();
         } else if fault.stops_io() {
             // Ceph can have clients that no node reports.
-            problem.severity = Severity::Critical;
-            problem.explains.extend(ceph_storages(world));
+            spread.found.severity = Severity::Critical;
+            spread.found.effects.extend(ceph_storages(world));
         }
     }
 
@@ -321,8 +325,8 @@ impl Health<'_> {
     /// Makes one problem of the cables that together take all corosync links of a node. The one that
     /// failed last explains the others, and what follows from all of them. The alarm is the loss of
     /// the node's vote, which comes within seconds.
-    pub(super) fn join_cut_links<'h>(&'h self, problem: &mut Consequences<'h>) {
-        let (Kind::Link(_), Some((name, _))) = (&problem.fault.kind, problem.fault.at.interface())
+    pub(super) fn join_cut_links<'h>(&'h self, spread: &mut Spread<'h>) {
+        let (Kind::Link(_), Some((name, _))) = (&spread.fault.kind, spread.fault.at.interface())
         else {
             return;
         };
@@ -332,7 +336,7 @@ impl Health<'_> {
 
         let rings = self.needs_of(name).filter(|need| need.is_corosync());
         let (own, others): (Vec<_>, Vec<_>) =
-            rings.partition(|ring| problem.lost_needs.contains(&(name, ring)));
+            rings.partition(|ring| spread.lost_needs.contains(&(name, ring)));
         let is_cut = |ring: &&Need| self.world.graph.state(name, ring) == PathState::Down;
         if own.is_empty() || others.is_empty() || !others.iter().all(is_cut) {
             return;
@@ -359,16 +363,17 @@ impl Health<'_> {
 
         for ring in others {
             let ports = ring.ports().map(|port| &port.name);
-            problem.together_with.extend(ports.filter(|port| {
+            spread.together_with.extend(ports.filter(|port| {
                 node.link(port)
                     .is_some_and(|link| node.signal(link).is_down())
             }));
-            problem.explains.insert(ring.on(name));
-            problem.lost_needs.push((name, ring));
+            spread.found.effects.insert(ring.on(name));
+            spread.lost_needs.push((name, ring));
         }
-        problem
-            .explains
-            .extend(self.lost_with(node, problem.together_with.iter().copied()));
+        spread
+            .found
+            .effects
+            .extend(self.lost_with(node, spread.together_with.iter().copied()));
     }
 
     /// Adds what stops together with an interface.
@@ -377,10 +382,13 @@ impl Health<'_> {
         node: &FreshNode<'h>,
         interface: &IfaceName,
         failure: PortFailure,
-        problem: &mut Consequences<'h>,
+        spread: &mut Spread<'h>,
     ) {
         let name = node.name();
-        problem.explains.extend(self.lost_with(node, [interface]));
+        spread
+            .found
+            .effects
+            .extend(self.lost_with(node, [interface]));
 
         // Failing a bond itself would also fail a bridge that has another way out.
         let mut failures = Failures::default();
@@ -406,17 +414,17 @@ impl Health<'_> {
 
             // A need whose state is unknown raises the severity too.
             if effect.need.is_vital() || (effect.need.is_corosync() && !keeps_a_ring) {
-                problem.severity = Severity::Critical;
+                spread.found.severity = Severity::Critical;
             }
             if effect.after == PathState::Down {
-                problem.explains.insert(effect.need.on(name));
-                problem.lost_needs.push((name, effect.need));
+                spread.found.effects.insert(effect.need.on(name));
+                spread.lost_needs.push((name, effect.need));
             }
         }
 
         // Without these readings, the needs of guests are unknown, so assume the worst.
         if node.guests().is_none() || node.links().is_none() {
-            problem.severity = Severity::Critical;
+            spread.found.severity = Severity::Critical;
         }
     }
 }

@@ -3,9 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use facts::journal::{Mishap, RecordEntry};
 use facts::name::NodeName;
 
-use super::{Consequences, Severity};
+use super::{Severity, Spread};
 use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
@@ -43,20 +44,20 @@ pub enum Stake {
 pub type Stakes = BTreeMap<Stake, State>;
 
 impl Health<'_> {
-    pub(super) fn stakes(&self, problem: &Consequences<'_>) -> Stakes {
-        let of_nodes = |stake: fn(NodeName) -> Stake, state| stakes_of_nodes(problem, stake, state);
+    pub(super) fn stakes(&self, spread: &Spread<'_>) -> Stakes {
+        let of_nodes = |stake: fn(NodeName) -> Stake, state| stakes_of_nodes(spread, stake, state);
         let of_all = |stake: fn(NodeName) -> Stake| {
             let nodes = self.world.enrolled();
             Stakes::from_iter(nodes.map(|node| (stake(node.name.clone()), State::Degraded)))
         };
         let only = |stake, state| Stakes::from([(stake, state)]);
-        let by_severity = broken_if(problem.severity == Severity::Critical);
+        let by_severity = broken_if(spread.found.severity == Severity::Critical);
 
-        match &problem.fault.kind {
+        match &spread.fault.kind {
             // These are too early or too little witnessed for an alert.
             Kind::Presence(PresenceFault::Leaving { .. }) => of_nodes(Stake::Vote, State::Broken),
             Kind::Ha(HaFault::SeenStalled { .. }) => of_nodes(Stake::Services, State::Broken),
-            _ if problem.severity == Severity::Info => Stakes::new(),
+            _ if spread.found.severity == Severity::Info => Stakes::new(),
 
             Kind::Presence(PresenceFault::Left(_)) => of_nodes(Stake::Vote, State::Broken),
             Kind::Quorum(QuorumFault::Lost(loss)) => {
@@ -70,7 +71,7 @@ impl Health<'_> {
             | Kind::Own(OwnFault::KeyCopied)
             | Kind::Network(NetworkFault::SharedIp { .. }) => only(Stake::Cluster, State::Degraded),
             Kind::Network(NetworkFault::SharedMac(_)) => {
-                let is_vital = problem.explains.iter().any(is_node_or_storage);
+                let is_vital = spread.found.effects.iter().any(is_node_or_storage);
                 only(Stake::Cluster, broken_if(is_vital))
             }
             Kind::Watchdog(_) | Kind::Ha(HaFault::PmxcfsFailed { .. }) => {
@@ -78,6 +79,10 @@ impl Health<'_> {
             }
             Kind::Qdevice(_) => only(Stake::SpareVote, State::Degraded),
 
+            // These have ended. Only a crash without an explanation can come again during the work.
+            Kind::Host(HostFault::Unreliable(entries)) if !entries.iter().any(is_crash) => {
+                Stakes::new()
+            }
             Kind::Host(HostFault::Fails { .. } | HostFault::Unreliable(_)) => {
                 of_nodes(Stake::Machine, State::Degraded)
             }
@@ -92,23 +97,23 @@ impl Health<'_> {
             // A corosync that starts reads its file, while its peers keep their running configuration.
             Kind::Host(HostFault::Drifted(_)) => of_all(Stake::Rejoin),
             Kind::Rejoin(fault) => of_nodes(Stake::Rejoin, broken_if(fault.is_certain)),
-            Kind::Boot(fault) => boot_stakes(fault, problem),
+            Kind::Boot(fault) => boot_stakes(fault, spread),
 
             Kind::Link(LinkFault::Unmonitored) | Kind::Setting(SettingFault::Contradicted(_)) => {
                 only(Stake::Failover, State::Degraded)
             }
-            Kind::Card(fault) => super::card::stakes(&problem.fault.at, fault),
+            Kind::Card(fault) => super::card::stakes(&spread.fault.at, fault),
             Kind::Path(PathFault {
                 trouble: Trouble::NoGateway(_) | Trouble::GuestsCutOff,
                 ..
-            }) => stakes_of_users(problem),
+            }) => stakes_of_users(spread),
             Kind::Link(_)
             | Kind::Setting(_)
             | Kind::Network(_)
             | Kind::Path(_)
             | Kind::Knet(_)
             | Kind::Storage(_)
-            | Kind::Unexplained => self.network_stakes(problem),
+            | Kind::Unexplained => self.network_stakes(spread),
 
             // The simulation of HA, Ceph's own answer and the proofs of a GO cover what these do to work.
             Kind::Ha(_)
@@ -122,17 +127,18 @@ impl Health<'_> {
     }
 
     /// Returns the needs that pass a problem's place, or any of its suspects.
-    fn network_stakes(&self, problem: &Consequences<'_>) -> Stakes {
-        let fault = problem.fault;
-        let mut places = BTreeSet::from_iter(problem.shows_at.iter().chain(&problem.explains));
+    fn network_stakes(&self, spread: &Spread<'_>) -> Stakes {
+        let fault = spread.fault;
+        let mut places =
+            BTreeSet::from_iter(spread.found.shows_at.iter().chain(&spread.found.effects));
         let sufferers = super::path::sufferers(&self.world, &fault.kind);
-        places.extend(problem.suspects.iter().chain(&sufferers));
+        places.extend(spread.found.suspects.iter().chain(&sufferers));
         // The other VLANs of its port work.
         if !matches!(fault.kind, Kind::Network(NetworkFault::Vlans(_))) {
             places.insert(&fault.at);
         }
 
-        let mut needs = [problem.lost_needs.as_slice(), &problem.impaired_needs].concat();
+        let mut needs = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
         // Corosync's packets can be small enough to pass. The nodes' MTUs or the tests show if they are not.
         let spares_corosync = match &fault.kind {
             Kind::Network(NetworkFault::Mtu(all)) => {
@@ -169,7 +175,7 @@ impl Health<'_> {
             let has_spare = links.iter().any(|link| !needs.contains(&(name, *link)));
             if links.is_empty() {
                 stakes.insert(Stake::Vote(name.clone()), State::Degraded);
-            } else if !has_spare && makes_corosync_stumble(problem) {
+            } else if !has_spare && makes_corosync_stumble(spread) {
                 stakes.insert(Stake::Regrouping(name.clone()), State::Degraded);
             }
         }
@@ -206,20 +212,23 @@ fn narrowed_need(mismatch: &MtuMismatch) -> Option<Stake> {
 }
 
 /// Returns one stake for the node that has the problem, and for each that suffers from it.
-fn stakes_of_nodes(
-    problem: &Consequences<'_>,
-    stake: fn(NodeName) -> Stake,
-    state: State,
-) -> Stakes {
-    let nodes = problem.fault.at.node().into_iter();
-    let nodes = nodes.chain(problem.nodes.iter().copied());
+fn stakes_of_nodes(spread: &Spread<'_>, stake: fn(NodeName) -> Stake, state: State) -> Stakes {
+    let nodes = spread.fault.at.node().into_iter();
+    let nodes = nodes.chain(&spread.found.nodes);
     nodes.map(|name| (stake(name.clone()), state)).collect()
 }
 
-fn boot_stakes(fault: &BootFault, problem: &Consequences<'_>) -> Stakes {
-    let of_boot = |is_certain| stakes_of_nodes(problem, Stake::Boot, broken_if(is_certain));
+fn is_crash(entry: &RecordEntry) -> bool {
+    match entry.mishap {
+        Mishap::KernelCrash | Mishap::NoTrace | Mishap::DaemonCrash(_) => true,
+        Mishap::Fenced | Mishap::DropOut | Mishap::CardHang(_) | Mishap::Planned => false,
+    }
+}
+
+fn boot_stakes(fault: &BootFault, spread: &Spread<'_>) -> Stakes {
+    let of_boot = |is_certain| stakes_of_nodes(spread, Stake::Boot, broken_if(is_certain));
     match fault {
-        BootFault::Files { .. } => stakes_of_nodes(problem, Stake::Files, State::Broken),
+        BootFault::Files { .. } => stakes_of_nodes(spread, Stake::Files, State::Broken),
         BootFault::Setup {
             outlook: Outlook::WeakPoint,
             ..
@@ -243,8 +252,8 @@ fn boot_stakes(fault: &BootFault, problem: &Consequences<'_>) -> Stakes {
 }
 
 /// Returns only the needs that fail, for a problem that leaves the other traffic on their ports alone.
-fn stakes_of_users(problem: &Consequences<'_>) -> Stakes {
-    let needs = problem.lost_needs.iter().chain(&problem.impaired_needs);
+fn stakes_of_users(spread: &Spread<'_>) -> Stakes {
+    let needs = spread.lost_needs.iter().chain(&spread.impaired_needs);
     needs
         .map(|&(name, need)| {
             (
@@ -256,15 +265,15 @@ fn stakes_of_users(problem: &Consequences<'_>) -> Stakes {
 }
 
 /// Whether a problem on a corosync link can cost packets now, and not only redundancy or a little time.
-fn makes_corosync_stumble(problem: &Consequences<'_>) -> bool {
-    match &problem.fault.kind {
+fn makes_corosync_stumble(spread: &Spread<'_>) -> bool {
+    match &spread.fault.kind {
         Kind::Knet(KnetFault {
             trouble: KnetTrouble::Slow { .. },
             ..
-        }) => problem.severity == Severity::Critical,
+        }) => spread.found.severity == Severity::Critical,
         Kind::Knet(_) | Kind::Network(NetworkFault::Mtu(_)) => true,
         Kind::Path(_) => {
-            let mut in_use = problem.lost_needs.iter().chain(&problem.impaired_needs);
+            let mut in_use = spread.lost_needs.iter().chain(&spread.impaired_needs);
             in_use.any(|(_, need)| need.is_corosync())
         }
         _ => false,

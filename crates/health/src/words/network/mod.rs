@@ -13,14 +13,17 @@ use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
 use facts::network::bond::BondMode;
 use facts::report::Family;
 
-use super::Words;
+use super::{Loss, Step, Words};
+use crate::fault::NETWORK_FILE;
+use crate::world::World;
+
 use crate::fault::{ChangedCard, Fault, Intruder, MacConflict, NetworkFault};
 
-pub(super) fn describe(fault: &Fault, kind: &NetworkFault) -> Words {
+pub(super) fn describe(world: &World<'_>, fault: &Fault, kind: &NetworkFault) -> Words {
     let at = &fault.at;
     match (kind, at.interface()) {
         (NetworkFault::Switch(switch), _) => switch::describe(at, switch),
-        (NetworkFault::Mtu(mismatches), _) => mtu::describe(mismatches),
+        (NetworkFault::Mtu(mismatches), _) => mtu::describe(world, mismatches),
         (
             NetworkFault::SharedIp {
                 address,
@@ -34,25 +37,19 @@ pub(super) fn describe(fault: &Fault, kind: &NetworkFault) -> Words {
         (NetworkFault::CardsChanged { cards, emptied, .. }, _) => {
             changed_cards(&enumerated(at.nodes()), cards, emptied.as_ref())
         }
-        (NetworkFault::Vlans(vlans), Some((node, _))) => vlan::describe(node, vlans),
+        (NetworkFault::Vlans(vlans), Some((node, _))) => vlan::describe(world, node, vlans),
         (NetworkFault::LeftLacp { mode, link }, Some((node, bond))) => {
             left_lacp(node, bond, mode, *link)
         }
-        (_, None) => Words::new(format!("{at} has a network fault"), ""),
+        (_, None) => Words::new(format!("{at} has a network fault")),
     }
 }
 
 fn shared_ip(fault: &Fault, address: IpAddr, intruder: Option<&Intruder>) -> Words {
     let at = &fault.at;
-    let (Some(intruder), Some((node, interface))) = (intruder, at.interface()) else {
-        let witnesses = listed(fault.witnesses.iter().map(|(node, _)| node));
-        return Words::new(
-            format!("{at} and another machine both use {address}"),
-            format!("traffic from {witnesses} goes to either of them"),
-        )
-        .fix(format!(
-            "Give {at} another address, or disconnect its network card."
-        ));
+    let (Some(intruder), Some((node, _))) = (intruder, at.interface()) else {
+        return Words::new(format!("{at} and another machine both use {address}"))
+            .look(format!("Give {at} another address."));
     };
 
     let who = match (intruder.guest, intruder.is_node) {
@@ -60,18 +57,15 @@ fn shared_ip(fault: &Fault, address: IpAddr, intruder: Option<&Intruder>) -> Wor
         (None, false) => "another machine".to_owned(),
         (None, true) => "another node".to_owned(),
     };
-    Words::new(
-        format!("{who} uses {address}, the address of {node}"),
-        format!(
-            "its MAC address is {}, and {node} loses traffic to it on {interface}",
-            listed(&intruder.macs)
-        ),
-    )
-    .fix(format!(
-        "Find the machine with {} in the guests' configurations, or in the MAC tables of the switches.",
+    Words::new(format!(
+        "{who} with MAC {} uses {address}",
         listed(intruder.macs.first())
     ))
-    .fix("Give it another IP address, or disconnect it.")
+    .harm(
+        Loss::Service,
+        format!("another machine takes the traffic of {node}"),
+    )
+    .look("Give that machine another address, or disconnect it.")
 }
 
 fn shared_mac(conflict: &MacConflict) -> Words {
@@ -82,22 +76,18 @@ fn shared_mac(conflict: &MacConflict) -> Words {
         (None, _) => listed(&nodes),
     };
     let fix = match conflict.guests.first() {
-        Some(guest) => format!("Give the network card of guest {} another MAC address.", guest.id),
-        None => "Give one of them another MAC address. Look for a copied `hwaddress` in /etc/network/interfaces, \
-                 and for a copied /etc/machine-id."
-            .to_owned(),
+        Some(guest) => format!(
+            "Give the network card of guest {} another MAC address.",
+            guest.id
+        ),
+        None => format!(
+            "Look for a copied `hwaddress` or /etc/machine-id on {}.",
+            listed(&nodes)
+        ),
     };
 
-    let places = conflict
-        .interfaces
-        .iter()
-        .map(|(node, name)| format!("{node} {name}"));
-    let places = Vec::from_iter(places).join(", ");
     let macs = Vec::from_iter(conflict.macs.iter().map(HardwareAddress::to_string)).join(", ");
-    let mut words = Words::new(
-        format!("{owners} have the same MAC address"),
-        format!("traffic for {places} can reach the wrong one ({macs})"),
-    );
+    let mut words = Words::new(format!("{owners} have the same MAC address"));
     for (node, name) in &conflict.interfaces {
         words = words.seen_on(
             node,
@@ -112,40 +102,44 @@ fn shared_mac(conflict: &MacConflict) -> Words {
             format!("guest {}: {macs}", guest.id),
         );
     }
-    words.fix(fix)
+    words.look(fix)
 }
 
 fn changed_cards(node: &str, cards: &[ChangedCard], emptied: Option<&IfaceName>) -> Words {
-    let headline = match emptied {
-        Some(master) => format!("{master} of {node} has no port"),
-        None => format!("the network configuration of {node} does not match its cards"),
+    let names = listed(cards.iter().map(|change| &change.card.name));
+    let mut words = match cards {
+        [
+            ChangedCard {
+                card,
+                new_name: Some(new),
+            },
+        ] => Words::new(format!("{names} of {node} is now called {new}")).step(Step::Rename {
+            node: node.to_owned(),
+            old: card.name.clone(),
+            new: new.clone(),
+        }),
+        [ChangedCard { card, .. }] => {
+            let driver = card.driver.as_deref().unwrap_or("unknown");
+            Words::new(format!(
+                "the card {names} of {node} (driver {driver}) is gone"
+            ))
+            .look("Check that the card is seated, and that this kernel has its driver.")
+        }
+        _ => Words::new(format!("the cards {names} of {node} are renamed or gone")).look(format!(
+            "On the console of {node}, compare its cards with the names in {NETWORK_FILE}."
+        )),
     };
 
-    let mut words = Words::new(headline, "");
-    for ChangedCard { card, new_name } in cards {
-        let old = &card.name;
-        let change = match (new_name, &card.driver) {
-            (Some(new), _) => format!("{old} is now called {new}"),
-            (None, Some(driver)) => format!("the card {old} (driver {driver}) is gone"),
-            (None, None) => format!("the card {old} is gone"),
-        };
-        let fix = match new_name {
-            Some(new) => format!("In /etc/network/interfaces, replace {old} with {new}."),
-            None => format!(
-                "Look for the card of {old} with `lspci -k` and `journalctl -b -k`. If it has no \
-                 driver, boot the previous kernel."
-            ),
-        };
-        words = words
-            .and(&change)
-            .seen(format!("{old} last worked with the address {}", card.mac))
-            .fix(fix);
+    for ChangedCard { card, .. } in cards {
+        words = words.seen(format!(
+            "{} last worked with the address {}",
+            card.name, card.mac
+        ));
     }
-
-    words.fix(format!(
-        "Check with `ifreload -a -s` on {node}, then run `ifreload -a`. \
-             `pve-network-interface-pinning` keeps names from changing again."
-    ))
+    match emptied {
+        Some(master) => words.harm(Loss::Service, format!("{master} of {node} has no port")),
+        None => words,
+    }
 }
 
 fn left_lacp(
@@ -154,19 +148,13 @@ fn left_lacp(
     mode: &BondMode,
     link: Option<LinkNumber>,
 ) -> Words {
-    let effect = match link {
-        Some(link) => format!("corosync link {link} lost its peers"),
-        None => "its agent fell silent".to_owned(),
-    };
-    let words = Words::new(
-        format!("{bond} of {node} was changed from LACP to {mode}"),
-        format!("then {effect}, so the switch probably still expects LACP"),
-    )
-    .seen_on(node, Family::Bonds, format!("{bond}: changed to {mode}"))
-    .fix(format!(
-        "On the console of {node}, set `bond-mode 802.3ad` for {bond} in /etc/network/interfaces and run \
-         `ifreload -a`. Or make the switch ports suit {mode}."
-    ));
+    let words = Words::new(format!("{bond} of {node} was changed from LACP to {mode}"))
+        .seen_on(node, Family::Bonds, format!("{bond}: changed to {mode}"))
+        .step(Step::Set {
+            node: node.to_string(),
+            interfaces: vec![bond.clone()],
+            line: "bond-mode 802.3ad".to_owned(),
+        });
 
     match link {
         Some(link) => words.seen_on(node, Family::Corosync, format!("link {link}: disconnected")),

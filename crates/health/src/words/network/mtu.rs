@@ -1,26 +1,20 @@
 //! The words for MTUs that do not fit together.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use facts::name::NodeName;
 use facts::name::list::listed;
-use facts::report::Family;
-use facts::shell;
+use facts::name::{IfaceName, NodeName};
+use facts::report::{Facts as _, Family};
 
 use crate::fault::{InterfaceMtu, MtuMismatch, Segment};
-use crate::words::PING_HEADERS_BYTES;
-use crate::words::Words;
-use crate::words::path::drops_frames;
+use crate::topology::{DEFAULT_MTU, Need};
+use crate::words::{Step, Words};
+use crate::world::{World, configured};
 
-const APPLY: &str = "Check the file with `ifreload -a -s`, then run `ifreload -a`.";
-
-/// Describes the first mismatch. Each further one adds a clause and its readings.
-pub(super) fn describe(mismatches: &[MtuMismatch]) -> Words {
-    let mut all = mismatches.iter().map(describe_one);
-    let mut words = all.next().unwrap_or_default();
-    for other in all {
-        words.details.extend(other.details.iter().cloned());
-    }
+/// Describes the first mismatch, with the readings of all.
+pub(super) fn describe(world: &World<'_>, mismatches: &[MtuMismatch]) -> Words {
+    let first = mismatches.first().map(|first| describe_one(world, first));
+    let mut words = first.unwrap_or_default();
 
     for mismatch in mismatches {
         let mut readings = match mismatch {
@@ -49,54 +43,99 @@ pub(super) fn describe(mismatches: &[MtuMismatch]) -> Words {
     words
 }
 
-fn describe_one(mismatch: &MtuMismatch) -> Words {
+fn describe_one(world: &World<'_>, mismatch: &MtuMismatch) -> Words {
+    let has = |mtu: &InterfaceMtu| format!("{} {} has MTU {}", mtu.node, mtu.name, mtu.bytes);
     match mismatch {
         MtuMismatch::Stacked { mtu, upper } => {
-            let (lower, bytes, wanted) = (&mtu.name, mtu.bytes, upper.bytes);
-            let upper = &upper.name;
-            Words::new(headline(mtu, wanted), format!("MTU {bytes}, but {upper} above it has {wanted}"))
-                .fix(format!(
-                    "In /etc/network/interfaces give {lower} and {upper} the same `mtu`; the switch must pass it too. \
-                     Without jumbo frames on the switch: {bytes} on both."
-                ))
-                .fix(APPLY)
+            let cause = format!(
+                "{}, but {} above it has {}",
+                has(mtu),
+                upper.name,
+                upper.bytes
+            );
+            restoring(world, Words::new(cause), mtu, &mtu.name, upper.bytes)
         }
-        MtuMismatch::Guest { mtu, wanted_bytes, guest, is_arriving, purpose } => {
-            let aside = if *is_arriving { ", which HA could move there," } else { "" };
-            Words::new(
-                headline(mtu, *wanted_bytes),
-                format!("MTU {}, but guest {guest}{aside} sends {wanted_bytes} in {purpose}", mtu.bytes),
-            )
-            .fix(format!(
-                "Give {} and its switch ports an MTU of {wanted_bytes}, or lower the MTU of the guest's card.",
-                mtu.name
-            ))
-            .fix("If you have changed /etc/network/interfaces, check it with `ifreload -a -s`, then run `ifreload -a`.")
+        MtuMismatch::Guest {
+            mtu,
+            wanted_bytes,
+            guest,
+            ..
+        } => {
+            let cause = format!("{}, but guest {guest} sends {wanted_bytes}", has(mtu));
+            let words = Words::new(cause);
+            restoring(world, words, mtu, &mtu.name, *wanted_bytes)
         }
-        MtuMismatch::Odd { mtu, top, usual_bytes, segment } => Words::new(
-            headline(mtu, *usual_bytes),
-            format!("MTU {}, but the other nodes use {usual_bytes} for {}", mtu.bytes, segment.purpose),
-        )
-        .fix(format!(
-            "Give {top} and any ports that it runs on `mtu {usual_bytes}` in /etc/network/interfaces of {}.",
-            mtu.node
-        ))
-        .fix(APPLY)
-        .fix(format!(
-            "Test with `{}` to a peer.",
-            shell!("ping -M do -s {} ADDRESS", usual_bytes.saturating_sub(PING_HEADERS_BYTES))
-        )),
+        MtuMismatch::Odd {
+            mtu,
+            top,
+            usual_bytes,
+            ..
+        } => {
+            let cause = format!("{}, but the other nodes use {usual_bytes}", has(mtu));
+            let words = Words::new(cause);
+            restoring(world, words, mtu, top, *usual_bytes)
+        }
         MtuMismatch::Tie(segment) => tie(segment),
     }
 }
 
-/// Returns the headline for an interface that should have an MTU of `wanted` bytes.
-fn headline(mtu: &InterfaceMtu, wanted: u32) -> String {
-    let place = format!("{} {}", mtu.node, mtu.name);
-    if mtu.bytes > wanted {
-        return format!("{place} sends frames that the others drop");
+/// Adds the step that gives `top`, and what it runs on, an MTU of `wanted` bytes.
+fn restoring(
+    world: &World<'_>,
+    words: Words,
+    mtu: &InterfaceMtu,
+    top: &IfaceName,
+    wanted: u32,
+) -> Words {
+    let Some(node) = world.node(&mtu.node) else {
+        return words;
+    };
+
+    let stacks = world
+        .graph
+        .needs_through(&mtu.node, top)
+        .flat_map(Need::stacks);
+    let below = stacks.flat_map(|stack| stack.interfaces().skip_while(|name| *name != top));
+    let mut wrong = BTreeSet::from([top, &mtu.name]);
+    wrong.extend(below.filter(|name| {
+        node.link(name)
+            .is_some_and(|it| it.mtu_bytes < Some(wanted))
+    }));
+
+    // A bond passes its MTU on to its ports.
+    let mut interfaces = Vec::new();
+    for stanza in configured::interfaces(node) {
+        let is_usual = stanza.mtu_bytes.unwrap_or(DEFAULT_MTU) == wanted;
+        let name = wrong
+            .iter()
+            .find(|name| name.as_str() == stanza.name && !is_usual);
+        let is_in_bond = |name| {
+            node.link(name)
+                .and_then(|it| node.link(it.master.as_ref()?))
+                .is_some_and(|it| !it.is_bridge())
+        };
+        interfaces.extend(
+            name.filter(|name| !is_in_bond(name))
+                .map(|name| (*name).clone()),
+        );
     }
-    drops_frames(&place, wanted)
+
+    let words = words.step(match interfaces.is_empty() {
+        true => Step::reload_or_look(world, &mtu.node, None, format!("the MTU of {top}")),
+        false => Step::Set {
+            node: mtu.node.to_string(),
+            interfaces,
+            line: format!("mtu {wanted}"),
+        },
+    });
+    // Many drivers take the link down for a new MTU.
+    match wrong
+        .iter()
+        .any(|name| world.carries_all_corosync(&mtu.node, name))
+    {
+        true => words.caution("That interrupts corosync, so move its HA guests away first."),
+        false => words,
+    }
 }
 
 fn tie(segment: &Segment) -> Words {
@@ -109,9 +148,10 @@ fn tie(segment: &Segment) -> Words {
         sides.push(format!("{bytes} on {}", listed(nodes)));
     }
 
-    let detail = format!("MTU {} for {}", sides.join(", but "), segment.purpose);
-    Words::new("nodes drop each other's large frames", detail)
-        .fix("Find out which MTU the switch passes, and set it as `mtu` in /etc/network/interfaces of all these nodes.")
-        .fix(APPLY)
-        .fix("Test with `ping -M do -s SIZE ADDRESS` (SIZE is the MTU minus 28).")
+    let cause = format!(
+        "the MTU for {} is {}",
+        segment.purpose,
+        sides.join(", but ")
+    );
+    Words::new(cause).look("Find out which MTU the switch passes, and give it to all these nodes.")
 }

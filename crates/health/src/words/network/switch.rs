@@ -1,20 +1,23 @@
 //! The words for a switch that fails.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use facts::name::list::listed;
-use facts::name::{IfaceName, NodeName};
+use facts::name::first_few;
 use facts::report::Family;
 use facts::text::counted;
 
 use crate::element::Element;
 use crate::fault::{SwitchFault, SwitchSymptom};
-use crate::topology::PortId;
-use crate::words::Words;
+use crate::words::quorum::{NO_FORCED_QUORUM, NO_QUORUM};
+use crate::words::{Loss, Words};
 use crate::world::PortSignal;
 
+/// The number of ports that stand for a switch without a name.
+const MAX_NAMED: usize = 2;
+
 pub(super) fn describe(switch: &Element, fault: &SwitchFault) -> Words {
-    let mut words = symptom(switch, fault);
+    let mut words = Words::new(symptom(switch, fault));
+    if fault.symptom == SwitchSymptom::NodesSilent {
+        words = words.seen("its agent stopped reporting");
+    }
     for ((node, port), signal) in &fault.ports {
         let (family, state) = match signal {
             PortSignal::NoCarrier(_) => (Family::Links, "no carrier"),
@@ -25,93 +28,53 @@ pub(super) fn describe(switch: &Element, fault: &SwitchFault) -> Words {
         words = words.seen_on(node, family, format!("{port}: {state}"));
     }
 
-    let mut name = "the switch of these ports".to_owned();
-    words = words.recovers_as("the links are back");
-    if fault.symptom != SwitchSymptom::Unidentified {
-        name = switch.to_string();
-        words = words.recovers_as(format!("{switch} is back"));
-    }
+    words = match fault.symptom {
+        SwitchSymptom::Unidentified => words
+            .recovers_as("the links are back")
+            .look("Check the power of their switch."),
+        SwitchSymptom::SomeLinksLost { .. }
+        | SwitchSymptom::Flaps
+        | SwitchSymptom::LacpUnanswered => words
+            .recovers_as(format!("{switch} is back"))
+            .look(format!("Look at the console and the log of {switch}.")),
+        SwitchSymptom::AllLinksLost | SwitchSymptom::MostLinksLost | SwitchSymptom::NodesSilent => {
+            words
+                .recovers_as(format!("{switch} is back"))
+                .look(format!("Check the power of {switch}."))
+        }
+    };
 
-    if fault.has_no_quorum {
-        words.headline.insert_str(0, "no quorum: ");
-        return words.fix(format!(
-            "Restore {name} (power, uplinks), and touch nothing else: no reboots, no `pvecm expected`."
-        ));
+    match fault.has_no_quorum {
+        true => words
+            .harm(Loss::Quorum, NO_QUORUM)
+            .caution(NO_FORCED_QUORUM),
+        false => words,
     }
-    words.fix(format!(
-        "Check {name}: power, console, uplinks, log. Postpone reboots that are not urgent: one more network fault could cut nodes off."
-    ))
 }
 
-fn symptom(switch: &Element, fault: &SwitchFault) -> Words {
-    let (mut lost, mut silent) = (Vec::new(), BTreeSet::new());
-    for (port, signal) in &fault.ports {
-        match signal {
-            PortSignal::Silent => silent.extend([&port.0]),
-            // It is only suspected to fail with the others.
-            PortSignal::Up if fault.symptom == SwitchSymptom::LacpUnanswered => {}
-            _ => lost.push(port),
+fn symptom(switch: &Element, fault: &SwitchFault) -> String {
+    let mut lost = Vec::new();
+    for ((node, port), signal) in &fault.ports {
+        if !matches!(signal, PortSignal::Silent) {
+            lost.push(format!("{node} {port}"));
         }
     }
-    let (count, ports, silent) = (lost.len(), list_ports(lost), listed(silent));
 
     match &fault.symptom {
-        SwitchSymptom::AllLinksLost => {
-            let detail = format!("all {} lost link ({ports})", counted(count, "port"));
-            let words = Words::new(format!("{switch} is down"), detail);
-            if silent.is_empty() {
-                return words;
-            }
-            words.and(&format!("also connected to it, and silent: {silent}"))
+        SwitchSymptom::AllLinksLost => format!("{switch} is down"),
+        SwitchSymptom::MostLinksLost => format!("{switch} seems to be down"),
+        SwitchSymptom::LacpUnanswered => {
+            format!("{switch} passes no traffic, though its links are up")
         }
-        SwitchSymptom::MostLinksLost { with_link } => Words::new(
-            format!("{switch} seems to be down"),
-            format!("{ports} lost link"),
-        )
-        .and(&format!("only {} reports one", list_ports(with_link))),
-        SwitchSymptom::LacpUnanswered => Words::new(
-            format!("{switch} passes no traffic, though its links are up"),
-            format!("it stopped answering LACP ({ports})"),
-        ),
-        SwitchSymptom::NodesSilent => Words::new(
-            format!("{switch} or its rack is down"),
-            format!("{silent} went silent together"),
-        )
-        .seen("its agent stopped reporting"),
-        SwitchSymptom::Flaps { of } => Words::new(
-            format!("{switch} loses its links again and again"),
-            format!("{count} of {} ({ports})", counted(*of, "port")),
-        ),
-        SwitchSymptom::SomeLinksLost { of } => Words::new(
-            format!("{switch} lost {count} of {} at once", counted(*of, "port")),
-            ports,
-        ),
-        SwitchSymptom::Unidentified => Words::new(
-            format!("{} lost link together", counted(count, "port")),
-            ports,
-        )
-        .and("their switch is unknown"),
-    }
-}
-
-/// Lists the ports, grouped by node: `eno2, eno3 of pve-01, pve-02; eno1 of pve-03`.
-fn list_ports<'a>(ports: impl IntoIterator<Item = &'a PortId>) -> String {
-    let mut by_node: BTreeMap<&NodeName, BTreeSet<&IfaceName>> = BTreeMap::new();
-    for (node, port) in ports {
-        by_node.entry(node).or_default().insert(port);
-    }
-
-    let mut groups: Vec<(BTreeSet<&IfaceName>, Vec<&NodeName>)> = Vec::new();
-    for (node, ifaces) in by_node {
-        match groups.iter_mut().find(|(shared, _)| *shared == ifaces) {
-            Some((_, nodes)) => nodes.push(node),
-            None => groups.push((ifaces, vec![node])),
+        SwitchSymptom::NodesSilent => format!("{switch} or its rack is down"),
+        SwitchSymptom::Flaps => format!("{switch} loses its links again and again"),
+        SwitchSymptom::SomeLinksLost { of } => {
+            format!(
+                "{switch} lost {} of {} at once",
+                lost.len(),
+                counted(*of, "port")
+            )
         }
+        SwitchSymptom::Unidentified => format!("{} lost link together", first_few(lost, MAX_NAMED)),
     }
-
-    let clauses: Vec<String> = groups
-        .iter()
-        .map(|(ifaces, nodes)| format!("{} of {}", listed(ifaces), listed(nodes)))
-        .collect();
-    clauses.join("; ")
 }

@@ -6,7 +6,7 @@ use crate::check::verdict::Reason;
 use crate::check::witnesses::merge_witness_reasons;
 use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
-use crate::rule::faults::CEPH_WARNING;
+use crate::rule::names::CEPH_WARNING;
 use facts::proxmox::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};

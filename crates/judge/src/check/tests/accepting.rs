@@ -5,7 +5,7 @@ use expect_test::expect;
 
 use super::*;
 use crate::advice::COLLECTOR_INSIDE;
-use crate::rule::faults::{NO_BACKUP_SEEN, NODE_LEFT};
+use crate::rule::names::{NO_BACKUP_SEEN, NODE_LEFT};
 
 /// Accepts the problem whose number the verdict gives for this kind of reason.
 #[track_caller]

@@ -493,7 +493,7 @@ fn acceptance_covers_one_check_while_it_is_a_warning() {
         "1 pool",
     );
     expect_test::expect!["info POOL_NO_REDUNDANCY: Ceph warns of POOL_NO_REDUNDANCY: 1 pool"]
-        .assert_eq(&fixture.sentences(rule::faults::CEPH_WARNING));
+        .assert_eq(&fixture.sentences(rule::names::CEPH_WARNING));
     let warning = reboot(&fixture, "pve-05");
     super::accepting::accept(&mut fixture, &warning, ReasonKind::CephHealth);
 

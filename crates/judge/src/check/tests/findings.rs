@@ -147,8 +147,8 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
             Stake::Need(name("pve-01"), Purpose::Corosync(1)),
         )
     };
-    let down = of(crate::rule::faults::KNET_LINK_DOWN).showing_at([link.clone()]);
-    let cause = of(crate::rule::faults::ROUTE_DIVERTED).causing([link]);
+    let down = of(crate::rule::names::KNET_LINK_DOWN).showing_at([link.clone()]);
+    let cause = of(crate::rule::names::ROUTE_DIVERTED).causing([link]);
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -162,7 +162,7 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         .collect();
     assert_eq!(
         rules,
-        [crate::rule::faults::ROUTE_DIVERTED],
+        [crate::rule::names::ROUTE_DIVERTED],
         "one reason for one cause"
     );
 }
@@ -195,7 +195,7 @@ fn setup_weaknesses_never_prevent_a_reboot() {
 fn high_latency_warns_only_after_it_has_lasted() {
     let fixture = ordinary(3);
     let mut slow = at_stake(
-        rule::faults::KNET_LATENCY,
+        rule::names::KNET_LATENCY,
         "pve-01",
         Stake::Need(name("pve-01"), Purpose::Corosync(0)),
     );
@@ -225,8 +225,7 @@ fn only_acceptable_rules_can_be_accepted() {
         }
     }
     assert!(
-        !rule::faults::EXPECTED_LOWERED.acceptable
-            && !rule::faults::HA_WATCHDOG_EXPIRING.acceptable
+        !rule::names::EXPECTED_LOWERED.acceptable && !rule::names::HA_WATCHDOG_EXPIRING.acceptable
     );
 }
 
@@ -238,7 +237,7 @@ fn effect_of_every_stake() {
     for of in [TARGET, "pve-02"] {
         for stake in stakes_of(&name(of)) {
             let mut found = finding_of(
-                rule::faults::BOND_DEGRADED,
+                rule::names::BOND_DEGRADED,
                 Severity::Critical,
                 node(of),
                 "a fault",
@@ -287,7 +286,7 @@ fn effect_of_every_stake() {
 
 #[test]
 fn each_overloaded_node_has_its_own_reason() {
-    use crate::rule::faults::tests::nodes::strain;
+    use crate::rule::tests::faults::nodes::strain;
 
     let mut fixture = ClusterFixture::healthy();
     strain(&mut fixture, 40.0, 32, [85.0, 0.0, 0.0]);
@@ -306,5 +305,5 @@ fn each_overloaded_node_has_its_own_reason() {
     );
     let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
     assert_eq!(warnings.len(), 7);
-    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded; processes wait for a CPU 85 % of the time, at load 40 on 16 threads (and 6 more reasons)"].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded (and 6 more reasons)"].assert_eq(&verdict.sentence());
 }

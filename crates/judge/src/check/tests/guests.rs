@@ -561,11 +561,11 @@ fn lost_node_finding_says_where_to_free_memory() {
     let found = crate::rule::findings(&fixture.scene());
     let left = found
         .iter()
-        .find(|found| found.rule == crate::rule::faults::NODE_LEFT)
+        .find(|found| found.rule == crate::rule::names::NODE_LEFT)
         .unwrap();
     expect![[r#"
-        pve-03 runs, but is cut off from the others: 3 of 3 votes left, can lose 1 more; VM 100 might stay down (it needs 64.0 GiB, and pve-01 would have 8.0 GiB free)
-        Free memory on pve-01. Check the cables and switch ports of pve-03's corosync networks; `corosync-cfgtool -s` there shows which are down."#]].assert_eq(&format!("{}\n{}", left.text, left.remedy.concat()));
+        pve-03 runs, but is cut off from the others
+        Check the cables and switch ports of corosync on pve-03. HA needs more free memory on pve-01 for its guests."#]].assert_eq(&format!("{}\n{}", left.news, left.news.step_line()));
 }
 
 #[test]

@@ -209,9 +209,9 @@ fn advice_that_is_missing_is_not_checked() {
 
     let verdict = reboot(&fixture, "pve-02");
     assert_eq!(verdict.answer, Answer::Go);
-    expect_test::expect![
+    expect_test::expect![[
         "whether quorate-collector runs on pve-02; the LLDP neighbours of pve-01..04"
-    ]
+    ]]
     .assert_eq(&verdict.not_checked.join("; "));
 }
 

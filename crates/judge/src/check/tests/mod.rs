@@ -73,7 +73,7 @@ fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
     let scene = fixture.scene();
     let verdict = check(&scene, &fixture.problems(), &request(nodes, action));
     for reason in &verdict.reasons {
-        crate::testing::assert_short(&reason.text);
+        crate::testing::assert_short(reason.text.clone());
     }
     promises::assert_consistent(&verdict);
     lost_readings::check_refusal(&scene, &verdict);
@@ -585,7 +585,7 @@ fn lost_link_is_a_warning_only_where_guests_go() {
     );
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
     fixture.edit("pve-01", unplug);
-    expect!["WARN - risky to reboot pve-03: HA can move VM 100 to pve-01, which has a problem: bond0 of pve-01 runs on 1 of 2 ports; eno2 is down; eno2 is plugged into sw-b port Ethernet1"].assert_eq(&reboot(&fixture, "pve-03").sentence());
+    expect!["WARN - risky to reboot pve-03: HA can move VM 100 to pve-01, which has a problem: bond0 of pve-01 runs on 1 of 2 ports"].assert_eq(&reboot(&fixture, "pve-03").sentence());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::guests::{datacenter, migrating, told};
 use super::*;
-use crate::rule::faults::{BOOT_WOULD_FAIL, CONNECTION_BLOCKED, MOUNT_NOT_AT_BOOT};
+use crate::rule::names::{BOOT_WOULD_FAIL, CONNECTION_BLOCKED, MOUNT_NOT_AT_BOOT};
 use crate::testing::network::{stock, storage_config};
 use facts::proxmox::guests::StartFile;
 use facts::system::rehearsal::{
@@ -40,7 +40,7 @@ fn rejected_configuration_stops_only_that_reboot() {
         });
         assert_eq!(answers(&fixture), [answer, Answer::Go, Answer::Go]);
     }
-    expect!["warning pve-01: pve-01 would fail at its next boot: sshd rejects its configuration: line 5: Bad terminating"].assert_eq(&fixture.sentences(BOOT_WOULD_FAIL));
+    expect!["warning pve-01: pve-01 would not work after its next boot: sshd rejects its configuration: line 5: Bad terminating"].assert_eq(&fixture.sentences(BOOT_WOULD_FAIL));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn blocked_connection_stops_the_reboot_of_both_ends() {
 
     let fixture = block(Service::Storage("nas".into()), "10.0.0.9:2049");
     assert_eq!(answers(&fixture), [Answer::NoGo, Answer::Go, Answer::Go]);
-    expect!["warning the cluster: pve-01 would lose storage nas after a reboot: old connections work, but pve-01 cannot open a new one to 10.0.0.9:2049"].assert_eq(&fixture.sentences(CONNECTION_BLOCKED));
+    expect!["warning the cluster: pve-01 would lose storage nas after a reboot: pve-01 cannot open a new connection to 10.0.0.9:2049, though old ones work"].assert_eq(&fixture.sentences(CONNECTION_BLOCKED));
 
     let unused = block(Service::Storage("backups".into()), "10.0.0.8:8007");
     assert_eq!(answers(&unused), [Answer::Go; 3]);

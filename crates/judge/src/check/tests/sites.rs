@@ -57,7 +57,7 @@ fn alarms(fixture: &ClusterFixture, site: &Site) -> Vec<String> {
     for finding in rule::findings(&fixture.scene()) {
         let name = finding.rule.to_string();
         if finding.severity > Severity::Info && !site.weak_points.contains(&name) {
-            alarms.push(format!("{name}: {}", finding.text));
+            alarms.push(format!("{name}: {}", finding.news));
         }
     }
     alarms

@@ -30,7 +30,7 @@ fn state(fixture: &ClusterFixture) -> State {
     let scene = fixture.scene();
     let health = scene.health();
     health
-        .node_summary(&name("pve-02"), &health.problems())
+        .node_summary(&name("pve-02"), &health.findings())
         .state
 }
 

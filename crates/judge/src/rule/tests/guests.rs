@@ -16,7 +16,7 @@ fn hurt(fixture: &ClusterFixture) -> Vec<(u32, Harm)> {
     for finding in findings(&fixture.scene()) {
         all.extend(
             finding
-                .text
+                .news
                 .hurt
                 .iter()
                 .map(|hurt| (hurt.guest.id, hurt.harm)),
@@ -45,7 +45,7 @@ fn guest_is_named_before_the_fault() {
         guest.config.as_mut().unwrap().name = Some("db".to_owned());
     });
     pull(&mut fixture, "pve-03", "nic3");
-    expect![[r#"critical pve-03/nic3: VM 103 "db" has no network: pve-03 nic3 lost link: no path to guest network vmbr1; nic3 is plugged into sw-g port Ethernet3"#]]
+    expect![[r#"critical pve-03/nic3: VM 103 "db" has no network: pve-03 nic3 lost link"#]]
         .assert_eq(&alarms(&fixture));
 }
 

@@ -28,7 +28,7 @@ fn check(fixture: &mut ClusterFixture) {
         };
         let reported: Vec<String> = findings
             .filter(is_reported)
-            .map(|found| format!("{}: {}", found.rule.name, found.text))
+            .map(|found| format!("{}: {}", found.rule.name, found.news))
             .collect();
         assert!(reported.is_empty(), "{reported:#?}");
     }

@@ -8,7 +8,7 @@ use crate::check::{Answer, ReasonKind, Verdict};
 use crate::finding::{Finding, Severity};
 use crate::maintenance::rollout::{Decision, Finish, Rollout, RolloutNode};
 use crate::maintenance::{MaintenanceState, Maintenances};
-use crate::rule::faults::NETWORK_UNPROVEN;
+use crate::rule::names::NETWORK_UNPROVEN;
 use crate::scene::{Scene, is_running};
 use facts::name::NodeName;
 use facts::name::identity::short_name;
@@ -271,7 +271,7 @@ pub(super) fn why_unfinished(
     for finding in found {
         if finding.subject.nodes() == [&member.name] && endangers_boot(scene, finding, has_rebooted)
         {
-            return Some((Status::Waiting, finding.text.to_string()));
+            return Some((Status::Waiting, finding.news.to_string()));
         }
     }
 
@@ -321,5 +321,5 @@ fn health_problem(
     let critical = found.iter().find(|finding| {
         finding.severity == Severity::Critical && finding.subject.nodes() == [name]
     })?;
-    Some(critical.text.headline.clone())
+    Some(critical.news.headline().to_owned())
 }

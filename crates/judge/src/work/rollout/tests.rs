@@ -163,7 +163,7 @@ impl Site {
     fn accept_canary(&mut self, node: &str) {
         self.fixture
             .accepted
-            .push((rule::faults::UPDATE_FAILED, Element::Node(name(node))));
+            .push((rule::names::UPDATE_FAILED, Element::Node(name(node))));
     }
 
     fn differences(&self) -> String {

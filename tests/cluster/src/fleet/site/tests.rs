@@ -102,7 +102,7 @@ fn each_fault_is_found_by_its_rule() {
         let (mut nodes, mut guests) = (BTreeSet::new(), BTreeSet::new());
         for finding in &found {
             nodes.extend(finding.nodes.iter().map(NodeName::as_str));
-            for hurt in &finding.text.hurt {
+            for hurt in &finding.news.hurt {
                 guests.insert((hurt.guest.id, hurt.guest.name.as_deref().unwrap()));
             }
         }

@@ -203,7 +203,7 @@ fn unreachable_member_loses_control_of_its_cluster() {
         let kinds = kinds();
         kinds.is_empty() || kinds.contains(&alerts::alert::MessageKind::Over.name().into())
     });
-    eprintln!("messages that Quorate sees no node: {:?}", kinds());
+    eprintln!("messages that no node is heard: {:?}", kinds());
 }
 
 #[test]

@@ -1,10 +1,9 @@
-//! Formats problems as text: each cause with its evidence and remedy, and a count of its effects.
+//! Formats problems as text: harm, cause and step, and a count of its effects.
 
 use std::fmt::Write as _;
 
 use facts::shell;
 use facts::text::counted;
-use judge::finding::text::numbered;
 use proto::v1;
 use views::convert::HasText;
 use views::layout::causes::is_weak_point;
@@ -63,10 +62,7 @@ fn render_list_entry(problem: &v1::Problem, width: Option<usize>) -> String {
         ));
     }
 
-    render_headline(problem, 2, width)
-        + &terminal::render_below(&lines, width)
-        + &terminal::render_evidence(&problem.evidence, width)
-        + &terminal::render_remedy(&problem.remedy, width)
+    render_headline(problem, 2, width) + &terminal::render_below(&lines, width)
 }
 
 /// Formats one problem in full.
@@ -82,7 +78,7 @@ pub(in crate::command) fn render_problem(
     add_unsaved_note(status, width, &mut text);
 
     let guests = problem.guests.iter().map(ToString::to_string);
-    let evidence = evidence_lines(&problem.evidence);
+    let evidence = [problem.remarks(), &evidence_lines(&problem.evidence)].concat();
     let effects = problem.effects().iter().map(format_effect);
     let history = problem.history.iter().map(|line| {
         let time = terminal::exact_time(line.at_unix_ms);
@@ -91,7 +87,6 @@ pub(in crate::command) fn render_problem(
 
     add_section("Guests", guests, width, &mut text);
     add_section("Evidence", evidence, width, &mut text);
-    add_section("What to do", numbered(&problem.remedy), width, &mut text);
     add_section("Also", effects, width, &mut text);
     add_section("What happened", history, width, &mut text);
     text
@@ -165,9 +160,10 @@ fn describe_period(problem: &v1::Problem) -> String {
     line
 }
 
-/// The lines below the headline: the details, the time, the damage, and the state of a repair or mute.
+/// The lines below the headline: cause and step, the time, the damage, and the state of a repair or mute.
 fn summary_lines(problem: &v1::Problem) -> Vec<String> {
     let mut lines = problem.text().body_lines();
+    lines.extend(Some(problem.step.clone()).filter(|step| !step.is_empty()));
     lines.push(describe_period(problem));
     lines.extend_from_slice(&problem.cost);
     lines.extend(problem.why_not_found());

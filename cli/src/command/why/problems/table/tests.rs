@@ -34,7 +34,7 @@ fn cluster() -> v1::ClusterStatus {
     let cause = v1::Problem {
         severity: v1::Severity::Critical.into(),
         recurrences: 2,
-        remedy: vec!["Look at the switch: its power, its management page.".to_owned()],
+        step: "Look at the switch: its power, its management page.".to_owned(),
         evidence: vec![seen("pve-01", Some(3_000)), seen("pve-02", None)],
         history: vec![v1::ProblemUpdate {
             at_unix_ms: 0,
@@ -79,14 +79,12 @@ fn one_problem_is_shown_in_full() {
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
+              Look at the switch: its power, its management page.
               since THEN, came back 2 times
               background: `quorate explain bond-degraded`
 
             Evidence
               pve-01, pve-02: eno2: MII status down
-
-            What to do
-              Look at the switch: its power, its management page.
 
             Also
               THEN  warning: bond0 of pve-01, pve-02
@@ -116,13 +114,11 @@ fn mute_is_shown() {
         expect![[r#"
             #7 critical: switch sw-a is gone: 2 nodes have no carrier on
               their ports to it
+              Look at the switch: its power, its management page.
               since THEN, came back 2 times
               muted until THEN by ben:
                 new\u{1b}cables
               background: `quorate explain bond-degraded`
-
-            What to do
-              Look at the switch: its power, its management page.
         "#]],
     );
 }
@@ -140,12 +136,10 @@ fn problem_list_shows_each_root_cause_once() {
             : 1 open problem
               #7 critical: switch sw-a is gone: 2 nodes have no carrier
                 on their ports to it
+                Look at the switch: its power, its management page.
                 since THEN, came back 2 times
                 background: `quorate explain bond-degraded`
                 with 2 more details: see quorate status problem:7
-                seen on pve-01, pve-02: eno2: MII status down
-                What to do: Look at the switch: its power, its
-                  management page.
         "#]],
     );
 }

@@ -114,9 +114,11 @@ fn cut_cable_is_one_problem_and_blocks_the_third_node() {
             disconnect(&mut fixture, 0, |one, other| one + other == 4);
         }
         let alarms = alarms(&fixture);
-        let expected = "warning pve-01/nic2: the cable between pve-01 nic2 and pve-03 nic1 is down";
+        let expected = "the cable between pve-01 nic2 and pve-03 nic1 is down";
         assert!(
-            alarms.starts_with(expected) && alarms.lines().count() == 1,
+            alarms.starts_with("warning pve-01/nic2: ")
+                && alarms.ends_with(expected)
+                && alarms.lines().count() == 1,
             "{text} {has_lldp} {alarms}"
         );
         let verdict = reboot(&fixture, "pve-02");
@@ -143,7 +145,7 @@ fn lossy_cable_is_named_and_explains_only_its_corosync_link() {
         _ => Delivery::Passed,
     });
 
-    let rule = crate::rule::faults::PATH_TEST_FAILED;
+    let rule = crate::rule::names::PATH_TEST_FAILED;
     let findings = crate::rule::findings_of(rule, &fixture.scene());
     let [found] = findings.try_into().unwrap();
     assert_eq!(found.subject, port("pve-01", "nic1"));
@@ -239,7 +241,7 @@ fn cable_that_was_cut_before_the_collector_started_is_found() {
     }
     fixture.restart_collector();
     assert_eq!(
-        fixture.found(crate::rule::faults::PORT_DOWN),
+        fixture.found(crate::rule::names::PORT_DOWN),
         ["warning pve-01/nic2"]
     );
 }

@@ -328,7 +328,8 @@ fn agent_behind_a_dead_card_is_not_to_be_restarted() {
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let reasons = reboot(&fixture, "pve-01").reasons;
     let silent = reasons.iter().find(|it| it.kind == ReasonKind::AgentSilent);
-    expect!["Check the cable and the switch port of nic0 on pve-03. The node answers on its other corosync address."].assert_eq(&silent.unwrap().remedy.join(" "));
+    expect!["Check the cable of pve-03 nic0 (sw-m port Ethernet3)."]
+        .assert_eq(&silent.unwrap().remedy.join(" "));
 }
 
 #[test]
@@ -462,7 +463,7 @@ fn iscsi_multipath_survives_one_switch_only() {
     });
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::Go);
     pull(&mut fixture, "pve-02", "nic2");
-    expect!["warning pve-02/nic2: pve-02 nic2 lost link: its traffic takes another path, with less redundancy; nic2 is plugged into sw-s port Ethernet2"].assert_eq(&alarms(&fixture));
+    expect!["warning pve-02/nic2: pve-02 nic2 lost link"].assert_eq(&alarms(&fixture));
     expect(
         &take_down(&fixture, "sw-c"),
         Answer::NoGo,
@@ -521,7 +522,7 @@ fn backup_server_on_its_own_cable_can_sleep() {
     pull(&mut fixture, "pve-02", "nic1");
     assert_eq!(alarms(&fixture), "");
     start_backup(&mut fixture, "pve-02");
-    expect!["warning pve-02/nic1: pve-02 nic1 lost link: no path to storage pbs"]
+    expect!["warning pve-02/nic1: pve-02 lost storage pbs: pve-02 nic1 lost link"]
         .assert_eq(&alarms(&fixture));
 }
 
@@ -581,7 +582,7 @@ fn silent_member_might_still_take_the_guests() {
 fn configured_address_or_gateway_that_is_gone_is_a_problem() {
     let mut fixture = with_migration_network();
     fixture.edit("pve-02", |it| link(it, "nic1").addresses = Some(Vec::new()));
-    expect!["warning pve-02/nic1: on pve-02, address 10.50.0.2 is missing: no path to the migration network"]
+    expect!["warning pve-02/nic1: pve-02 lost the migration network: on pve-02, address 10.50.0.2 is missing"]
     .assert_eq(&alarms(&fixture));
 
     let mut fixture = separate();
@@ -590,7 +591,7 @@ fn configured_address_or_gateway_that_is_gone_is_a_problem() {
             .table
             .retain(|it| it.destination.prefix_len() > 0);
     });
-    expect!["critical pve-02: on pve-02, there is no route: no path to the gateway"]
+    expect!["critical pve-02: pve-02 lost the gateway: pve-02 lacks a route"]
         .assert_eq(&alarms(&fixture));
 }
 

@@ -104,7 +104,8 @@ fn misspelt_names_are_reported_and_settle_nothing() {
 
     expect![[r#"
         warning switch sw-b: the cabling of switch sw-b contradicts collector.toml: cannot find storage nass; did you mean nas?
-        warning switch sw_a: the cabling of switch sw_a contradicts collector.toml: cannot find switch sw_a; did you mean sw-a?"#]].assert_eq(&alarms(&fixture));
+        warning switch sw_a: the cabling of switch sw_a contradicts collector.toml: cannot find switch sw_a; did you mean sw-a?"#]]
+    .assert_eq(&alarms(&fixture));
     assert_eq!(unplaced(&take_down(&fixture, "sw-a")).len(), 2);
 }
 

@@ -102,12 +102,12 @@ fn lossy_bond_member_is_named_before_it_takes_over() {
             bad_port((2, 1), None, Delivery::Lossy),
         );
 
-        let rule = crate::rule::faults::PATH_TEST_FAILED;
+        let rule = crate::rule::names::PATH_TEST_FAILED;
         let [found] = crate::rule::findings_of(rule, &fixture.scene())
             .try_into()
             .unwrap();
         assert_eq!(found.subject, port("pve-02", aggregate.unwrap_or("nic1")));
-        assert!(found.text.detail().contains("30 %"), "{found:?}");
+        assert!(found.news.to_string().contains("30 %"), "{found:?}");
 
         let mut reasons = take_down(&fixture, "sw-a").reasons;
         reasons.retain(|reason| reason.kind == ReasonKind::NetworkLost);
@@ -134,7 +134,7 @@ fn loss_that_shows_differently_in_each_vlan_is_one_fault() {
         }
     });
 
-    let found = fixture.found(crate::rule::faults::PATH_TEST_FAILED);
+    let found = fixture.found(crate::rule::names::PATH_TEST_FAILED);
     assert_eq!(found.len(), 1, "{found:?}");
 }
 
@@ -146,7 +146,7 @@ fn earlier_loss_of_frames_hides_no_worse_echo_result() {
         Some(bad_end(2, Delivery::SmallOnly)(from, to))
     });
 
-    let found = fixture.found(crate::rule::faults::MTU_MISMATCH);
+    let found = fixture.found(crate::rule::names::MTU_MISMATCH);
     assert_eq!(found.len(), 1, "{found:?}");
 }
 
@@ -263,14 +263,14 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
         reboot_reasons(&fixture, ReasonKind::NodeUnwell)
     };
 
-    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses packets; about 30 % of the test packets; it carries storage nas, storage pbs, guest network vmbr0 and 4 more"].assert_eq(&with_loss(stock(3), "", 2));
+    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses about 30 % of its packets; storage nas, storage pbs and 4 more are unreliable for 1 guest on pve-02"].assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
     assert_ne!(
         with_loss(stock(5), "", 2),
         "",
         "it holds up the token for all"
     );
-    expect!["WARN: quorum would depend on pve-02: sw-c port Ethernet2 (pve-02 nic1) loses packets; about 30 % of the test packets; it carries corosync link 0"].assert_eq(&with_loss(separate(), "10.20.", 2));
+    expect!["WARN: quorum would depend on pve-02: sw-c port Ethernet2 (pve-02 nic1) loses about 30 % of its packets; corosync link 0 is unreliable on pve-02"].assert_eq(&with_loss(separate(), "10.20.", 2));
 }
 
 #[test]

@@ -71,7 +71,7 @@ fn new_kernel_series_renamed_the_ports_of_a_bond() {
 
 #[test]
 fn kernel_that_never_booted_renamed_the_cards_after_a_power_cut() {
-    let found = updated(new_series).found(crate::rule::faults::BOOT_AT_RISK);
+    let found = updated(new_series).found(crate::rule::names::BOOT_AT_RISK);
     assert_eq!(found, ["warning pve-03"], "nobody asks before a power cut");
     harmless(|report| {
         let kernels = kernels(report);
@@ -103,10 +103,10 @@ fn renamed_port_needs_no_stanza() {
     });
     assert!(
         fixture
-            .found(crate::rule::faults::BOOT_WOULD_FAIL)
+            .found(crate::rule::names::BOOT_WOULD_FAIL)
             .is_empty()
     );
-    assert!(fixture.found(crate::rule::faults::BOOT_AT_RISK).is_empty());
+    assert!(fixture.found(crate::rule::names::BOOT_AT_RISK).is_empty());
 }
 
 #[test]
@@ -117,7 +117,7 @@ fn only_a_chosen_name_needs_a_link_file() {
             let mut links = value(&mut report.links).iter_mut();
             links.find(|it| it.name.as_str() == "eno1").unwrap().name = iface(name);
         });
-        let found = fixture.found(crate::rule::faults::BOOT_AT_RISK);
+        let found = fixture.found(crate::rule::names::BOOT_AT_RISK);
         assert_eq!(found.len(), findings, "{name}");
     }
 }
@@ -297,7 +297,7 @@ fn disabled_frr_is_harmless_if_bird_sets_the_routes() {
                 next_hops: Vec::new(),
             });
         });
-        let found = fixture.found(crate::rule::faults::BOOT_AT_RISK);
+        let found = fixture.found(crate::rule::names::BOOT_AT_RISK);
         assert_eq!(found.len(), findings);
     }
 }

@@ -61,7 +61,7 @@ fn routed_mesh_fails_after_an_upgrade_while_all_links_are_up() {
     assert!(alarms(&fixture).is_empty());
     stop(&mut fixture, &[], &[4, 5]);
     assert_eq!(
-        fixture.found(crate::rule::faults::CEPH_DAEMONS_DOWN),
+        fixture.found(crate::rule::names::CEPH_DAEMONS_DOWN),
         ["warning pve-03"]
     );
 }
@@ -118,7 +118,7 @@ fn ceph_does_not_answer_while_a_monitor_is_down() {
 
 #[test]
 fn osds_would_not_start_again() {
-    let risks = |fixture: &ClusterFixture| fixture.found(crate::rule::faults::BOOT_AT_RISK).len();
+    let risks = |fixture: &ClusterFixture| fixture.found(crate::rule::names::BOOT_AT_RISK).len();
     assert_eq!(risks(&with_local(|_| {})), 0);
     assert_eq!(risks(&with_local(|it| it.lacks_conf = true)), 1);
     let elsewhere = with_local(|it| it.networks.cluster.push("192.0.2.0/24".parse().unwrap()));

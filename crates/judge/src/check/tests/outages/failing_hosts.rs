@@ -2,7 +2,7 @@
 
 use crate::check::Answer;
 use crate::check::tests::{ordinary, reboot, with_service};
-use crate::rule::faults::tests::nodes::twice;
+use crate::rule::tests::faults::nodes::twice;
 use crate::testing::disk_errors;
 use expect_test::expect;
 use facts::journal::Mishap;
@@ -16,7 +16,7 @@ fn failing_node_warns_only_if_its_vote_is_needed() {
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
 
     disk_errors(&mut fixture, "pve-02", 9);
-    expect!["WARN - risky to reboot pve-01: quorum would depend on pve-02: pve-02 has disk errors; I/O error, dev sda, sector 2048 (10 times)"].assert_eq(&reboot(&fixture, "pve-01").sentence());
+    expect![[r#"WARN - risky to reboot pve-01: quorum would depend on pve-02: pve-02 has disk errors; pve-02 logs "I/O error, dev sda, sector 2048 (10 times)""#]].assert_eq(&reboot(&fixture, "pve-01").sentence());
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 
     let mut fixture = ordinary(5);
@@ -64,13 +64,19 @@ fn segfaults_warn_without_an_alert() {
     }
 
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
-    assert!(fixture.found(crate::rule::faults::NODE_FAILING).is_empty());
+    assert!(fixture.found(crate::rule::names::NODE_FAILING).is_empty());
 }
 
 #[test]
 fn bad_record_warns_only_if_the_vote_is_needed() {
     for (nodes, answer) in [(3, Answer::Warn), (8, Answer::Go)] {
-        let fixture = twice(nodes, &[("pve-02", Mishap::DropOut)]);
+        let fixture = twice(nodes, &[("pve-02", Mishap::NoTrace)]);
         assert_eq!(reboot(&fixture, "pve-01").answer, answer);
     }
+}
+
+#[test]
+fn drop_outs_that_have_ended_do_not_count() {
+    let fixture = twice(3, &[("pve-02", Mishap::DropOut)]);
+    assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
 }

@@ -164,7 +164,7 @@ fn guests_send_1500_bytes_into_a_tunnel_that_passes_1450() {
         "vm:110",
         "net0: virtio,bridge=vmbr1,mtu=1500",
     );
-    expect!["warning pve-01/vmbr1: pve-01 vmbr1 drops large frames: MTU 1450, but guest 110 sends 1500 in guest network vmbr1"].assert_eq(&network::alarms(&fixture));
+    expect!["warning pve-01/vmbr1: guest network vmbr1 is unreliable for 2 guests on pve-01: pve-01 vmbr1 has MTU 1450, but guest 110 sends 1500"].assert_eq(&network::alarms(&fixture));
 }
 
 #[test]

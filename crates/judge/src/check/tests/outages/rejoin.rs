@@ -85,10 +85,7 @@ fn file_kept_addresses_of_another_subnet() {
     check_second(&fixture, Answer::NoGo, "192.168.100.7 on link 0");
     // The others would look for pve-02 at these addresses, too.
     assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
-    assert_eq!(
-        fixture.found(crate::rule::faults::WOULD_NOT_REJOIN).len(),
-        1
-    );
+    assert_eq!(fixture.found(crate::rule::names::WOULD_NOT_REJOIN).len(), 1);
     let network = judged(&fixture, &["pve-01"], Action::Network);
     assert_ne!(network.answer, Answer::NoGo, "{}", network.sentence());
 }
@@ -106,7 +103,7 @@ fn edit_made_the_file_invalid_and_the_reload_failed() {
     fixture.edit_all(|_, report| start(report).rejection = Some(why.to_owned()));
     check_second(&fixture, Answer::NoGo, why);
     assert_eq!(answers(&fixture), [Answer::NoGo; 3]);
-    assert!(fixture.found(crate::rule::faults::CONFIG_DRIFT).is_empty());
+    assert!(fixture.found(crate::rule::names::CONFIG_DRIFT).is_empty());
 }
 
 #[test]
@@ -128,7 +125,7 @@ fn bad_local_copy_counts_only_if_pmxcfs_keeps_it() {
     });
     assert!(
         fixture
-            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .found(crate::rule::names::WOULD_NOT_REJOIN)
             .is_empty()
     );
     fixture.edit("pve-02", |report| start(report).copy = ConfCopy::Local);
@@ -188,7 +185,7 @@ fn nodes_moved_to_a_new_vlan_and_lost_their_ring_addresses() {
     fixture.edit("pve-02", |it| {
         value(&mut it.interfaces).current = Some(parsed.value)
     });
-    let found = fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
+    let found = fixture.found(crate::rule::names::WOULD_NOT_REJOIN);
     assert_eq!(found, ["warning pve-01", "warning pve-03"]);
 }
 
@@ -240,7 +237,7 @@ fn unresolved_ring_name_is_the_fault_of_node_or_file() {
             start(report).rejection = Some(format!("failed to parse node address '{name}'"));
         });
         check_second(&fixture, Answer::NoGo, name);
-        fixture.found(crate::rule::faults::WOULD_NOT_REJOIN)
+        fixture.found(crate::rule::names::WOULD_NOT_REJOIN)
     };
 
     // The cluster runs with the first name. The second one is only in corosync.conf.
@@ -261,7 +258,7 @@ fn ring_names_resolve_to_other_addresses_than_at_the_start() {
     });
     check_second(&fixture, Answer::NoGo, "n3-0 resolves to 192.0.2.3");
     assert_eq!(answers(&fixture), [Answer::Go, Answer::NoGo, Answer::Go]);
-    let found = fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
+    let found = fixture.found(crate::rule::names::WOULD_NOT_REJOIN);
     assert_eq!(found, ["warning pve-02"]);
 }
 
@@ -340,7 +337,7 @@ fn cluster_copy_of_the_file_was_deleted() {
     });
     assert!(
         fixture
-            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .found(crate::rule::names::WOULD_NOT_REJOIN)
             .is_empty()
     );
 }
@@ -447,12 +444,12 @@ fn node_was_off_while_another_was_added() {
     // A member gets the new file, even if its agent is silent.
     assert!(
         fixture
-            .found(crate::rule::faults::WOULD_NOT_REJOIN)
+            .found(crate::rule::names::WOULD_NOT_REJOIN)
             .is_empty()
     );
     fixture.leave(3);
     expect!["warning pve-03: pve-03 would not rejoin the cluster after a reboot: it went down with version 8 of corosync.conf, and the cluster now has 9"]
-        .assert_eq(&fixture.sentences(crate::rule::faults::WOULD_NOT_REJOIN));
+        .assert_eq(&fixture.sentences(crate::rule::names::WOULD_NOT_REJOIN));
 }
 
 #[test]
@@ -498,12 +495,12 @@ fn reason_for_an_exit_is_quoted() {
     });
     assert!(
         fixture
-            .sentences(crate::rule::faults::NODE_LEFT)
+            .sentences(crate::rule::names::NODE_LEFT)
             .contains("Could not open")
     );
-    let found = rule::findings_of(crate::rule::faults::PMXCFS_SILENT, &fixture.scene());
-    assert!(found[0].text.detail().contains("Unable to resolve"));
-    assert!(found[0].remedy[0].contains("/etc/hosts"));
+    let found = rule::findings_of(crate::rule::names::PMXCFS_SILENT, &fixture.scene());
+    assert!(found[0].news.cause.contains("Unable to resolve"));
+    assert!(found[0].news.step_line().contains("/etc/hosts"));
 }
 
 #[test]
@@ -515,7 +512,7 @@ fn certificates_of_the_qdevice_were_lost() {
 #[test]
 fn fault_in_the_cluster_file_keeps_its_subject() {
     let mut fixture = cluster();
-    let subjects = |fixture: &ClusterFixture| fixture.found(crate::rule::faults::WOULD_NOT_REJOIN);
+    let subjects = |fixture: &ClusterFixture| fixture.found(crate::rule::names::WOULD_NOT_REJOIN);
     for node in ["pve-01", "pve-02", "pve-03"] {
         fixture.edit(node, |it| {
             start(it).rejection = Some(format!("bad on {node}"))
@@ -542,7 +539,7 @@ fn fault_is_not_over_for_lack_of_evidence() {
     assert_eq!(state(smaller.leave(3)), State::Unknown);
 
     let risky = with_second(|report| set_key(report, KeyState::Rewritten));
-    let found = rule::findings_of(rule::faults::REJOIN_RISK, &risky.scene());
+    let found = rule::findings_of(rule::names::REJOIN_RISK, &risky.scene());
     assert_eq!(found[0].ends_with.as_ref(), Some(&next_start));
     let worse = with_second(|report| set_key(report, KeyState::Missing));
     assert_eq!(

@@ -3,7 +3,7 @@
 use crate::check::tests::qdevice::{no_vote_for, on_link};
 use crate::check::tests::{expect, judged, reboot, task, without};
 use crate::check::{Action, Answer, ReasonKind};
-use crate::rule::faults::tests::nodes::strain;
+use crate::rule::tests::faults::nodes::strain;
 use crate::rule::{self, RuleId};
 use crate::testing::network::e1000e;
 use crate::testing::network::*;
@@ -50,7 +50,7 @@ fn survivors_fenced_themselves_after_pmxcfs_had_been_retrying() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::SERVICES_UNSTABLE,
+        crate::rule::names::SERVICES_UNSTABLE,
     );
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 }
@@ -99,7 +99,7 @@ fn retries_count_only_if_a_membership_change_is_slow() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::SERVICES_UNSTABLE,
+        crate::rule::names::SERVICES_UNSTABLE,
     );
 }
 
@@ -118,7 +118,7 @@ fn one_burst_of_retries_warns_only_briefly() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::SERVICES_UNSTABLE,
+        crate::rule::names::SERVICES_UNSTABLE,
     );
     check_healthy(fixture.advance_s(120));
 }
@@ -127,7 +127,7 @@ fn one_burst_of_retries_warns_only_briefly() {
 fn evacuated_guests_overloaded_a_survivor() {
     let mut fixture = stock(3);
     strain(&mut fixture, 45.0, 20, [90.0, 10.0, 0.0]);
-    check(&fixture, Answer::Warn, crate::rule::faults::NODE_OVERLOADED);
+    check(&fixture, Answer::Warn, crate::rule::names::NODE_OVERLOADED);
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
     strain(&mut fixture, 17.0, 4, [30.0, 15.0, 0.5]);
     check_healthy(&fixture);
@@ -157,7 +157,7 @@ fn pmxcfs_left_the_cluster_after_a_database_error_days_ago() {
     check(
         fixture.advance_s(3 * 86_400),
         Answer::NoGo,
-        crate::rule::faults::PMXCFS_FAILED,
+        crate::rule::names::PMXCFS_FAILED,
     );
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Warn);
     check_healthy(fixture.log("pve-02", "kernel", "Linux version 6.14.8-2-pve"));
@@ -171,7 +171,7 @@ fn pmxcfs_left_the_cluster_after_a_database_error_days_ago() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::SERVICES_UNSTABLE,
+        crate::rule::names::SERVICES_UNSTABLE,
     );
 }
 
@@ -182,7 +182,7 @@ fn knet_spun_on_its_loopback() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::SERVICES_UNSTABLE,
+        crate::rule::names::SERVICES_UNSTABLE,
     );
 }
 
@@ -195,27 +195,28 @@ fn membership_never_completed_after_a_reboot() {
     check(
         fixture.advance_s(30),
         Answer::NoGo,
-        crate::rule::faults::MEMBERSHIP_STUCK,
+        crate::rule::names::MEMBERSHIP_STUCK,
     );
 }
 
 #[test]
 fn survivor_has_just_crashed_or_stalled() {
-    for (program, line) in [
+    for (program, line, half_s) in [
         (
             "systemd",
             "corosync.service: Main process exited, code=killed, status=11/SEGV",
+            300,
         ),
-        ("pve-ha-lrm", "loop took too long (47 seconds)"),
+        ("pve-ha-lrm", "loop took too long (47 seconds)", 60),
     ] {
         let mut fixture = stock(3);
-        fixture.log("pve-02", program, line).advance_s(300);
+        fixture.log("pve-02", program, line).advance_s(half_s);
         check(
             &fixture,
             Answer::Warn,
-            crate::rule::faults::SERVICES_UNSTABLE,
+            crate::rule::names::SERVICES_UNSTABLE,
         );
-        check_healthy(fixture.advance_s(300));
+        check_healthy(fixture.advance_s(half_s));
     }
 }
 
@@ -243,7 +244,7 @@ fn stale_arp_entries_cut_corosync_between_two_nodes() {
         value(&mut report.routes).neighbours = vec![stale]
     });
     disconnect(&mut fixture, 0, |one, other| one + other == 5);
-    check(&fixture, Answer::Warn, crate::rule::faults::KNET_LINK_DOWN);
+    check(&fixture, Answer::Warn, crate::rule::names::KNET_LINK_DOWN);
 }
 
 #[test]
@@ -260,7 +261,7 @@ fn vlan_interface_on_the_port_took_the_frames_of_the_ring() {
         taker.addresses = Some(Vec::new());
         value(&mut report.links).push(taker);
     });
-    assert_eq!(fixture.found(crate::rule::faults::VLAN_MISSING).len(), 1);
+    assert_eq!(fixture.found(crate::rule::names::VLAN_MISSING).len(), 1);
     assert_ne!(reboot(&fixture, "pve-01").answer, Answer::Go);
 }
 
@@ -284,7 +285,7 @@ fn swapped_cards_made_links_work_one_way() {
     check(
         &fixture,
         Answer::Warn,
-        crate::rule::faults::KNET_ONE_WAY_LINK,
+        crate::rule::names::KNET_ONE_WAY_LINK,
     );
 }
 
@@ -309,7 +310,7 @@ fn tunnels_between_sites_were_slow_before_they_failed() {
         "knet.node3.link0.recent_latency_us",
         18_000,
     );
-    check(&fixture, Answer::Warn, crate::rule::faults::KNET_LATENCY);
+    check(&fixture, Answer::Warn, crate::rule::names::KNET_LATENCY);
 }
 
 #[test]
@@ -341,7 +342,7 @@ fn switch_lost_bursts_of_corosync_while_ping_was_clean() {
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 5_000);
     check_healthy(fixture.restart_collector().advance_s(60));
     report_statistic(&mut fixture, "pve-02", "srp.mcast_retx", 9_000);
-    check(&fixture, Answer::Warn, crate::rule::faults::RETRANSMITS);
+    check(&fixture, Answer::Warn, crate::rule::names::RETRANSMITS);
 }
 
 #[test]
@@ -370,7 +371,7 @@ fn e1000e_cards_hung_under_the_only_ring() {
     check(
         fixture.log("pve-02", "kernel", line),
         Answer::Warn,
-        rule::faults::LINK_HUNG,
+        rule::names::LINK_HUNG,
     );
 }
 
@@ -387,7 +388,7 @@ fn e1000e_hung_while_two_of_five_nodes_were_off() {
         Answer::NoGo,
         rule::named("link-offload-risky").unwrap(),
     );
-    assert!(!fixture.found(crate::rule::faults::NODE_LEFT).is_empty());
+    assert!(!fixture.found(crate::rule::names::NODE_LEFT).is_empty());
 }
 
 #[test]
@@ -403,12 +404,12 @@ fn clock_drifted_for_minutes_without_its_time_server() {
         std::sync::Arc::make_mut(node).seen.skew_ms = Some(skew_ms);
     }
     assert_eq!(
-        fixture.found(crate::rule::faults::NODE_CLOCK_SKEW),
+        fixture.found(crate::rule::names::NODE_CLOCK_SKEW),
         ["warning pve-02"]
     );
     assert_eq!(
         fixture
-            .found(crate::rule::faults::CLOCK_UNSYNCHRONISED)
+            .found(crate::rule::names::CLOCK_UNSYNCHRONISED)
             .len(),
         1
     );
@@ -418,10 +419,10 @@ fn clock_drifted_for_minutes_without_its_time_server() {
 fn firewall_kept_a_new_qdevice_from_voting() {
     let mut fixture = on_link(2);
     no_vote_for(&mut fixture, &[1, 2]);
-    expect!["warning qdevice: qnetd at 10.10.0.250 is down or unreachable: no node gets the qdevice's vote"].assert_eq(&alarms(&fixture));
+    expect!["warning qdevice: the cluster has lost the qdevice's vote: qnetd at 10.10.0.250 is down or unreachable"].assert_eq(&alarms(&fixture));
     check(
         &fixture,
         Answer::NoGo,
-        crate::rule::faults::QDEVICE_NOT_VOTING,
+        crate::rule::names::QDEVICE_NOT_VOTING,
     );
 }

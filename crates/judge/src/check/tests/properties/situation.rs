@@ -11,7 +11,7 @@ use super::fault::Injury;
 use crate::check::Action;
 use crate::maintenance::testing::granted;
 use crate::maintenance::{MaintenanceState, MaintenanceStep, MaintenanceTransition};
-use crate::rule::faults::NODE_LEFT;
+use crate::rule::names::NODE_LEFT;
 use crate::testing::set_token;
 use crate::testing::{ClusterFixture, node_name, value};
 use facts::corosync::conf::{CorosyncConf, CorosyncConfFiles};

@@ -1,0 +1,196 @@
+//! Planned work, and what is wrong with it. The collector's record of a maintenance is the only evidence.
+
+use std::collections::BTreeSet;
+
+use super::names::*;
+use crate::finding::{Finding, Severity};
+use crate::maintenance::{Maintenance, MaintenanceState, ReservedSwitch};
+use crate::scene::Scene;
+use facts::name::{NodeName, enumerated};
+use health::element::Element;
+use health::rule::RuleId;
+use health::words::Loss;
+use health::world::delay::Delay;
+
+/// How long a maintenance that was ended by force is reported. The list of maintenances keeps the record
+/// permanently.
+const BROKEN_FOR_MS: i64 = 600_000;
+
+enum Irregularity<'a> {
+    Overdue,
+    /// The work is no longer safe, so its nodes must stay up.
+    Withdrawn,
+    /// The maintenance was taken against this verdict.
+    Forced(&'a str),
+    /// A thief may have taken the maintenance. It keeps blocking, because the nodes may really be down.
+    Revoked(Vec<&'a NodeName>),
+    /// The maintenance was ended by force, and its holder may still be working.
+    Broken,
+}
+
+pub(super) fn evaluate(scene: &Scene<'_>) -> Vec<Finding> {
+    let Some(maintenances) = scene.maintenances else {
+        return Vec::new();
+    };
+
+    let mut found = Vec::new();
+    if let Some(maintenance) = maintenances.current() {
+        if maintenance.expects_downtime() {
+            found.extend(plans(scene, maintenance));
+        }
+        for fault in faults_of(scene, maintenance) {
+            found.push(finding(scene, maintenance, fault));
+        }
+    }
+
+    if let Some(maintenance) = maintenances.over().next_back()
+        && maintenance.state == MaintenanceState::Broken
+        && scene.now.unix_ms.saturating_sub(maintenance.since_unix_ms) < BROKEN_FOR_MS
+    {
+        found.push(finding(scene, maintenance, Irregularity::Broken));
+    }
+    found
+}
+
+fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregularity<'a>> {
+    let mut faults = Vec::new();
+    if maintenance.is_overdue && maintenance.state != MaintenanceState::Settled {
+        faults.push(Irregularity::Overdue);
+    }
+    if maintenance.state == MaintenanceState::Withdrawn {
+        faults.push(Irregularity::Withdrawn);
+    }
+    if let Some(verdict) = &maintenance.grant.overrode {
+        faults.push(Irregularity::Forced(&verdict.sentence));
+    }
+
+    let revoked = scene
+        .cluster
+        .identities
+        .revoked_since(&maintenance.grant.nodes, maintenance.began_unix_ms);
+    if !revoked.is_empty() {
+        faults.push(Irregularity::Revoked(revoked));
+    }
+    faults
+}
+
+fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>) -> Finding {
+    let names = maintenance.names();
+    let (rule, headline, detail, fix) = match fault {
+        Irregularity::Overdue => (
+            MAINTENANCE_OVERDUE,
+            format!("the maintenance of {names} takes longer than planned"),
+            "it blocks other maintenance",
+            format!(
+                "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
+                maintenance.break_command()
+            ),
+        ),
+        Irregularity::Withdrawn => (
+            MAINTENANCE_WITHDRAWN,
+            format!("it is no longer safe to take {names} down"),
+            maintenance.withdrawn_because.as_str(),
+            format!(
+                "Tell its owner now. Run `{}`, fix the problem, and begin again.",
+                maintenance.end_command()
+            ),
+        ),
+        Irregularity::Forced(verdict) => (
+            MAINTENANCE_OVERRIDDEN,
+            format!("maintenance of {names} was forced against the verdict"),
+            verdict,
+            format!(
+                "Ask its owner if this is intended. If nothing was done yet, `{}` ends it.",
+                maintenance.end_command().words("--not-rebooted")
+            ),
+        ),
+        Irregularity::Revoked(nodes) => (
+            MAINTENANCE_NODE_REVOKED,
+            format!("{} was revoked during its maintenance", enumerated(nodes)),
+            "other maintenance stays blocked",
+            maintenance.break_advice(),
+        ),
+        Irregularity::Broken => (
+            MAINTENANCE_BROKEN,
+            format!("the maintenance of {names} was ended by force"),
+            "",
+            format!(
+                "Make sure that its owner has stopped working on {names}: others can begin maintenance now."
+            ),
+        ),
+    };
+
+    let mut found = maintenance
+        .describe(headline, detail)
+        .into_finding(Severity::Warning, Element::Cluster)
+        .affects(&maintenance.grant.nodes)
+        .identified_by(u32::try_from(maintenance.number))
+        .look(fix);
+    if rule == MAINTENANCE_WITHDRAWN {
+        found.news.harm = std::mem::replace(&mut found.news.cause, detail.to_owned());
+        found.news.loss = Loss::Later;
+        found.remarks.retain(|remark| remark != detail);
+    }
+    // Work that is late still explains why its nodes are away.
+    if rule == MAINTENANCE_OVERDUE {
+        found.effects = scene.health().lost_with_nodes(&maintenance.grant.nodes);
+    }
+    of_record(rule, found)
+}
+
+/// Announces the work, with everything that it is expected to take down.
+fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for node in &maintenance.grant.nodes {
+        let text = maintenance.describe(format!("{node} is in maintenance"), "");
+        let plan = text
+            .into_finding(Severity::Info, Element::Node(node.clone()))
+            .look(
+                "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
+            );
+        let effects = scene.health().lost_with_nodes(&[node.clone()].into());
+        found.push(of_record(NODE_IN_MAINTENANCE, Finding { effects, ..plan }));
+    }
+
+    if let Some(switch) = &maintenance.grant.switch {
+        let text = maintenance.describe(format!("{} is in maintenance", maintenance.names()), "");
+        let plan = text.into_finding(Severity::Info, maintenance.subject())
+
+            .look("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
+        found.push(of_record(
+            SWITCH_IN_MAINTENANCE,
+            Finding {
+                effects: lost_with_switch(scene, switch),
+                ..plan
+            },
+        ));
+    }
+    found
+}
+
+/// A record is certain at once, and no fault explains it.
+fn of_record(rule: RuleId, found: Finding) -> Finding {
+    Finding {
+        shows_at: BTreeSet::new(),
+        ..found.delay(Delay::AT_ONCE)
+    }
+    .named(rule)
+}
+
+/// Returns the switch, its ports, and everything that depends only on them. Nodes are not included:
+/// a silent node is never part of the plan.
+fn lost_with_switch(scene: &Scene<'_>, switch: &ReservedSwitch) -> BTreeSet<Element> {
+    let mut lost = BTreeSet::from([Element::Switch(switch.name.clone())]);
+    for name in switch.nodes() {
+        let Some(node) = scene.node(name) else {
+            continue;
+        };
+        let ports = switch.ports.iter().filter(|(owner, _)| owner == name);
+        lost.extend(
+            scene
+                .health()
+                .lost_with_switch_ports(&node, ports.map(|(_, iface)| iface)),
+        );
+    }
+    lost
+}
