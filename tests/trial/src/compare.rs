@@ -10,12 +10,13 @@ use anyhow::{Context as _, Result, bail, ensure};
 use quorate_tests::collector_binary;
 
 use crate::moments::Moments;
-use crate::record::{Answer, MessageKind, Record, Severity};
+use crate::record::{Answer, Record, Severity};
 use crate::recordings::{self, SavedTrial, failures};
 use crate::replay::Replay;
 use crate::run::{Entry, Outcome, Score};
 use crate::score::{detections, located};
-use crate::{neutral, scoreboard};
+use crate::steps::{self, FirstStep};
+use crate::{neutral, readable, scoreboard};
 
 /// A message that moves by less than this is the same.
 const SAME_TIME_MS: u64 = 1_000;
@@ -42,14 +43,18 @@ pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
     }
 
     println!("replaying {} trials", trials.len());
+    let followed = &steps::load()?;
     let results = in_parallel(&trials, |saved| {
         let name = &saved.record.trial.id;
-        replay_trial(saved, collector, other_build).with_context(|| name.clone())
+        replay_trial(saved, collector, other_build, followed).with_context(|| name.clone())
     })?;
 
     let (mut entries, mut failed, mut unanswered) = (Vec::new(), Vec::new(), 0);
     let mut neutral_answers = BTreeMap::<_, usize>::new();
+    let (mut lengths, mut first_steps) = (Vec::new(), Vec::new());
     for result in results {
+        lengths.extend(result.alert_lengths);
+        first_steps.extend(result.first_steps);
         entries.push(result.entry);
         failed.extend(result.regressions);
         unanswered += result.unanswered;
@@ -63,6 +68,20 @@ pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
     for (family, count) in neutral_answers {
         println!("NEUTRAL {count} trials have no real facts of {family}");
     }
+    if names.is_empty() {
+        lengths.sort_unstable();
+        let median = lengths.get(lengths.len() / 2).copied().unwrap_or_default();
+        println!("{} alerts, with a median of {median} words", lengths.len());
+        if median > readable::MAX_MEDIAN_WORDS {
+            failed.push(format!("the median alert has {median} words"));
+        }
+        let section = steps::section(&mut first_steps, followed);
+        failed.extend(
+            scoreboard::check_steps(&section)
+                .err()
+                .map(|it| it.to_string()),
+        );
+    }
     ensure!(failed.is_empty(), "{}", failed.join("\n"));
     Ok(())
 }
@@ -70,6 +89,8 @@ pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
 struct ReplayedTrial {
     entry: Entry,
     regressions: Vec<String>,
+    alert_lengths: Vec<usize>,
+    first_steps: Vec<FirstStep>,
     unanswered: usize,
     neutral_families: Vec<&'static str>,
 }
@@ -79,6 +100,7 @@ fn replay_trial(
     saved: &SavedTrial,
     collector: &Path,
     other_build: Option<&Path>,
+    followed: &steps::Results,
 ) -> Result<ReplayedTrial> {
     let (live, known, name) = (&saved.record, &saved.known, &saved.record.trial.id);
     let recording = recordings::read(name)?;
@@ -98,7 +120,8 @@ fn replay_trial(
     }
 
     let score = Score::new(&again);
-    let mut regressions = Vec::new();
+    let mut regressions = readable::flaws(&again, &replay);
+    regressions.extend(steps::broken_promises(&again, &replay, followed));
     if now != *known {
         regressions.push(format!(
             "{name} has the failures {now:?}, and lists {known:?} as known"
@@ -116,6 +139,8 @@ fn replay_trial(
     Ok(ReplayedTrial {
         entry: Entry::new(&again.trial, false, Outcome::Finished(score)),
         regressions,
+        alert_lengths: readable::lengths(&replay),
+        first_steps: steps::score(&again, &replay, followed),
         unanswered: replay.unanswered,
         neutral_families,
     })
@@ -310,7 +335,7 @@ fn alarms(replay: &Replay) -> Vec<(i64, Severity)> {
     replay
         .messages
         .iter()
-        .filter(|(_, message)| message.kind != MessageKind::Other)
+        .filter(|(_, message)| message.kind.is_alarm())
         .map(|(at_unix_ms, message)| (*at_unix_ms, message.severity))
         .collect()
 }

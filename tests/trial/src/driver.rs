@@ -16,12 +16,11 @@ use crate::action::Action;
 use crate::plan::{Case, FailureKind, Trial};
 use crate::record::{Need, Record, Truth};
 use crate::run::{Entry, Outcome, Run, Score};
+use crate::sandbox::STAGGER;
 use crate::score::{Detection, broken_by_action};
-use crate::{ceph_cost, compare, network_tests, recordings, rollout, sandbox, scoreboard};
+use crate::{ceph_cost, compare, network_tests, recordings, rollout, sandbox, scoreboard, steps};
 
 const OUTPUT: &str = "target/trial";
-/// The pause between the starts of the first trials. Building a site is what needs the processor.
-const STAGGER: Duration = Duration::from_secs(20);
 /// The sites of `--hidden-faults`: active-backup bonds, LACP, and single cards.
 const HIDDEN_FAULT_SITES: [&str; 3] = ["active-backup", "mlag", "separate"];
 const MIN_LOCATED_PERCENT: usize = 95;
@@ -60,6 +59,10 @@ pub(crate) fn run(args: &trial::Trial) -> Result<()> {
     }
     if args.replay {
         return compare::run(&args.named_cases, args.against.as_deref());
+    }
+    if args.follow {
+        let at_once = args.jobs.map_or_else(thread::available_parallelism, Ok)?;
+        return steps::follow(&args.named_cases, at_once.get(), Path::new(OUTPUT));
     }
     if args.measure_ceph {
         return ceph_cost::run(&Path::new(OUTPUT).join("ceph-cost"));

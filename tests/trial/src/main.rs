@@ -19,6 +19,7 @@ mod moments;
 mod network_tests;
 mod neutral;
 mod plan;
+mod readable;
 #[cfg(test)]
 mod real_clusters;
 mod record;
@@ -30,6 +31,7 @@ mod run;
 mod sandbox;
 mod score;
 mod scoreboard;
+mod steps;
 mod worker;
 
 use std::process::ExitCode;

@@ -99,16 +99,16 @@ impl Need {
         !matches!(self, Self::Ring(..) | Self::Collector(_))
     }
 
-    /// Whether a running guest is cut off from its network or its storage without this.
-    pub(crate) fn is_of_guest(&self) -> bool {
-        matches!(
-            self,
-            Self::Guest(_)
-                | Self::GuestFullSize(_)
-                | Self::GuestVlan(..)
-                | Self::GuestStorage(_)
-                | Self::GuestStorageFullSize(_)
-        )
+    /// Returns the running guest that is cut off from its network or its storage without this.
+    pub(crate) fn guest(&self) -> Option<usize> {
+        match self {
+            Self::Guest(id)
+            | Self::GuestFullSize(id)
+            | Self::GuestVlan(id, _)
+            | Self::GuestStorage(id)
+            | Self::GuestStorageFullSize(id) => Some(*id),
+            _ => None,
+        }
     }
 }
 
@@ -366,9 +366,67 @@ pub(crate) enum MessageKind {
     Worse,
     More,
     Again,
+    /// The cause of an alert that was sent.
+    Located,
     /// An edit, the end of a problem, or another message that reports no new problem.
     #[serde(other)]
     Other,
+}
+
+impl MessageKind {
+    /// Whether the message reports a problem.
+    pub(crate) fn is_alarm(self) -> bool {
+        !matches!(self, Self::Located | Self::Other)
+    }
+}
+
+/// The step of an alert.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Step {
+    Run {
+        node: String,
+        command: String,
+    },
+    Set {
+        node: String,
+        interfaces: Vec<String>,
+        line: String,
+    },
+    Rename {
+        node: String,
+        old: String,
+        new: String,
+    },
+    Read {
+        node: String,
+        command: String,
+    },
+    Look(String),
+    Wait(String),
+}
+
+impl Step {
+    /// Returns where to run or edit something. `None` if the step is only a sentence.
+    pub(crate) fn node(&self) -> Option<&str> {
+        match self {
+            Self::Run { node, .. }
+            | Self::Set { node, .. }
+            | Self::Rename { node, .. }
+            | Self::Read { node, .. } => Some(node),
+            Self::Look(_) | Self::Wait(_) => None,
+        }
+    }
+}
+
+/// What happened when a trial followed a step.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Followed {
+    pub(crate) step: Step,
+    /// Whether all that the fault broke works again. If it broke nothing: whether its problem ended.
+    pub(crate) is_repaired: bool,
+    /// What worked before the step, and no longer after it.
+    pub(crate) harmed: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

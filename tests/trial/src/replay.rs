@@ -6,9 +6,12 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
+use serde_json::Value;
 use tempfile::NamedTempFile;
 
-use crate::record::{Answer, Forecast, Message, MessageKind, Problem, Record, Severity, Verdict};
+use crate::record::{
+    Answer, Forecast, Message, MessageKind, Phase, Problem, Record, Severity, Step, Verdict,
+};
 
 #[derive(Deserialize)]
 struct Line {
@@ -47,6 +50,23 @@ pub(crate) struct SentMessage {
     pub(crate) problem: u64,
     pub(crate) severity: Severity,
     pub(crate) summary: String,
+    /// Builds before 0.2 have neither of these.
+    #[serde(default)]
+    pub(crate) text: String,
+    #[serde(default)]
+    pub(crate) news: News,
+}
+
+#[derive(Clone, Default, Deserialize)]
+pub(crate) struct News {
+    pub(crate) loss: String,
+    pub(crate) hurt: Vec<HurtGuest>,
+    pub(crate) step: Option<Step>,
+}
+
+#[derive(Clone, Deserialize)]
+pub(crate) struct HurtGuest {
+    pub(crate) guest: Value,
 }
 
 /// What one build makes of a recording. Each item has its time, in milliseconds since 1970.
@@ -65,9 +85,13 @@ impl Replay {
     pub(crate) fn run(collector: &Path, recording: &str) -> Result<Self> {
         let file = NamedTempFile::new()?;
         fs::write(&file, recording)?;
+        Self::of_file(collector, file.path())
+    }
+
+    pub(crate) fn of_file(collector: &Path, file: &Path) -> Result<Self> {
         let output = Command::new(collector)
             .args(["replay", "--json"])
-            .arg(file.path())
+            .arg(file)
             .output()
             .with_context(|| format!("cannot run {}", collector.display()))?;
         ensure!(
@@ -95,6 +119,18 @@ impl Replay {
             }
         }
         Ok(replay)
+    }
+
+    /// Returns the messages of a phase that every receiver shows: no edits, and no ends.
+    pub(crate) fn news_in(&self, phase: &Phase) -> Vec<&SentMessage> {
+        let window = phase.began_unix_ms..=phase.began_unix_ms + phase.window_ms;
+        let mut news = Vec::new();
+        for (at_unix_ms, sent) in &self.messages {
+            if window.contains(at_unix_ms) && sent.kind != MessageKind::Other {
+                news.push(sent);
+            }
+        }
+        news
     }
 
     /// Returns the record with the truth of the `live` trial, and with this replay's answers.
@@ -141,7 +177,6 @@ fn last_between<T: Clone>(items: &[(i64, T)], from: i64, to: i64) -> Option<T> {
 #[cfg(test)]
 mod tests {
     use quorate_tests::collector_binary;
-    use serde_json::Value;
 
     use super::*;
     use crate::recordings;

@@ -34,6 +34,8 @@ pub(crate) const RECORDING_FILE: &str = "recording.jsonl.gz";
 const WORKER_LOG: &str = "worker.log";
 /// The limit for one trial, which takes about five minutes. A rollout takes twenty.
 const TIMEOUT: Duration = Duration::from_secs(60 * 60);
+/// The pause between the starts of two trials. Building a site is what needs the processor.
+pub(crate) const STAGGER: Duration = Duration::from_secs(20);
 const CEPH_PACKAGES: [&str; 3] = ["ceph-mon", "ceph-mgr", "ceph-osd"];
 
 /// What the worker does with a trial.
@@ -41,6 +43,8 @@ const CEPH_PACKAGES: [&str; 3] = ["ceph-mon", "ceph-mgr", "ceph-osd"];
 pub(crate) enum Task {
     /// Conducts it, and records this version of Quorate.
     Conduct { version: String },
+    /// Injects its faults until an alert prints a command or an edit, and follows that.
+    Follow,
     /// Measures the cost of asking Ceph on its site.
     MeasureCeph,
     /// Measures that active network tests do no harm on its site.

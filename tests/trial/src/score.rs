@@ -107,7 +107,10 @@ pub(crate) fn detections(record: &Record) -> Vec<Detection> {
         } else {
             READABLE_LIMIT_S
         };
-        let cuts_off_guest = phase.truth.broken_since(before).any(Need::is_of_guest);
+        let cuts_off_guest = phase
+            .truth
+            .broken_since(before)
+            .any(|need| need.guest().is_some());
         let alerts = alerts(&record.healthy, phase);
         detections.push(Detection {
             fault: event.to_string(),
@@ -387,7 +390,7 @@ fn alerts<'a>(healthy: &Phase, phase: &'a Phase) -> Vec<&'a Message> {
     let alerts = phase
         .messages
         .iter()
-        .filter(|message| message.kind != MessageKind::Other && !is_old_news(message));
+        .filter(|message| message.kind.is_alarm() && !is_old_news(message));
     alerts.collect()
 }
 

@@ -16,6 +16,8 @@ use crate::score::Failure;
 
 const RESULTS: &str = "docs/measured/trials.json";
 const PAGE: &str = "docs/scoreboard.md";
+pub(crate) const STEPS: &str = "\n## Steps\n";
+const SINGLE_CASES: &str = "\n## Single cases\n";
 const COLUMNS: [(FailureKind, &str); 8] = [
     (FailureKind::WrongGo, "wrong GO"),
     (FailureKind::NeedlessRefusal, "needless refusal"),
@@ -69,14 +71,33 @@ pub(crate) fn record(commit: &str, entries: Vec<Entry>) -> Result<()> {
     let old = fs::read_to_string(root().join(PAGE))?;
     Ok(fs::write(
         root().join(PAGE),
-        page(&run) + written_by_hand(&old),
+        page(&run) + other_sections(&old),
     )?)
 }
 
-/// Returns the page's last section, which no run changes.
-fn written_by_hand(page: &str) -> &str {
-    page.find("\n## Single cases\n")
-        .map_or("", |start| page.split_at(start).1)
+/// Returns the page's last two sections, which no live run changes.
+fn other_sections(page: &str) -> &str {
+    page.find(STEPS).map_or("", |start| page.split_at(start).1)
+}
+
+/// Fails unless the page has this section on steps. With `UPDATE_EXPECT`, it writes the section.
+pub(crate) fn check_steps(section: &str) -> Result<()> {
+    let path = root().join(PAGE);
+    let page = fs::read_to_string(&path)?;
+    let (start, end) = page
+        .find(STEPS)
+        .zip(page.find(SINGLE_CASES))
+        .with_context(|| format!("{PAGE} lacks a section"))?;
+    let wanted = [page.split_at(start).0, section, page.split_at(end).1].concat();
+
+    if std::env::var_os("UPDATE_EXPECT").is_some() {
+        return Ok(fs::write(path, wanted)?);
+    }
+    ensure!(
+        page == wanted,
+        "{PAGE} is out of date; run this again with UPDATE_EXPECT=1:\n{section}"
+    );
+    Ok(())
 }
 
 fn root() -> PathBuf {
@@ -361,7 +382,7 @@ mod tests {
     #[test]
     fn page_matches_the_recorded_results() {
         let text = fs::read_to_string(root().join(PAGE)).unwrap();
-        assert_eq!(text, page(&load().unwrap()) + written_by_hand(&text));
+        assert_eq!(text, page(&load().unwrap()) + other_sections(&text));
     }
 
     #[test]

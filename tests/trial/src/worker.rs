@@ -10,9 +10,10 @@ use site::Event;
 
 use crate::ceph_cost;
 use crate::plan::Trial;
-use crate::record::{Need, Phase, Record, Truth};
+use crate::record::{Followed, Need, Phase, Record, Step, Truth};
+use crate::replay::Replay;
 use crate::rig::{Quorate, Rig, limits, rollout};
-use crate::sandbox::{OUTPUT, RECORD_FILE, TRIAL_FILE, Task};
+use crate::sandbox::{OUTPUT, RECORD_FILE, RECORDING_FILE, TRIAL_FILE, Task};
 
 /// How long Quorate has to report a fault, and how long a healthy site must stay quiet.
 const LISTEN: Duration = Duration::from_secs(120);
@@ -39,6 +40,7 @@ pub(crate) fn run() -> Result<()> {
     let (trial, task) = serde_json::from_slice(&fs::read(output.join(TRIAL_FILE))?)?;
     let record = match task {
         Task::Conduct { version } => serde_json::to_vec(&conduct(trial, version)?)?,
+        Task::Follow => serde_json::to_vec(&follow(&trial)?)?,
         Task::MeasureCeph => serde_json::to_vec(&ceph_cost::measure(&trial)?)?,
         Task::MeasureTestSafety => serde_json::to_vec(&limits::measure_safety(&trial.site)?)?,
         Task::MeasureTestCost => serde_json::to_vec(&limits::measure_cost(&trial.site)?)?,
@@ -116,6 +118,64 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
         forecast,
         during,
         after,
+    })
+}
+
+fn follow(trial: &Trial) -> Result<Followed> {
+    let rig = &mut Rig::build(&trial.site)?;
+    let quorate = &Quorate::install(rig, &trial.events)?;
+    rig.idle(LEAD_IN)?;
+
+    let mut before = rig.measure()?;
+    for event in &trial.events {
+        let start = Instant::now();
+        rig.inject(event)?;
+        quorate.test_frames(rig)?;
+        // The slowest alerts take nearly all of the usual time.
+        let phase = listen(rig, quorate, start, LISTEN + LEAD_IN)?;
+
+        // Receivers get only the sentence, so the step's type comes from a replay.
+        quorate.export(rig)?;
+        let recording = Path::new(OUTPUT).join(RECORDING_FILE);
+        let replay = Replay::of_file(Path::new("quorate-collector"), &recording)?;
+        for sent in replay.news_in(&phase) {
+            if let Some(step) = sent.news.step.as_ref().filter(|step| step.node().is_some()) {
+                println!("{}", sent.text);
+                return try_step(rig, quorate, (step, sent.problem), &before, &phase.truth);
+            }
+        }
+        before = phase.truth;
+    }
+    bail!("no alert had a command or an edit")
+}
+
+fn try_step(
+    rig: &mut Rig,
+    quorate: &Quorate,
+    (step, problem): (&Step, u64),
+    healthy: &Truth,
+    faulty: &Truth,
+) -> Result<Followed> {
+    rig.follow(step)?;
+    let repairs = !matches!(step, Step::Read { .. });
+    let wanted = if repairs { healthy } else { faulty };
+    let after = settle(rig, wanted, STABLE, |_| REJOIN)?;
+
+    let mut is_repaired = repairs && after.harmed_since(healthy).next().is_none();
+    if is_repaired && faulty.harmed_since(healthy).next().is_none() {
+        let deadline = Instant::now() + LISTEN_WITH_REPAIR;
+        is_repaired = false;
+        while !is_repaired && Instant::now() < deadline {
+            rig.idle(PAUSE)?;
+            let mut problems = quorate.problems(rig)?.into_iter();
+            is_repaired = problems.any(|it| it.has_number(problem) && it.closed.is_some());
+        }
+    }
+
+    Ok(Followed {
+        step: step.clone(),
+        is_repaired,
+        harmed: after.harmed_since(faulty).map(Need::to_string).collect(),
     })
 }
 

@@ -69,6 +69,9 @@ pub struct Trial {
     /// Replay the saved trials, all or those of --case, and compare with their live scores
     #[arg(long)]
     pub replay: bool,
+    /// Run the commands and apply the edits that the alerts of these saved trials print
+    #[arg(long, requires = "named_cases", conflicts_with_all = ["replay", "save", "record"])]
+    pub follow: bool,
     /// Also replay with this quorate-collector of another build, and list what differs
     #[arg(long, value_name = "FILE", requires = "replay")]
     pub against: Option<std::path::PathBuf>,

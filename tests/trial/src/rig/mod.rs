@@ -15,6 +15,7 @@ mod node;
 mod proxmox;
 mod quorate;
 pub(crate) mod rollout;
+mod step;
 mod truth;
 mod units;
 

@@ -201,7 +201,7 @@ impl Quorate {
     pub(super) fn alarms(&self) -> Result<Vec<String>> {
         let mut alarms = Vec::new();
         for delivery in self.receiver.taken() {
-            if field::<MessageKind>(&delivery.body, "/kind")? != MessageKind::Other {
+            if field::<MessageKind>(&delivery.body, "/kind")?.is_alarm() {
                 alarms.push(field(&delivery.body, "/summary")?);
             }
         }
@@ -240,7 +240,7 @@ impl Quorate {
     pub(crate) fn export(&self, rig: &Rig) -> Result<()> {
         let (collector, file) = (rig.host("collector")?, format!("/run/{RECORDING_FILE}"));
         collector.run(&format!(
-            "quorate export --last 1h --keep-names --out {file} --identity {OPERATOR}"
+            "rm -f {file}\nquorate export --last 1h --keep-names --out {file} --identity {OPERATOR}"
         ))?;
         fs::write(
             Path::new(OUTPUT).join(RECORDING_FILE),

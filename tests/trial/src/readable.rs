@@ -1,0 +1,137 @@
+//! Checks that alerts are short, and that they say the worst.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use crate::record::{MessageKind, Need, Phase, Record};
+use crate::replay::{Replay, SentMessage};
+
+const MAX_LINES: usize = 5;
+const MAX_WORDS: usize = 60;
+pub(crate) const MAX_MEDIAN_WORDS: usize = 35;
+/// What a phone shows of a notification.
+const PREVIEW_CHARS: usize = 80;
+
+/// Returns the length of each alert, with its link.
+pub(crate) fn lengths(replay: &Replay) -> Vec<usize> {
+    let all = replay.messages.iter().map(|(_, sent)| sent);
+    let alerts = all.filter(|sent| sent.kind != MessageKind::Other);
+    alerts.map(count_words).collect()
+}
+
+/// A replay has no address for its links.
+fn count_words(sent: &SentMessage) -> usize {
+    sent.text.split_whitespace().count() + 1
+}
+
+/// Returns what is wrong with the messages of a trial.
+pub(crate) fn flaws(record: &Record, replay: &Replay) -> Vec<String> {
+    let (name, mut flaws) = (&record.trial.id, Vec::new());
+    for (_, sent) in &replay.messages {
+        flaws.extend(flaw(sent).map(|flaw| format!("{name}: this {flaw}:\n{}", sent.text)));
+    }
+
+    let mut told = BTreeSet::new();
+    for phase in &record.phases {
+        // A guest that follows the first ones is an edit, so that each does not page again.
+        for (_, sent) in replay
+            .messages
+            .iter()
+            .filter(|(at, _)| *at <= phase.ended_unix_ms)
+        {
+            told.extend(sent.news.hurt.iter().filter_map(|it| id_of(&it.guest)));
+        }
+        for guest in known_to_be_cut_off(phase).difference(&told) {
+            flaws.push(format!("{name}: no alert names or counts guest {guest}"));
+        }
+    }
+    flaws
+}
+
+fn id_of(guest: &Value) -> Option<u64> {
+    guest.get("id")?.as_u64()
+}
+
+fn flaw(sent: &SentMessage) -> Option<&'static str> {
+    if sent.text.lines().count() > MAX_LINES {
+        return Some("has too many lines");
+    }
+    if count_words(sent) > MAX_WORDS {
+        return Some("has too many words");
+    }
+    if repeats_a_clause(&sent.text) {
+        return Some("repeats a clause");
+    }
+
+    let signs: &[&str] = match (sent.news.loss.as_str(), sent.news.hurt.is_empty()) {
+        ("reset", _) => &["reset"],
+        ("quorum", _) => &["quorum"],
+        ("node", _) => &[
+            "down",
+            "cut off",
+            "no vote",
+            "no node",
+            "restarted",
+            "reset",
+        ],
+        (_, false) => &["guests", "VM ", "CT "],
+        (_, true) => return None,
+    };
+    let title = sent.text.lines().next().unwrap_or_default();
+    let preview = String::from_iter(title.chars().take(PREVIEW_CHARS));
+    let has_harm = signs.iter().any(|sign| preview.contains(sign));
+    (!has_harm).then_some("does not begin with its worst harm")
+}
+
+fn repeats_a_clause(text: &str) -> bool {
+    let text = text.replace(". ", "\n");
+    let clauses = text
+        .split(['\n', ';', ':'])
+        .map(|it| it.trim_matches([' ', '.']));
+    let mut seen = BTreeSet::new();
+    clauses
+        .filter(|clause| clause.split_whitespace().count() >= 3)
+        .any(|clause| !seen.insert(clause))
+}
+
+/// Returns the guests that are really cut off at the end of a phase, and that a problem lists.
+fn known_to_be_cut_off(phase: &Phase) -> BTreeSet<u64> {
+    let open = phase.problems.iter().filter(|it| it.closed.is_none());
+    let listed = open.flat_map(|it| &it.guests).filter_map(id_of);
+    let is_cut_off = |id: &u64| {
+        let mut guests = phase.truth.broken.iter().filter_map(Need::guest);
+        guests.any(|guest| u64::try_from(guest) == Ok(*id))
+    };
+    listed.filter(is_cut_off).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn flaw_of(text: &str, loss: &str) -> Option<&'static str> {
+        let sent = json!({
+            "kind": "opened", "problem": 1, "severity": "critical", "summary": "", "text": text,
+            "news": {"loss": loss, "hurt": [], "step": null},
+        });
+        flaw(&serde_json::from_value(sent).unwrap())
+    }
+
+    #[test]
+    fn each_flaw_is_found() {
+        let good = "CRITICAL pve: pve-03 has no quorum\nCause: switch sw-a is down.";
+        assert_eq!(flaw_of(good, "quorum"), None);
+
+        for (text, loss) in [
+            (format!("{good}\n1\n2\n3\n4"), "quorum"),
+            (format!("{good}{}", " word".repeat(50)), "quorum"),
+            (format!("{good}\nAlso: switch sw-a is down."), "quorum"),
+            (format!("{good} It will reset."), "reset"),
+        ] {
+            assert!(flaw_of(&text, loss).is_some(), "{text}");
+        }
+    }
+}
