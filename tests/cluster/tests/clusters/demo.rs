@@ -73,8 +73,8 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     }
     let news = [
         "VLAN 102",
-        "drops jumbo frames",
-        "pve-07 would fail",
+        "bond0.30 has MTU 1500",
+        "pve-07 would not work",
         "sw-b is down",
     ];
     read(&cluster, &browser, "/", "news", &news);
