@@ -31,7 +31,7 @@ const SOCKET: &str = "/run/quorate/counter.sock";
 pub(crate) const PROCESS_NAME: &str = "quorate-counter";
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Each card takes five sockets.
+/// Each card takes six sockets.
 const MAX_CARDS: usize = 1_000;
 /// The number of IPv4 addresses that are remembered for one card.
 const MAX_ADMITTED: usize = 8;
@@ -218,19 +218,18 @@ impl Counter {
 
     /// Returns the filters of a card. Answers come first and are read last, so that none is missed whose
     /// question is counted.
-    fn programs(&self, card: Card) -> [Vec<Op>; 5] {
+    fn programs(&self, card: Card) -> [Vec<Op>; 6] {
         let Addresses { locals, inner } = &self.known;
         let mut own = vec![card.mac];
         own.extend(inner.get(&card.index).into_iter().flatten());
+        let admitted = self.admitted.get(&card.mac).map_or(&[][..], Vec::as_slice);
         [
             filter::answers(&own, locals),
             filter::replies(&own, locals),
             filter::questions(&own, locals),
-            filter::calls(
-                card.mac,
-                self.admitted.get(&card.mac).map_or(&[], Vec::as_slice),
-            ),
+            filter::calls(card.mac, admitted),
             filter::broadcasts(locals),
+            filter::forwarded(card.mac, admitted),
         ]
     }
 }
@@ -255,7 +254,7 @@ fn total_frames() -> io::Result<BTreeMap<String, u64>> {
 struct Sockets(Vec<Socket>);
 
 impl Sockets {
-    fn attach(&self, programs: [Vec<Op>; 5]) -> io::Result<()> {
+    fn attach(&self, programs: [Vec<Op>; 6]) -> io::Result<()> {
         let mut pairs = self.0.iter().zip(programs);
         pairs.try_for_each(|(socket, program)| filter::attach(socket, &program))
     }
@@ -272,6 +271,7 @@ impl Sockets {
         let mut sockets = self.0.iter().rev();
         let mut next = || sockets.next().map_or(0, take_count);
         Counts {
+            forwarded: next(),
             broadcasts: next(),
             calls: next(),
             questions: next(),

@@ -196,6 +196,24 @@ pub(super) fn broadcasts(locals: &[Mac]) -> Program {
     .concat()
 }
 
+/// Picks the IPv4 packets that the card sends from another address than its own. A router with one card
+/// looks like any other guest otherwise. It has to look its neighbours up, so its address is `admitted`.
+pub(super) fn forwarded(card: Mac, admitted: &[u32]) -> Program {
+    if admitted.is_empty() {
+        return vec![IGNORE];
+    }
+
+    // A request for DHCP has no sender.
+    let own = [admitted, &[0]].concat();
+    [
+        from_card(&[card]),
+        vec![ETHER_TYPE],
+        require(0x0800),
+        count_except(op(LOAD_WORD, PAYLOAD + 12), &own),
+    ]
+    .concat()
+}
+
 /// Ignores the frame unless it is ARP for everybody, without a tag.
 fn broadcast_arp() -> Program {
     [

@@ -128,6 +128,7 @@ fn assert_counted(frames: &[(&str, Mac, Mac, Vec<u8>, &str)]) {
             calls: count("call"),
             broadcasts: count("broadcast"),
             replies: count("reply"),
+            forwarded: count("forwarded"),
         };
         assert_eq!(lab.count("veth1i0"), Some(expected), "{what}");
     }
@@ -227,6 +228,25 @@ fn kernel_counts_arp_and_neighbour_discovery() {
             ipv6(0xfe, 58, &[136]),
             "reply",
         ),
+    ]);
+}
+
+#[test]
+#[ignore = "needs root"]
+fn kernel_counts_what_a_router_passes_on() {
+    let syslog = |sender: u8| {
+        let mut packet = ipv4(17, &[0, 0, 2, 2]);
+        packet[17] = sender;
+        packet
+    };
+    assert_counted(&[
+        ("own address unknown", GUEST, ROUTER, syslog(9), ""),
+        ("ARP reply", ROUTER, GUEST, arp(2, 1, 5), "reply"),
+        ("own packet", GUEST, ROUTER, syslog(5), ""),
+        ("DHCP", GUEST, EVERYBODY, syslog(0), ""),
+        ("from a container", INNER, ROUTER, syslog(9), ""),
+        ("outwards", GUEST, ROUTER, syslog(9), "forwarded"),
+        ("inwards", GUEST, NEIGHBOURS[0], syslog(9), "forwarded"),
     ]);
 }
 

@@ -65,7 +65,7 @@ pub enum GuestFirewall {
     Anything,
 }
 
-/// The frames of one card in one round. They are sent as five digits, so each stops at 9.
+/// The frames of one card in one round. They are sent as six digits, so each stops at 9.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u32", into = "u32")]
 pub struct Counts {
@@ -78,6 +78,8 @@ pub struct Counts {
     pub replies: u32,
     /// The broadcast ARP requests from beyond the node.
     pub broadcasts: u32,
+    /// The packets that the card passes on for other machines, as a router does.
+    pub forwarded: u32,
 }
 
 /// The machines that a bridge has learnt on its uplinks in one VLAN, by the hashes of their addresses.
@@ -100,6 +102,7 @@ impl From<Counts> for u32 {
     fn from(counts: Counts) -> Self {
         let mut digits = 0;
         for count in [
+            counts.forwarded,
             counts.questions,
             counts.answers,
             counts.calls,
@@ -115,6 +118,7 @@ impl From<Counts> for u32 {
 impl From<u32> for Counts {
     fn from(digits: u32) -> Self {
         Self {
+            forwarded: digits / 100_000 % 10,
             questions: digits / 10_000 % 10,
             answers: digits / 1_000 % 10,
             calls: digits / 100 % 10,
@@ -275,6 +279,7 @@ mod tests {
             questions: 12,
             calls: 3,
             broadcasts: 1,
+            forwarded: 0,
             ..Counts::default()
         };
         assert_eq!(serde_json::to_string(&counts).unwrap(), "90301");

@@ -61,24 +61,18 @@ impl Talks {
             self.0.clear();
         }
 
-        if let Some(traffic) = seen.guest_traffic() {
-            for (name, card) in &traffic.cards {
+        for port in seen.known_guest_ports() {
+            let talk = self.0.entry(port.name.clone()).or_default();
+            let traffic = seen.guest_traffic();
+            if let Some(card) = traffic.and_then(|all| all.cards.get(&port.name)) {
                 // The older half of the rounds is left to tell whether it was steady.
                 let quiet = card.quiet_rounds().filter(|quiet| *quiet < MAX_ROUNDS / 2);
                 let answered_ms = quiet.map(|quiet| now_ms.saturating_sub(quiet as u64 * ROUND_MS));
-                let talk = self.0.entry(name.clone()).or_default();
                 talk.learn(card.answers(), answered_ms, card.was_steady(), now_ms);
-            }
-        } else {
-            for port in seen.known_guest_ports() {
+            } else {
                 let answered_ms = port.answers.arrive().then_some(now_ms);
-                let talk = self.0.entry(port.name.clone()).or_default();
-                talk.learn(
-                    port.answers,
-                    answered_ms,
-                    port.answers == Answers::Steady,
-                    now_ms,
-                );
+                let is_steady = port.answers == Answers::Steady;
+                talk.learn(port.answers, answered_ms, is_steady, now_ms);
             }
         }
 

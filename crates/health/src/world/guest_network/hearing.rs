@@ -31,7 +31,7 @@ const RECENT_MS: i64 = Silence::SHORT_S.cast_signed() * 1_000;
 /// The collector knows only this well when an agent has read something.
 const SLACK_MS: i64 = 3_000;
 /// Listings are 15 s apart. Two that are further apart than this do not describe the same time.
-const SAME_TIME_MS: u64 = 20_000;
+const COMPARABLE_MS: u64 = 20_000;
 /// The rounds that must have a broadcast. A single one can be lost by chance.
 const ENOUGH_ROUNDS: usize = 3;
 
@@ -292,7 +292,7 @@ fn misses_broadcasts(
     let was_heard = |station: &u32| here.node.node.past.heard.contains(*station);
 
     here.recent.is_empty()
-        && here.read_ms.abs_diff(there.read_ms) <= SAME_TIME_MS
+        && here.read_ms.abs_diff(there.read_ms) <= COMPARABLE_MS
         && own
             .counted()
             .flat_map(CardTraffic::latest)

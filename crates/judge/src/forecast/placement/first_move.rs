@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use facts::name::NodeName;
 use facts::network::bridge::fnv1a;
 use facts::network::guest_ports::Answers;
-use facts::network::guest_traffic::QUIET_ROUNDS;
+use facts::network::guest_traffic::{CardTraffic, QUIET_ROUNDS};
 use facts::proxmox::guests::{Guest, GuestNet};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
@@ -29,6 +29,7 @@ impl<'a> Placement<'a> {
                 && card.trunks.is_empty()
                 && !self.is_heard_in_several_vlans(card)
                 && is_answered_steadily(node, guest.id)
+                && !is_seen_routing(node, guest.id)
                 && !self.serves_a_node(guest)
                 && !self.is_bound_by_ha(guest)
             {
@@ -124,15 +125,21 @@ impl<'a> Placement<'a> {
 /// Whether a guest has been getting answers on this node for half a minute, and still does. The first
 /// answers after a move prove little: they can end when the guest next looks for its router.
 pub fn is_answered_steadily(node: &FreshNode<'_>, guest: u32) -> bool {
-    let mut ports = node.known_guest_ports().filter(|port| port.guest == guest);
-    ports.any(|port| {
-        let card = node
-            .guest_traffic()
-            .and_then(|all| all.cards.get(&port.name));
-        card.is_some_and(|card| {
-            card.answers() == Answers::Steady
-                && card.rounds.len() >= QUIET_ROUNDS
-                && card.quiet_rounds() < Some(QUIET_ROUNDS / 2)
-        })
+    cards_of(node, guest).any(|card| {
+        card.answers() == Answers::Steady
+            && card.rounds.len() >= QUIET_ROUNDS
+            && card.quiet_rounds() < Some(QUIET_ROUNDS / 2)
     })
+}
+
+fn is_seen_routing(node: &FreshNode<'_>, guest: u32) -> bool {
+    let mut rounds = cards_of(node, guest).flat_map(|card| &card.rounds);
+    rounds.any(|round| round.forwarded > 0)
+}
+
+fn cards_of<'a>(node: &'a FreshNode<'_>, guest: u32) -> impl Iterator<Item = &'a CardTraffic> {
+    let ports = node.known_guest_ports();
+    ports
+        .filter(move |port| port.guest == guest)
+        .filter_map(|port| node.guest_traffic()?.cards.get(&port.name))
 }

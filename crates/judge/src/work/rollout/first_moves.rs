@@ -63,15 +63,11 @@ pub(super) fn plan(
     };
 
     let mut tried: Vec<Unproven> = Vec::new();
-    for guest in guests.iter_mut() {
-        guest.unproven.retain(|path| {
-            if tried.iter().any(|other| settles(other, path)) {
-                return false;
-            }
-            let is_tried = send(&path.node, Some(&path.purpose));
-            tried.extend(is_tried.then(|| path.clone()));
-            !is_tried
-        });
+    for path in guests.iter().flat_map(|guest| &guest.unproven) {
+        let is_settled = tried.iter().any(|other| settles(other, path));
+        if !is_settled && send(&path.node, Some(&path.purpose)) {
+            tried.push(path.clone());
+        }
     }
     for guest in guests.iter_mut() {
         guest

@@ -875,6 +875,15 @@ fn one_talking_vm_tries_the_unproven_nodes() {
         vm:201: moves true, tries ["pve-03", "pve-04"], returns first true"#]]
     .assert_eq(&first_moves(&unproven_site(guests)));
 
+    // A VM with one card in one VLAN can still pass packets on.
+    let mut fixture = unproven_site(guests);
+    fixture.edit("pve-01", |report| {
+        for card in value(&mut report.guest_traffic).cards.values_mut() {
+            card.rounds.iter_mut().for_each(|round| round.forwarded = 1);
+        }
+    });
+    assert!(!first_moves(&fixture).contains("pve-0"));
+
     // A VM that other nodes hear in two VLANs routes between them.
     let (mut fixture, mut station) = (unproven_site(guests), 0);
     fixture.edit("pve-01", |report| {
