@@ -10,7 +10,17 @@ use serde_json::{Value, json};
 type NeutralAnswer = (&'static str, &'static str);
 
 /// Add a row with each new family, and record again only the trials that are about it.
-const ANSWERS: &[NeutralAnswer] = &[];
+const ANSWERS: &[NeutralAnswer] = &[
+    (
+        "guest_traffic",
+        r#"{"at": "2027-01-01T00:00:00Z", "known":
+            {"cards": {}, "heard": {}, "flooded": [], "tunnel_peers": {}, "not_forwarding": []}}"#,
+    ),
+    (
+        "filters",
+        r#"{"at": "2027-01-01T00:00:00Z", "known": {"bridges": [], "routed": []}}"#,
+    ),
+];
 
 /// Returns the recording with the answers that it lacks, and their families.
 pub(crate) fn complete(recording: &str) -> Result<(String, Vec<&'static str>)> {
