@@ -410,13 +410,13 @@ impl Planner<'_> {
         };
 
         // Further probes place a loss better by ending one finding, and beginning another.
-        let is_placed_anew = last.rule == root.rule && last.finding(input.findings).is_none();
+        let replaces_last = last.rule == root.rule && last.finding(input.findings).is_none();
         let told = sent.last.cause.and_then(|id| input.problems.get(id));
         !sent.is_located
             && exactness(&root.subject) > exactness(&told.unwrap_or(last).subject)
             && !root.is_plan()
             && found.news.step != sent.last.news.step
-            && (is_placed_anew || input.problems.root_of(last).id == root.id)
+            && (replaces_last || input.problems.root_of(last).id == root.id)
     }
 
     /// Whether the thread has a new lead, or its last message is out of date.

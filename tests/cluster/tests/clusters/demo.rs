@@ -79,6 +79,12 @@ fn each_mistake_is_shown_and_a_repair_resolves_it() {
     ];
     read(&cluster, &browser, "/", "news", &news);
 
+    // The switch claims neither the guest that the VLAN cuts off, nor the change of the MTU.
+    let status = text(&cluster.cli_command(&["status"]).unwrap().output().unwrap());
+    let mut lines = status.lines().filter(|line| line.contains("sw-b is down"));
+    assert!(lines.all(|line| !line.contains("Just before")), "{status}");
+    assert_eq!(status.matches("has no network").count(), 1, "{status}");
+
     cluster.set(DemoFault::SWITCH_OFF, false).unwrap();
     read(
         &cluster,

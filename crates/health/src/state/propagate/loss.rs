@@ -33,7 +33,11 @@ impl Health<'_> {
         let mut elements = BTreeSet::new();
         for effect in graph.evaluate(&Failures::down(name, &lost)) {
             let is_only_a_peer = effect.node != name && effect.need.purpose.is_between_nodes();
-            if effect.after == PathState::Down && !is_only_a_peer {
+            // A missing VLAN has cut the need off, and not the loss of one port among several.
+            let mut ports = effect.need.ports();
+            let has_other_cause = self.world.harmful_defect(effect.need).is_some()
+                && ports.any(|port| port.state != PathState::Down && !lost.contains(&port.name));
+            if effect.after == PathState::Down && !is_only_a_peer && !has_other_cause {
                 elements.insert(effect.need.on(effect.node));
             }
         }

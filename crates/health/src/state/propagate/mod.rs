@@ -152,18 +152,43 @@ impl Health<'_> {
         let spread = self.follow(fault);
         let rule = spread.rule()?;
 
+        let mut suffering = [spread.lost_needs.as_slice(), &spread.impaired_needs].concat();
         let mut found = self.describe(spread).named(rule);
-        for node in found
-            .nodes
-            .iter()
-            .filter_map(|name| self.world.cluster.nodes.get(name))
-        {
-            let changes = node.past.changes.iter().cloned();
-            found
-                .changes
-                .extend(changes.map(|change| (node.name.clone(), change)));
+        let nodes = found.nodes.iter();
+        for node in nodes.filter_map(|name| self.world.cluster.nodes.get(name)) {
+            let name = &node.name;
+            let own = self.needs_of(name);
+            let shown = own.filter(|need| found.elements().any(|it| *it == need.on(name)));
+            suffering.extend(shown.map(|need| (name, need)));
+
+            for change in &node.past.changes {
+                if !self.is_off_the_path(fault, &suffering, name, &change.subject) {
+                    found.changes.push((name.clone(), change.clone()));
+                }
+            }
         }
         Some(found)
+    }
+
+    /// Whether a changed interface carries only needs that a fault of the network leaves alone. One that
+    /// carries none stays a suspect: the change can have taken it off its path.
+    fn is_off_the_path(
+        &self,
+        fault: &Fault,
+        suffering: &[(&NodeName, &Need)],
+        node: &NodeName,
+        changed: &str,
+    ) -> bool {
+        let (Kind::Link(_) | Kind::Network(_) | Kind::Setting(_) | Kind::Storage(_), Ok(changed)) =
+            (&fault.kind, IfaceName::new(changed))
+        else {
+            return false;
+        };
+
+        let users = Vec::from_iter(self.needs_of(node).filter(|need| need.uses(&changed)));
+        !users.is_empty()
+            && fault.at.interface() != Some((node, &changed))
+            && !users.iter().any(|need| suffering.contains(&(node, need)))
     }
 
     fn follow<'h>(&'h self, fault: &'h Fault) -> Spread<'h> {
