@@ -110,11 +110,16 @@ read_filters() {
   local rules
   rules=$(dirname "$0")/../../crates/facts/fixtures/filters/pve-firewall.txt
   in_network_of pve-02 ip link add vmbr1 up type bridge nf_call_iptables 1
-  check "pve-02 gets a firewall" on pve-02 iptables-legacy-restore --counters <"$rules"
+  # The node has none of the firewall's sets of addresses.
+  check "pve-02 gets a firewall" on pve-02 iptables-legacy-restore --counters < <(grep -v -e --match-set "$rules")
   on pve-02 iptables-legacy --policy FORWARD DROP
   check "Docker's policy is read as an obstruction" retry filters_are 'any(.bridges[]; .bridge == "vmbr1" and .drops_all)'
   on pve-02 iptables-legacy --policy FORWARD ACCEPT
   check "the firewall alone is none" retry filters_are '.bridges == []'
+  # shellcheck disable=SC2016
+  check "listing the rules does not wake the next listing" on pve-02 sh -c '
+    listings() { systemctl show --value --property NAccepted quorate-iptables.socket; }
+    before=$(listings); sleep 5; test "$(listings)" -le $((before + 2))'
 
   # shellcheck disable=SC2016
   check "the counter gets its socket, and is not root" on pve-02 perl -MIO::Socket::UNIX -e '

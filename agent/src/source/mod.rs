@@ -116,7 +116,8 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Logins, |_| Fact::Logins(Reading::Absent)),
     source(Family::Rehearsal, |host| Fact::Rehearsal(rehearsal::collect(host))).woken_by(&[Wake::Rehearsal, Wake::Etc]),
     source(Family::GuestTraffic, |_| Fact::GuestTraffic(Reading::Absent)),
-    source(Family::Filters, |host| Fact::Filters(network::filters::collect(host))).woken_by(&[Wake::Filters, Wake::Power]),
+    // Reading them starts a unit. So nothing that hears of units, such as `Wake::Power`, may wake this.
+    source(Family::Filters, |host| Fact::Filters(network::filters::collect(host))).woken_by(&[Wake::Filters]),
 ];
 
 const fn source(family: Family, collect: fn(&Host) -> Fact) -> Source {

@@ -104,7 +104,8 @@ fn read_rulesets(host: &Host) -> [(FilterTool, Option<Ruleset>); 3] {
 fn read_legacy(host: &Host) -> Option<String> {
     // The tool would load the kernel's modules for nothing.
     let tables = host.read("proc/net/ip_tables_names").ok()?;
-    if tables.is_none_or(|tables| tables.text.is_empty()) {
+    let tables = tables.map_or(0, |tables| tables.text.lines().count());
+    if tables == 0 {
         return Some(String::new());
     }
 
@@ -120,8 +121,8 @@ fn read_legacy(host: &Host) -> Option<String> {
     let mut text = Vec::new();
     socket.take(MAX_LEGACY_BYTES).read_to_end(&mut text).ok()?;
     let text = String::from_utf8_lossy(&text);
-    // The socket does not pass the exit code on.
-    let is_whole = text.lines().last()?.starts_with("# Completed");
+    // The socket does not pass the exit code on. Each table ends with such a line.
+    let is_whole = text.matches("\n# Completed").count() >= tables;
     is_whole.then(|| text.into_owned())
 }
 

@@ -34,8 +34,12 @@ impl World<'_> {
             None => (future_twin(bridge), false),
         };
 
+        // The network's own bridge comes first, because it also cuts off the guests without a firewall.
+        let mut all = Vec::from_iter(&filters.bridges);
+        all.sort_by_key(|filter| filter.bridge != name);
+
         let mut worst = Filtering::Passes;
-        for filter in &filters.bridges {
+        for filter in all {
             let is_on_way = filter.bridge == name
                 || (filter.bridge == FIREWALL_BRIDGE && self.uses_firewall_bridges(network));
             // Tagged guests still pass the filter on their way to each other.
