@@ -50,8 +50,8 @@ const REPORT_TIMEOUT: Duration = Duration::from_millis(1_500);
 const CEPH_STATE_TIMEOUT: Duration = Duration::from_secs(6);
 /// The questions of one verdict share a reading of Ceph's state that is at most this old.
 const CEPH_STATE_SHARED_MS: u64 = 1_000;
-/// Verdicts share a reading of the packet filters that is at most this old. It starts three programs.
-const FILTERS_SHARED_MS: u64 = 5_000;
+/// Verdicts share a reading of the packet filters, of the next boot or of the memory that is at most this old.
+const READING_SHARED_MS: u64 = 5_000;
 /// Maximum number of daemons in one probe.
 const MAX_IDS: usize = 64;
 const MAX_ID_BYTES: usize = 64;
@@ -237,7 +237,10 @@ impl Prober {
         check_etc_pve(&self.counter_checks, &self.latest_facts).await?;
 
         let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
-        let has_logins = self.test_logins(logins, until).await;
+        // Nothing announces that a disk has filled up. A verdict gives the age of a reading that is late.
+        let boot = self.read_again(Family::Boot, Wake::Boot);
+        let (has_logins, _) =
+            tokio::join!(self.test_logins(logins, until), timeout_at(until, boot));
 
         let read = self
             .latest_facts
@@ -260,23 +263,24 @@ impl Prober {
             .latest_facts
             .wait_for_reading_since(Family::Rehearsal, asked_ms);
         let rehearsed = async { is_failed || timeout(GUESTS_TIMEOUT, published).await.is_ok() };
-        tokio::join!(rehearsed, self.read_filters(asked_ms)) == (true, true)
+        let filters = self.read_again(Family::Filters, Wake::Filters);
+        // Guests need free memory where they arrive.
+        let memory = self.read_again(Family::Host, Wake::Load);
+        tokio::join!(rehearsed, filters, memory) == (true, true, true)
     }
 
-    /// Has the packet filters read, unless that has just been done. Returns whether they are published.
-    async fn read_filters(&self, asked_ms: u64) -> bool {
-        let since_ms = asked_ms.saturating_sub(FILTERS_SHARED_MS);
-        let Some(last) = self.latest_facts.newest(Family::Filters) else {
+    /// Has a source read, unless that has just been done. Returns whether its reading is published.
+    async fn read_again(&self, family: Family, wake: Wake) -> bool {
+        let since_ms = boottime_ms_at(Instant::now()).saturating_sub(READING_SHARED_MS);
+        let Some(last) = self.latest_facts.newest(family) else {
             return true;
         };
         if last.read_at_boottime_ms >= since_ms || !last.fact.read_state().known {
             return true;
         }
 
-        self.wakes.wake(Wake::Filters);
-        let published = self
-            .latest_facts
-            .wait_for_reading_since(Family::Filters, since_ms);
+        self.wakes.wake(wake);
+        let published = self.latest_facts.wait_for_reading_since(family, since_ms);
         timeout(GUESTS_TIMEOUT, published).await.is_ok()
     }
 

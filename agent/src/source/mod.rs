@@ -80,6 +80,8 @@ pub(crate) enum Wake {
     Rehearsal,
     /// A verdict waits for the packet filters, or a guest has lost its answers.
     Filters,
+    /// A verdict waits for the free memory.
+    Load,
 }
 
 /// All sources, in report order.
@@ -108,7 +110,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Power, |host| Fact::Power(system::power::collect(host))).woken_by(&[Wake::Power]),
     source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]).once_settled_for(Duration::from_millis(200)),
     source(Family::Time, |host| Fact::Time(system::clock::collect(host))),
-    source(Family::Host, |host| Fact::Host(system::load::collect(host))),
+    source(Family::Host, |host| Fact::Host(system::load::collect(host))).woken_by(&[Wake::Load]),
     source(Family::Agent, |host| Fact::Agent(system::agent::collect(host))),
     // Only the running agent sends packets, and it delivers the results itself.
     source(Family::Tests, |_| Fact::Tests(Reading::Absent)),

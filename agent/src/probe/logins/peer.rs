@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use facts::proxmox::logins::{Login, PAUSE_MINUTES, REUSE_MINUTES};
+use facts::proxmox::logins::{Login, PAUSE_MINUTES, RETRY_MINUTES, REUSE_MINUTES};
 use serde::{Deserialize, Serialize};
 
 /// The shortest pause between two logins. A result counts as fresh for that long.
@@ -25,8 +25,11 @@ pub(super) struct Peer {
     target: Option<Target>,
     result: Option<Login>,
     ended_ms: u64,
-    /// No login begins before this time, whatever a collector asks.
+    /// No login begins before this time, whatever a collector asks, except for one retry.
     paused_until_ms: u64,
+    /// Whether the last login began within a long pause. The next one then waits for all of its own.
+    #[serde(default)]
+    is_retry: bool,
     /// Until then, a verdict lacks the login that it asked for. An old success must not stand in.
     missed_until_ms: u64,
     /// The target and the start of the login that is under way.
@@ -51,7 +54,11 @@ impl Peer {
         must_be_fresh: bool,
         now_ms: u64,
     ) -> Option<Target> {
-        let is_paused = now_ms < self.paused_until_ms;
+        let is_retry = must_be_fresh
+            && self.has_long_pause(now_ms)
+            && !self.is_retry
+            && now_ms >= self.ended_ms + RETRY_MINUTES * 60_000;
+        let is_paused = now_ms < self.paused_until_ms && !is_retry;
         // Each login that hangs can leave a process behind, so no amount of checks repeats one.
         let has_hung = self.result.as_ref().is_some_and(Login::may_hang);
         let is_recent = now_ms < self.ended_ms + REUSE_MINUTES * 60_000;
@@ -66,6 +73,7 @@ impl Peer {
         }
 
         self.running = Some((self.target.clone()?, now_ms));
+        self.is_retry = is_retry;
         self.target.clone()
     }
 
@@ -179,13 +187,15 @@ mod tests {
     }
 
     #[test]
-    fn nothing_ends_the_pause_after_a_refusal_or_a_hang() {
+    fn refusal_or_hang_is_tried_twice_in_half_an_hour_at_most() {
         use FailureKind::{Denied, Hangs, HostKey, Inconclusive, Other};
 
         for kind in [Denied, Hangs, HostKey, Inconclusive, Other] {
-            assert_eq!(logins(&fails(kind), true, |_| ()), [1_860]);
-            assert_eq!(logins(&fails(kind), true, reboot), [1_860]);
+            assert_eq!(logins(&fails(kind), true, |_| ()), [660, 2_520, 3_180]);
+            assert_eq!(logins(&fails(kind), true, reboot), [660, 2_520, 3_180]);
         }
+        // An ordinary check leaves the retry to somebody who has repaired the login.
+        assert_eq!(logins(&fails(Denied), false, |_| ()), [1_860]);
     }
 
     #[test]

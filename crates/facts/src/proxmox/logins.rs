@@ -11,6 +11,8 @@ use crate::name::NodeName;
 pub const PAUSE_MINUTES: u64 = 31;
 /// How long a check uses an earlier result. A maintenance needs a fresh one.
 pub const REUSE_MINUTES: u64 = 10;
+/// Once in each pause, a login that must be fresh is tried again after this time. Neither tool bans for that.
+pub const RETRY_MINUTES: u64 = 11;
 
 /// The state of the login at each other node. A node that cannot be tried has no entry.
 pub type Logins = BTreeMap<NodeName, Login>;
