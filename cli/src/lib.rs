@@ -27,7 +27,7 @@ fn new_runtime() -> std::io::Result<tokio::runtime::Runtime> {
 /// Runs the program.
 pub fn main() -> ExitCode {
     exit::install_panic_hook();
-    judge::finding::text::set_time_zone(jiff::tz::TimeZone::system());
+    health::words::set_time_zone(jiff::tz::TimeZone::system());
     let args: Vec<std::ffi::OsString> = std::env::args_os().collect();
     let run = || match command::parse(&args) {
         Ok(cli) => cli.run(),

@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use proto::v1;
 use serde::Serialize;
-use views::convert::HasText;
+use views::block::{self, HasBlock};
 
 use crate::client::ClientError;
 use crate::exit;
-use crate::render::terminal::{BAD, GOOD};
+use crate::render::terminal::{BAD, GOOD, PLAIN};
 use crate::render::{answer, terminal};
 
 const REFUSED: u8 = 2;
@@ -76,9 +76,8 @@ pub(crate) fn render(outcome: &v1::Outcome, width: Option<usize>) -> String {
     let mut text = terminal::styled(style, &outcome.to_string(), 2, width);
 
     for reason in &outcome.reasons {
-        let line = format!("  {}", terminal::escape(&reason.text().attributed()));
-        text += &terminal::wrap(&line, 4, width);
-        text += &terminal::render_remedy(&reason.remedy, width);
+        text += &terminal::styled(PLAIN, &format!("  {}", reason.headline), 4, width);
+        text += &block::to_text(&reason.rows(), 4, width);
     }
     text
 }

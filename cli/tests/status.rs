@@ -843,7 +843,7 @@ fn what_if_shows_outcome_reasons_and_unknowns() {
     check_answer(
         &["what-if", "qdevice", "--json"],
         &expect![[r#"
-            {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"],"need_losses":[],"not_checked":["the rest"],"consequences":[],"guests":[]}
+            {"sentence":"If Some(Qdevice(Absent)) fail, this follows.","premise":"Some(Qdevice(Absent)) fail","harm":"","rank":"no_margin","worst":"fencing","partitions":[],"down_nodes":[],"link_losses":[],"fencing":[],"regrouping":null,"explanation":["because of this"],"unknowns":["whether that"],"need_losses":[],"not_checked":["the rest"],"consequences":[],"guests":[]}
         "#]],
     );
 }

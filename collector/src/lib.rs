@@ -75,7 +75,7 @@ pub fn command() -> clap::Command {
 
 /// Runs the program.
 pub fn main() -> ExitCode {
-    judge::finding::text::set_time_zone(jiff::tz::TimeZone::system());
+    health::words::set_time_zone(jiff::tz::TimeZone::system());
     let cli = match CollectorCli::try_parse() {
         Ok(cli) => cli,
         Err(error) => return print_usage(&error),

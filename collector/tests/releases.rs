@@ -86,10 +86,10 @@ fn released_recording_gives_its_alerts() {
 }
 
 #[test]
-fn replay_prints_the_details_of_reasons() {
+fn replay_prints_verdicts_as_check_does() {
     let text = run(COLLECTOR, &["replay", "recording.jsonl.gz"]);
     assert!(
-        text.contains("GO: never checked\n      firmware\n"),
+        text.contains("  quorum    7 of 8 votes remain, 5 needed\n"),
         "{text}"
     );
 }

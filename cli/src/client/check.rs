@@ -1,8 +1,9 @@
 //! Calls to the collector's `Checks` gRPC service, which checks and reserves maintenance work.
 
 use std::hash::{BuildHasher as _, RandomState};
+use std::io::Write as _;
 use std::thread::sleep;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use judge::check::ReasonKind;
 use proto::v1;
@@ -14,10 +15,19 @@ use super::{Client, ClientError};
 /// How many times `begin` sends its request if the response is lost, as in a collector restart.
 const ATTEMPTS: u32 = 3;
 const PAUSE: Duration = Duration::from_secs(2);
+/// An agent gives a login up after 30 s.
+const LOGINS_WITHIN: Duration = Duration::from_secs(35);
 
 impl Client {
     pub(crate) fn check(&self, request: &v1::CheckRequest) -> Result<v1::Verdict, ClientError> {
-        self.call(&async |channel| ChecksClient::new(channel).check(request.clone()).await)
+        let mut wait = LoginWait::default();
+        loop {
+            let verdict = self
+                .call(&async |channel| ChecksClient::new(channel).check(request.clone()).await)?;
+            if !wait.goes_on(Some(&verdict)) {
+                return Ok(verdict);
+            }
+        }
     }
 
     /// Returns the verdicts for the node table. There are none if they fail or take longer than `limit`.
@@ -43,10 +53,14 @@ impl Client {
         request.request_id = random_request_id();
 
         let (mut attempt, mut may_be_granted) = (1, false);
+        let mut wait = LoginWait::default();
         loop {
             let answer =
                 self.call(&async |channel| ChecksClient::new(channel).begin(request.clone()).await);
             let is_definite = match &answer {
+                Ok(answer) if !answer.is_done() && wait.goes_on(answer.verdict.as_ref()) => {
+                    continue;
+                }
                 Ok(answer) => {
                     may_be_granted |= maintenance_may_be_saved(answer);
                     answer.is_done() || verdict_answer(answer) != v1::Answer::Unknown
@@ -134,6 +148,35 @@ impl Client {
                 .list_maintenances(request.clone())
                 .await
         })
+    }
+}
+
+/// Waits for the test logins that a verdict has started. A slow node needs longer than one call.
+#[derive(Default)]
+struct LoginWait {
+    began: Option<Instant>,
+}
+
+impl LoginWait {
+    /// Pauses, and returns `true` if it is worth asking again.
+    fn goes_on(&mut self, verdict: Option<&v1::Verdict>) -> bool {
+        let is_open = |it: &v1::Verdict| {
+            it.answer() == v1::Answer::Unknown && it.has_reason(ReasonKind::LoginRuns)
+        };
+        if !verdict.is_some_and(is_open) {
+            return false;
+        }
+
+        let began = self.began.get_or_insert_with(|| {
+            let _ = writeln!(
+                anstream::stderr(),
+                "Waiting up to {} s for the test logins…",
+                LOGINS_WITHIN.as_secs()
+            );
+            Instant::now()
+        });
+        sleep(PAUSE);
+        began.elapsed() < LOGINS_WITHIN
     }
 }
 

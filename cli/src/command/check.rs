@@ -32,8 +32,8 @@ Examples:
   quorate check pve-03 && ssh pve-03 reboot
   quorate check --local
 
-The first line is the answer. Below it is a line each for quorum, network and storage, guests, and the
-node's return, the most serious first.
+The first line is the answer, with the worst harm. Below it are its cause and the step to take first.
+A GO has a line each for quorum, network and storage, guests, and the node's return.
 
 Exit codes (like Nagios plugins):
    0  GO
@@ -51,7 +51,10 @@ pub(crate) struct Args {
     /// What you want to do with the nodes
     #[arg(long, value_enum, default_value_t = ActionArg::Reboot)]
     action: ActionArg,
-    /// Also show the background notes, and the evidence of all notes
+    /// Try the ssh logins for migrations again, as after repairing one
+    #[arg(long, conflicts_with = "local")]
+    fresh: bool,
+    /// Also show all reasons and notes, the evidence, and the checks that passed
     #[arg(short, long)]
     verbose: bool,
     #[command(flatten)]
@@ -94,11 +97,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
 
 fn exit_code_and_output(args: &Args, verdict: &v1::Verdict) -> (u8, String) {
     let text = args.output.format(verdict, || {
-        if args.verbose {
-            verdict::render_verbose(verdict, terminal::width())
-        } else {
-            verdict::render(verdict, terminal::width())
-        }
+        verdict::render(verdict, args.verbose, terminal::width())
     });
     (verdict::exit_code(verdict), text)
 }
@@ -128,5 +127,6 @@ fn ask_collector(args: &Args) -> Result<v1::Verdict, ClientError> {
     };
 
     request.action = args.action.to_proto();
+    request.is_fresh = args.fresh;
     client.check(&request)
 }

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anstyle::Style;
 use proto::v1::{Diagnosis, DiagnosisEntry, DiagnosisSection, DiagnosisStatus, Severity};
+use views::block::{self, HasBlock, Row};
 use views::convert::DiagnosisExt;
-use views::convert::HasText;
 use views::layout::network;
 use views::layout::node_table::NodeTable;
 use views::layout::table::Table;
@@ -18,9 +18,6 @@ use crate::render::answer;
 use crate::render::answer::OutputArgs;
 use crate::render::terminal::{self, BAD, DOUBTFUL, GOOD, HEAD, PLAIN};
 use crate::render::{node_table, severity, table};
-
-/// The most effects, and the most lines of evidence, printed for one entry.
-const MAX_LINES: usize = 3;
 
 /// Examine the whole cluster once, without a collector
 ///
@@ -126,7 +123,7 @@ pub(super) fn diagnose_own_node() -> Result<OwnFaults, DirectError> {
         text += &indented_line(&views::text::coming_reset(reset), 0, BAD, width);
     }
     text += &indented_line(&head, 0, HEAD, width);
-    text += &render_entries(&diagnosis.entries, width);
+    text += &render_entries(&diagnosis.entries, false, width);
     text += &indented_line(hint, 0, PLAIN, width);
 
     Ok(OwnFaults {
@@ -167,7 +164,7 @@ fn render_diagnosis(diagnosis: &Diagnosis, is_verbose: bool, width: Option<usize
 
     for (title, entries) in diagnosis.sections() {
         text += &render_heading(title, width);
-        text += &render_entries(entries, width);
+        text += &render_entries(entries, is_verbose, width);
     }
 
     let tables = diagnosis.network.iter().flat_map(network::networks);
@@ -195,37 +192,26 @@ fn render_heading(title: &str, width: Option<usize>) -> String {
     format!("\n{}", indented_line(title, 0, HEAD, width))
 }
 
-/// Formats entries. Of several that one rule finds, only the first gets evidence and remedy.
-fn render_entries(entries: &[DiagnosisEntry], width: Option<usize>) -> String {
+fn render_entries(entries: &[DiagnosisEntry], is_verbose: bool, width: Option<usize>) -> String {
     let mut text = String::new();
-    for alike in entries.chunk_by(shares_remedy) {
-        let Some((first, others)) = alike.split_first() else {
-            continue;
-        };
-
-        text += &render_headline(first, width);
-        let effects = first.effects.iter().map(|effect| effect.text().to_string());
-        text += &render_first_lines("it causes:", &Vec::from_iter(effects), width);
-        text += &render_first_lines(
-            "seen on",
-            &views::text::evidence_lines(&first.evidence),
-            width,
-        );
-        text += &terminal::render_remedy(&first.remedy, width);
-        if let Some(source) = &first.source {
-            // A wrapped address cannot be opened.
-            text += &indented_line(&format!("Source: {source}"), 4, PLAIN, None);
+    for entry in entries {
+        let mut rows = entry.rows();
+        if is_verbose {
+            rows.push(Row::new(
+                "and",
+                entry.effects.iter().map(|it| it.headline.clone()),
+            ));
+            rows.push(Row::new(
+                "seen",
+                views::text::evidence_lines(&entry.evidence),
+            ));
         }
-
-        text.extend(others.iter().map(|other| render_headline(other, width)));
+        text += &render_headline(entry, width);
+        text += &block::to_text(&rows, 4, width);
+        // A wrapped address cannot be opened.
+        text += &block::to_text(&[Row::new("see", entry.source.clone())], 4, None);
     }
     text
-}
-
-/// Whether `next` comes from the same rule and has no effects of its own, so that its headline is
-/// enough.
-fn shares_remedy(entry: &DiagnosisEntry, next: &DiagnosisEntry) -> bool {
-    entry.rule.is_some() && entry.rule == next.rule && next.effects.is_empty()
 }
 
 fn render_headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
@@ -236,21 +222,6 @@ fn render_headline(entry: &DiagnosisEntry, width: Option<usize>) -> String {
     let rule = entry.rule.as_ref().map(|rule| format!(" ({rule})"));
     let words = format!("{label}: {}{}", entry.headline, rule.unwrap_or_default());
     indented_line(&words, 2, severity::style(entry.severity()), width)
-        + &terminal::render_below(&entry.details, width)
-}
-
-/// Formats up to `MAX_LINES` lines, each after `label`, and counts the rest.
-fn render_first_lines(label: &str, lines: &[String], width: Option<usize>) -> String {
-    let mut text = String::new();
-    for words in lines.iter().take(MAX_LINES) {
-        text += &indented_line(&format!("{label} {words}"), 4, PLAIN, width);
-    }
-
-    let more = lines.len().saturating_sub(MAX_LINES);
-    if more > 0 {
-        text += &indented_line(&format!("and {more} more"), 4, PLAIN, width);
-    }
-    text
 }
 
 fn indented_line(words: &str, indent: usize, style: Style, width: Option<usize>) -> String {
@@ -269,7 +240,7 @@ mod tests {
             severity: Severity::Warning.into(),
             rule: Some(rule.to_owned()),
             headline: headline.to_owned(),
-            remedy: vec![format!("Fix {rule}.")],
+            step: format!("Fix {rule}."),
             ..DiagnosisEntry::default()
         }
     }
@@ -287,13 +258,13 @@ mod tests {
         };
         for is_verbose in [false, true] {
             let text = render_diagnosis(&diagnosis, is_verbose, None);
-            assert!(text.contains("Source: https://example.com/#links"));
+            assert!(text.contains("see   https://example.com/#links"));
             assert_eq!(text.contains("three votes"), is_verbose);
         }
     }
 
     #[test]
-    fn effects_are_limited_and_a_remedy_is_given_once() {
+    fn entry_is_one_block_without_its_effects() {
         let effect = entry(DiagnosisSection::Broken, "effect", "a link is down");
         let cause = DiagnosisEntry {
             effects: vec![effect; 5],
@@ -314,16 +285,13 @@ mod tests {
 
             Broken now
               warning: eno1\u{1b} is down (cause)
-                it causes: a link is down
-                it causes: a link is down
-                it causes: a link is down
-                and 2 more
-                What to do: Fix cause.
+                do    Fix cause.
 
             Advice
               warning: on pve-01 (weak)
-                What to do: Fix weak.
+                do    Fix weak.
               warning: on pve-02 (weak)
+                do    Fix weak.
 
             Not checked: the rest
         "#]]

@@ -4,11 +4,9 @@ use std::io::{self, Write as _};
 
 use anstyle::{AnsiColor, Style};
 use facts::text::escape_unprintable;
-pub(crate) use judge::finding::text::exact_time;
-use judge::finding::text::numbered;
-use proto::v1;
+pub(crate) use health::words::exact_time;
 pub(crate) use views::text::age;
-use views::text::evidence_lines;
+pub(crate) use views::text::wrap;
 
 pub(crate) const PLAIN: Style = Style::new();
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
@@ -55,19 +53,6 @@ pub(crate) fn escape(text: &str) -> String {
     escape_unprintable(text)
 }
 
-/// Wraps a line between words and indents the continuation. Overlong words are split. Style codes
-/// have no width.
-pub(crate) fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
-    let Some(width) = width.filter(|width| *width > indent + 1) else {
-        return format!("{text}\n");
-    };
-    let indent = " ".repeat(indent);
-    let options = textwrap::Options::new(width)
-        .subsequent_indent(&indent)
-        .word_splitter(textwrap::WordSplitter::NoHyphenation);
-    textwrap::fill(text, options) + "\n"
-}
-
 /// Escapes and wraps each line.
 pub(crate) fn wrap_all(lines: &[String], indent: usize, width: Option<usize>) -> String {
     let mut text = String::new();
@@ -99,35 +84,6 @@ pub(crate) fn render_list(label: &str, items: &[String], width: Option<usize>) -
         [only] => wrap(&escape(&format!("{label}: {only}")), 4, width),
         _ => wrap(&escape(&format!("{label}:")), 4, width) + &render_below(items, width),
     }
-}
-
-/// Formats evidence, for printing below the headline that it supports.
-pub(crate) fn render_evidence(evidence: &[v1::Evidence], width: Option<usize>) -> String {
-    let lines = evidence_lines(evidence).into_iter();
-    render_below(
-        &Vec::from_iter(lines.map(|line| format!("seen on {line}"))),
-        width,
-    )
-}
-
-/// Formats the steps that fix a problem, for printing below that problem.
-pub(crate) fn render_remedy(remedy: &[String], width: Option<usize>) -> String {
-    match remedy_steps(remedy).as_slice() {
-        [] => String::new(),
-        [step] => wrap(&format!("    What to do: {step}"), 6, width),
-        steps => {
-            let mut text = "    What to do:\n".to_owned();
-            for step in steps {
-                text += &wrap(&format!("      {step}"), 9, width);
-            }
-            text
-        }
-    }
-}
-
-/// The steps of a remedy, a line each.
-fn remedy_steps(remedy: &[String]) -> Vec<String> {
-    numbered(remedy).iter().map(|step| escape(step)).collect()
 }
 
 /// A symbol such as `✔ ` for the start of a line. Empty if the output is not a terminal that can
@@ -182,8 +138,8 @@ mod tests {
 
     #[test]
     fn newline_in_a_remedy_step_is_escaped() {
-        let steps = ["a".to_owned(), "b\nGO - c".to_owned()];
-        assert_eq!(remedy_steps(&steps), ["1. a", "2. b\\nGO - c"]);
+        let rows = [views::block::Row::new("do", ["b\nGO - c".to_owned()])];
+        assert_eq!(views::block::to_text(&rows, 0, None), "do    b\\nGO - c\n");
     }
 
     #[test]

@@ -207,7 +207,12 @@ impl ChecksService {
         let fresh_answers = if check.is_watch {
             node_questions::ask_without_ceph(&keeper).await
         } else {
-            node_questions::collect_fresh_answers(&keeper, declared, &wanted, Reuse::Recent).await
+            let reuse = if check.is_fresh {
+                Reuse::Never
+            } else {
+                Reuse::Recent
+            };
+            node_questions::collect_fresh_answers(&keeper, declared, &wanted, reuse).await
         };
         // Asking the nodes can take seconds, in which another collector may have taken over.
         let keeper = match self.judging_keeper(cluster).await {

@@ -1,7 +1,6 @@
 //! Builds the answer to `quorate network test`.
 
 use judge::finding::Finding;
-use judge::finding::text::{Text, steps_of};
 use judge::report::network::MeasuredNetwork;
 use judge::report::network_test::{self, PlannedPort, PortState};
 use proto::v1;
@@ -55,9 +54,13 @@ pub(super) async fn test_response(
 fn finding_message(finding: &Finding) -> v1::TestFinding {
     v1::TestFinding {
         subject: Some((&finding.subject).into_message()),
-        headline: finding.news.headline().to_owned(),
-        details: Text::from(finding).clauses,
-        remedy: steps_of(finding),
+        headline: finding.news.title(),
+        cause: finding
+            .news
+            .cause_below_title()
+            .unwrap_or_default()
+            .to_owned(),
+        step: finding.news.step_line(),
     }
 }
 

@@ -26,10 +26,7 @@ impl From<&v1::Verdict> for LoggedResult {
 
 impl From<&v1::Outcome> for LoggedResult {
     fn from(outcome: &v1::Outcome) -> Self {
-        let reasons = outcome
-            .reasons
-            .iter()
-            .map(|reason| reason.text().attributed());
+        let reasons = outcome.reasons.iter().map(|reason| reason.one_line());
         let parts: Vec<String> = [outcome.to_string()].into_iter().chain(reasons).collect();
         Self {
             is_done: outcome.is_done(),

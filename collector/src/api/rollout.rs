@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict};
+use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict, Visibility};
 use judge::forecast::placement::{Fate, Transfer};
 use judge::maintenance::rollout::Decision;
 use judge::maintenance::{Maintenances, clock};
@@ -212,7 +212,9 @@ fn obstacles(verdict: &Verdict, maintenances: &Maintenances) -> Vec<v1::Reason> 
     for reason in &verdict.reasons {
         // While a node is in maintenance, its absence would be listed for all others.
         let is_listed = maintenances.current().is_none() || reason.kind == ReasonKind::CanaryFailed;
-        if reason.answer > Answer::Go && is_listed {
+        let is_block =
+            reason.visibility == Visibility::Shown || reason.kind == ReasonKind::CephNotAsked;
+        if reason.answer > Answer::Go && is_block && is_listed {
             obstacles.push(reason.clone().into_message());
         }
     }

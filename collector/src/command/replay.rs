@@ -85,16 +85,9 @@ fn print_outcome(
                 message.title()
             )
         }
-        Outcome::Verdict(verdict) => {
-            // A reason that is about several nodes is there once for each.
-            let mut reasons = Vec::from_iter(&verdict.reasons);
-            reasons.dedup_by_key(|reason| (&reason.headline, &reason.details));
-
-            for reason in reasons {
-                details.push(format!("{}: {}", reason.answer().word(), reason.headline));
-                details.extend(reason.details.iter().map(|line| format!("  {line}")));
-            }
-            format!("verdict: {}", verdict.sentence)
+        Outcome::Verdict { text, .. } => {
+            details.extend(text.lines().map(str::to_owned));
+            "verdict".to_owned()
         }
         Outcome::Forecast(Some(forecast)) => format!("what-if: {}", forecast.sentence),
         Outcome::Forecast(None) => "what-if: declined".to_owned(),

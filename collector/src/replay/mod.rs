@@ -15,6 +15,7 @@ use proto::v1;
 use serde::Serialize;
 use serde_json::Value;
 use views::convert::IntoMessage as _;
+use views::verdict::{COLUMNS, VerdictLayout};
 
 use crate::api::judged_verdict::basis;
 use crate::api::problems::problems;
@@ -24,7 +25,7 @@ use crate::cluster::keeper::Now;
 use crate::cluster::keeper::fresh_answers::FreshAnswers;
 use crate::cluster::keeper::hello::MAX_BOOTTIME_MS;
 use crate::cluster::keeper::state::{
-    Entry, Input, KeeperState, LedgerRequest, MaintenanceAnswer, MaintenanceRequest, Output, Start,
+    Entry, Input, KeeperState, LedgerRequest, MaintenanceRequest, Output, Start,
 };
 use crate::cluster::keeper::view::ClusterView;
 use crate::config::alerts::default_route;
@@ -61,9 +62,7 @@ pub(crate) enum ReplayError {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Outcome {
     /// The recording begins, or continues after a gap.
-    Start {
-        version: String,
-    },
+    Start { version: String },
     /// All open and closed problems, whenever they change.
     Problems(Vec<v1::Problem>),
     Message {
@@ -73,7 +72,12 @@ pub(crate) enum Outcome {
         #[serde(flatten)]
         message: Box<Message>,
     },
-    Verdict(Box<v1::Verdict>),
+    Verdict {
+        /// As `quorate check` prints it on a standard terminal.
+        text: String,
+        #[serde(flatten)]
+        verdict: Box<v1::Verdict>,
+    },
     /// `None` if the question is declined.
     Forecast(Option<Box<v1::WhatIfResponse>>),
     End {
@@ -272,7 +276,7 @@ impl<'a> Replay<'a> {
                     now,
                     fresh_answers,
                 );
-                self.tell(Outcome::Verdict(Box::new(basis.judge().into_message())));
+                self.tell_verdict(Some(basis.judge()));
             }
             Input::WhatIf(failures) => {
                 let forecast = what_if(&self.view, &self.declared, failures, now);
@@ -283,7 +287,7 @@ impl<'a> Replay<'a> {
                     self.count_unanswered(&begin.request, &begin.fresh_answers);
                 }
                 if let Err(answer) = self.state.maintenance(self.position, &request, now) {
-                    self.tell_verdict(*answer);
+                    self.tell_verdict(answer.verdict);
                 }
             }
             Input::Mute(request) => {
@@ -320,7 +324,7 @@ impl<'a> Replay<'a> {
                         let written = AppendOutcome::Ok(Revision(expected.0 + 1));
                         self.state.appended(written, self.now);
                     }
-                    Output::Reserved { response, .. } => self.tell_verdict(*response),
+                    Output::Reserved { response, .. } => self.tell_verdict(response.verdict),
                     _ => {}
                 }
             }
@@ -352,9 +356,11 @@ impl<'a> Replay<'a> {
         }
     }
 
-    fn tell_verdict(&mut self, answer: MaintenanceAnswer) {
-        if let Some(verdict) = answer.verdict {
-            self.tell(Outcome::Verdict(Box::new(verdict.into_message())));
+    fn tell_verdict(&mut self, verdict: Option<judge::check::Verdict>) {
+        if let Some(verdict) = verdict {
+            let verdict: Box<v1::Verdict> = Box::new(verdict.into_message());
+            let text = verdict.to_text(false, Some(COLUMNS));
+            self.tell(Outcome::Verdict { text, verdict });
         }
     }
 

@@ -19,7 +19,7 @@ const HANGING: &str =
 fn answers(file: impl AsRef<[u8]>) -> Result<Vec<v1::Answer>, ReplayError> {
     let mut answers = Vec::new();
     replay(&mut file.as_ref(), &mut |_, outcome| {
-        if let Outcome::Verdict(verdict) = outcome {
+        if let Outcome::Verdict { verdict, .. } = outcome {
             answers.push(verdict.answer());
         }
     })?;
@@ -135,7 +135,7 @@ fn conclusions(entries: &[Value]) -> Result<BTreeSet<String>, ReplayError> {
                 message.kind, message.severity, message.rule
             ));
         }
-        Outcome::Verdict(verdict) => {
+        Outcome::Verdict { verdict, .. } => {
             lines.insert(format!("{:?}", verdict.answer()));
             for reason in verdict.reasons {
                 lines.insert(format!("{:?} for {}", reason.answer(), reason.kind));

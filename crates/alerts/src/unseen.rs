@@ -10,7 +10,7 @@ use serde_json::Value;
 use facts::name::list::listed;
 use facts::name::{NodeName, is_guest_interface};
 use facts::report::Family;
-use judge::finding::text::format_duration;
+use health::words::format_duration;
 
 /// A change that is stored this long after it happened was not seen live.
 const LATE_MS: i64 = 10_000;

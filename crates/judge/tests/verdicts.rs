@@ -72,7 +72,7 @@ fn judged(state: &Path) -> String {
     }
     for reason in &verdict.reasons {
         let (answer, kind) = (reason.answer, reason.kind.name());
-        writeln!(out, "  {answer:?} {kind}: {}", reason.text).unwrap();
+        writeln!(out, "  {answer:?} {kind}: {}", reason.news).unwrap();
     }
     out.push('\n');
     out

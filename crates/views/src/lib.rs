@@ -7,6 +7,7 @@
 //! page needs.
 
 pub mod anonymize;
+pub mod block;
 pub mod convert;
 pub mod html;
 pub mod layout;

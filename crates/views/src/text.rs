@@ -66,6 +66,19 @@ pub fn evidence_lines(evidence: &[Evidence]) -> Vec<String> {
     lines
 }
 
+/// Wraps a line between words and indents the continuation. Overlong words are split. Style codes
+/// have no width.
+pub fn wrap(text: &str, indent: usize, width: Option<usize>) -> String {
+    let Some(width) = width.filter(|width| *width > indent + 1) else {
+        return format!("{text}\n");
+    };
+    let indent = " ".repeat(indent);
+    let options = textwrap::Options::new(width)
+        .subsequent_indent(&indent)
+        .word_splitter(textwrap::WordSplitter::NoHyphenation);
+    textwrap::fill(text, options) + "\n"
+}
+
 /// Formats an age in a single unit.
 pub fn age(ms: u64) -> String {
     let s = ms / 1000;

@@ -1,276 +1,177 @@
-//! The order of a verdict's lines, shared by the terminal and the web page.
+//! The layout of a verdict, shared by the terminal, the web page and `replay`.
 
-use judge::request::kind::ReasonKind;
-use proto::v1::{Answer, Promise, PromiseLine, Reason, Verdict, Visibility};
+use facts::shell;
+use facts::text::{counted, escape_unprintable};
+use proto::v1::{Answer, Promise, Reason, Verdict, Visibility};
 
-/// The place of a section in which nothing speaks against the action.
-const LAST_PLACE: usize = usize::MAX;
+use crate::block::{self, HasBlock, Row};
+use crate::convert::HasText;
+use crate::text::{evidence_lines, wrap};
 
-/// A promise with its reasons, or reasons that belong to no promise.
-#[derive(Debug)]
-pub struct Section<'a> {
-    /// The name of the promise.
-    pub name: Option<&'static str>,
-    pub rows: Vec<Row<'a>>,
-}
-
-/// The line of a promise, or a reason. The first reason against a promise is also its line.
-#[derive(Debug)]
-pub struct Row<'a> {
-    /// `None` for a note, and for a promise that was not checked.
-    pub answer: Option<Answer>,
-    pub lines: &'a [String],
-    pub reason: Option<&'a Reason>,
-    /// Whether to show the reason's remedy. One that several reasons share is shown once.
-    pub shows_remedy: bool,
-}
-
-impl<'a> Row<'a> {
-    fn of_reason(reason: &'a Reason) -> Self {
-        Self {
-            answer: Some(reason.answer()).filter(|answer| *answer != Answer::Go),
-            lines: std::slice::from_ref(&reason.headline),
-            reason: Some(reason),
-            shows_remedy: true,
-        }
-    }
-
-    fn of_promise(line: &'a PromiseLine) -> Self {
-        Self {
-            answer: line.answer.is_some().then(|| line.answer()),
-            lines: &line.lines,
-            reason: None,
-            shows_remedy: false,
-        }
-    }
-
-    pub fn word(&self) -> &'static str {
-        match self.answer {
-            None if self.reason.is_some() => "note",
-            None => "not checked",
-            Some(Answer::Go) => "ok",
-            Some(Answer::Warn) => "warning",
-            Some(Answer::Unknown | Answer::Unspecified) => "unknown",
-            Some(Answer::NoGo) => "no-go",
-        }
-    }
-
-    fn remedy(&self) -> Option<&'a [String]> {
-        Some(&self.reason?.remedy)
-    }
-}
+/// A short answer takes half of a standard terminal at most.
+const MAX_ROWS: usize = 12;
+pub const COLUMNS: usize = 80;
 
 pub trait VerdictLayout {
-    /// Returns the sections in the order of their first reasons, so the main reason leads. The
-    /// promises that nothing speaks against follow in their fixed order. A WARN begins with the
-    /// effect of the action, if it takes a corosync link down.
-    fn sections(&self) -> Vec<Section<'_>>;
+    /// Returns the words after the answer: `do not reboot pve-03: VM 101 would lose storage`.
+    fn title(&self) -> String;
 
-    /// Returns the background notes, which [`Self::sections`] leaves out.
-    fn details(&self) -> Section<'_>;
+    /// Returns the parts of the answer, the most important first. Each is shown whole or not at all.
+    fn parts(&self) -> Vec<Vec<Row>>;
+
+    /// Returns the effects that the blocks cover, the evidence, the checks that passed, and the notes.
+    fn background(&self) -> Vec<Row>;
+
+    /// Lays it out for a terminal.
+    fn to_text(&self, is_verbose: bool, width: Option<usize>) -> String;
 }
 
 impl VerdictLayout for Verdict {
-    fn sections(&self) -> Vec<Section<'_>> {
-        let mut placed = Vec::new();
-        for line in &self.promises {
-            let (place, mut rows) = select_rows(self, |reason| belongs_to_promise(reason, line));
-            if place == LAST_PLACE {
-                rows.insert(0, Row::of_promise(line));
-            }
-            let name = Some(promise_name(line.promise()));
-            placed.push((place, Section { name, rows }));
+    fn title(&self) -> String {
+        match blocks(self).next() {
+            Some(first) => format!("{}: {}", self.headline, first.headline),
+            None => self.headline.clone(),
         }
-
-        let (place, rows) = select_rows(self, |reason| !belongs_to_any_promise(reason, self));
-        if !rows.is_empty() {
-            placed.push((place, Section { name: None, rows }));
-        }
-
-        placed.sort_by_key(|(place, _)| *place);
-        let mut sections = Vec::from_iter(placed.into_iter().map(|(_, section)| section));
-        show_remedies_once(&mut sections);
-
-        if let Some(section) = effect_section(self) {
-            sections.insert(0, section);
-        }
-        sections
     }
 
-    fn details(&self) -> Section<'_> {
-        let details = self
-            .reasons
-            .iter()
-            .filter(|reason| is_note_with_visibility(reason, Visibility::Detail));
-        Section {
-            name: None,
-            rows: details.map(Row::of_reason).collect(),
+    fn parts(&self) -> Vec<Vec<Row>> {
+        let mut parts = Vec::new();
+        for reason in blocks(self) {
+            let harm = (!parts.is_empty()).then(|| Row::new("also", [reason.headline.clone()]));
+            let mut rows = Vec::from_iter(harm.into_iter().chain(reason.rows()));
+            // With a second block, the answer would stay what it is.
+            if let (true, Some(number), 1) =
+                (reason.can_accept, reason.problem, blocks(self).count())
+            {
+                let accept = shell!("quorate mute {} --accept --for 30d", number);
+                rows.push(Row::new("or", [format!("Live with it: `{accept}`")]));
+            }
+            parts.push(rows);
         }
+        if self.answer() == Answer::Go {
+            parts.push(promises(self));
+        }
+
+        for note in notes(self, Visibility::Shown) {
+            parts.push(vec![Row::new("note", [note_line(note)])]);
+        }
+        if self.answer() == Answer::Go {
+            parts.extend(not_checked(self).map(|row| vec![row]));
+        }
+        parts
+    }
+
+    fn background(&self) -> Vec<Row> {
+        let objections = self.reasons.iter().filter(|it| it.answer() != Answer::Go);
+        let mut effects = Vec::new();
+        for reason in objections.filter(|it| it.visibility() == Visibility::Covered) {
+            if !effects.contains(&reason.headline) {
+                effects.push(reason.headline.clone());
+            }
+        }
+
+        let mut rows = vec![Row::new("and", effects)];
+        if self.answer() != Answer::Go {
+            rows.extend(promises(self).into_iter().chain(not_checked(self)));
+        }
+        for note in notes(self, Visibility::Detail) {
+            rows.push(Row::new("note", [note_line(note), note.step.clone()]));
+        }
+
+        let evidence = Vec::from_iter(self.reasons.iter().flat_map(|it| it.evidence.clone()));
+        rows.push(Row::new("seen", evidence_lines(&evidence)));
+        rows.retain(|row| !row.lines.is_empty());
+        rows
+    }
+
+    fn to_text(&self, is_verbose: bool, width: Option<usize>) -> String {
+        let first = escape_unprintable(&format!("{} - {}", self.answer().word(), self.title()));
+        let parts = self.parts();
+
+        // The last row is kept for what is left out. That is milder than all above it.
+        let mut used = wrap(&first, 2, Some(COLUMNS)).lines().count();
+        let fitting = parts.iter().take_while(|rows| {
+            used += block::to_text(rows, 2, Some(COLUMNS)).lines().count();
+            is_verbose || used < MAX_ROWS
+        });
+        let shown = fitting.count().max(1).min(parts.len());
+        let (mut rows, mut last) = (
+            Vec::from_iter(parts.iter().take(shown).flatten().cloned()),
+            Vec::new(),
+        );
+
+        match (
+            blocks(self).count().saturating_sub(shown),
+            parts.len() - shown,
+        ) {
+            (_, 0) => {}
+            (0, notes) => last.push(format!("{}: -v", counted(notes, "more note"))),
+            (reasons, _) => last.push(format!("{}: -v", counted(reasons, "more reason"))),
+        }
+        if self.answer() == Answer::Go && self.valid_ms > 0 {
+            last.push(format!(
+                "this answer is valid for {} s",
+                self.valid_ms / 1_000
+            ));
+        }
+        if is_verbose {
+            rows.extend(self.background());
+            last.extend(
+                self.id
+                    .iter()
+                    .map(|id| format!("to report it: `{}`", shell!("quorate export {}", id))),
+            );
+        }
+
+        let mut text = wrap(&first, 2, width) + &block::to_text(&rows, 2, width);
+        if !last.is_empty() {
+            text += &wrap(&format!("  {}", last.join("; ")), 4, width);
+        }
+        text
     }
 }
 
-/// Returns the section that says which paths the action takes down. Only a WARN gets it, because
-/// its warnings can be about faults that exist anyway.
-fn effect_section(verdict: &Verdict) -> Option<Section<'_>> {
+/// Returns one reason for each independent cause. One with an unknown visibility counts.
+pub fn blocks(verdict: &Verdict) -> impl Iterator<Item = &Reason> {
+    let all = verdict.reasons.iter();
+    all.filter(|it| it.answer() != Answer::Go && it.visibility() != Visibility::Covered)
+}
+
+fn notes(verdict: &Verdict, visibility: Visibility) -> impl Iterator<Item = &Reason> {
+    let all = verdict.reasons.iter();
+    all.filter(move |it| it.answer() == Answer::Go && it.visibility() == visibility)
+}
+
+fn note_line(note: &Reason) -> String {
+    match note.problem {
+        Some(number) => format!("{} (#{number})", note.one_line()),
+        None => note.one_line(),
+    }
+}
+
+fn not_checked(verdict: &Verdict) -> impl Iterator<Item = Row> {
+    let gaps = verdict.not_checked.iter();
+    gaps.map(|gap| Row::new("note", [format!("not checked: {gap}")]))
+}
+
+/// Returns the promises that no reason speaks against.
+fn promises(verdict: &Verdict) -> Vec<Row> {
     let mut rows = Vec::new();
-    for reason in &verdict.reasons {
-        if reason.kind == ReasonKind::PathsGone.name() {
-            rows.push(Row::of_reason(reason));
-        }
-    }
-
-    let name = Some("effect");
-    (verdict.answer() == Answer::Warn && !rows.is_empty()).then_some(Section { name, rows })
-}
-
-/// Returns the place of the first selected reason that is no note, or `LAST_PLACE`, and the
-/// rows of the selected reasons.
-fn select_rows(verdict: &Verdict, select: impl Fn(&Reason) -> bool) -> (usize, Vec<Row<'_>>) {
-    let mut place = LAST_PLACE;
-    let mut rows = Vec::new();
-    for (index, reason) in verdict.reasons.iter().enumerate() {
-        if !select(reason) {
-            continue;
-        }
-
-        if reason.answer() != Answer::Go {
-            place = place.min(index);
-        }
-        if !is_hidden(reason) {
-            rows.push(Row::of_reason(reason));
-        }
-    }
-    (place, rows)
-}
-
-fn belongs_to_promise(reason: &Reason, line: &PromiseLine) -> bool {
-    reason.promise == Some(line.promise)
-}
-
-fn belongs_to_any_promise(reason: &Reason, verdict: &Verdict) -> bool {
-    verdict
-        .promises
-        .iter()
-        .any(|line| belongs_to_promise(reason, line))
-}
-
-fn is_hidden(reason: &Reason) -> bool {
-    is_note_with_visibility(reason, Visibility::Detail)
-        || is_note_with_visibility(reason, Visibility::Covered)
-}
-
-fn is_note_with_visibility(reason: &Reason, visibility: Visibility) -> bool {
-    reason.answer() == Answer::Go && reason.visibility() == visibility
-}
-
-fn promise_name(promise: Promise) -> &'static str {
-    match promise {
-        Promise::Quorum => "quorum",
-        Promise::Network => "network",
-        Promise::Guests => "guests",
-        Promise::Return => "return",
-        Promise::Unspecified => "other",
-    }
-}
-
-/// Keeps each remedy only below the first run of reasons that have it.
-fn show_remedies_once(sections: &mut [Section<'_>]) {
-    let mut shown = Vec::new();
-    for section in sections {
-        let mut rows = section.rows.iter_mut().peekable();
-        while let Some(row) = rows.next() {
-            let remedy = row.remedy();
-            let follows = rows.peek().is_some_and(|next| next.remedy() == remedy);
-            row.shows_remedy = !follows && !shown.contains(&remedy);
-            if row.shows_remedy {
-                shown.push(remedy);
-            }
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use expect_test::expect;
-
-    use super::*;
-
-    fn reason(answer: Answer, promise: Option<i32>, headline: &str, remedy: &str) -> Reason {
-        Reason {
-            answer: answer.into(),
-            promise,
-            headline: headline.to_owned(),
-            remedy: vec![remedy.to_owned()],
-            // A reason that is no note must be shown whatever this says.
-            visibility: Visibility::Covered.into(),
-            ..Reason::default()
-        }
-    }
-
-    #[test]
-    fn warning_begins_with_the_effect() {
-        let network = Some(Promise::Network.into());
-        let mut verdict = Verdict {
-            reasons: vec![
-                reason(Answer::Warn, network, "port a", "test"),
-                Reason {
-                    kind: ReasonKind::PathsGone.name().to_owned(),
-                    ..reason(Answer::Go, None, "link 0 is down meanwhile", "")
-                },
-            ],
-            ..Verdict::default()
+    for promise in &verdict.promises {
+        let name = match promise.promise() {
+            Promise::Quorum => "quorum",
+            Promise::Network => "network",
+            Promise::Guests => "guests",
+            Promise::Return => "return",
+            Promise::Unspecified => "other",
         };
-
-        for (answer, first) in [
-            (Answer::Warn, "link 0 is down meanwhile"),
-            (Answer::NoGo, "port a"),
-        ] {
-            verdict.set_answer(answer);
-            assert_eq!(verdict.sections()[0].rows[0].lines, [first]);
+        let mut lines = promise.lines.clone();
+        match (promise.answer, lines.first_mut()) {
+            (None, Some(why)) => *why = format!("not checked: {why}"),
+            (None, None) => lines.push("not checked".to_owned()),
+            (Some(_), _) => {}
         }
+        rows.push(Row::new(name, lines));
     }
-
-    #[test]
-    fn every_objection_is_shown_and_each_remedy_once() {
-        let line = |promise: Promise, answer: Answer| PromiseLine {
-            promise: promise.into(),
-            answer: Some(answer.into()),
-            lines: vec!["line".to_owned()],
-        };
-        let network = Some(Promise::Network.into());
-        let verdict = Verdict {
-            promises: vec![
-                line(Promise::Quorum, Answer::Go),
-                line(Promise::Network, Answer::Warn),
-                line(Promise::Guests, Answer::Unspecified),
-            ],
-            reasons: vec![
-                reason(Answer::NoGo, None, "maintenance", "wait"),
-                reason(Answer::Warn, network, "port a", "test"),
-                reason(Answer::Warn, network, "port b", "test"),
-                reason(Answer::Warn, network, "port c", "wait"),
-                reason(Answer::Warn, Some(99), "newer promise", "upgrade"),
-                reason(Answer::Go, network, "covered", "none"),
-            ],
-            ..Verdict::default()
-        };
-        let mut text = String::new();
-        for section in verdict.sections() {
-            for row in &section.rows {
-                let name = section.name.unwrap_or("-");
-                let remedy = row.remedy().filter(|_| row.shows_remedy);
-                text += &format!("{name} {}: {} {remedy:?}\n", row.word(), row.lines[0]);
-            }
-        }
-        expect![[r#"
-            - no-go: maintenance Some(["wait"])
-            - warning: newer promise Some(["upgrade"])
-            network warning: port a None
-            network warning: port b Some(["test"])
-            network warning: port c None
-            quorum ok: line None
-            guests unknown: line None
-        "#]]
-        .assert_eq(&text);
-    }
+    rows
 }

@@ -1196,6 +1196,9 @@ pub struct CheckRequest {
     /// Set by programs that poll. The verdict is not saved, no ssh login is tried, and Ceph is not asked, so a node with Ceph daemons gets UNKNOWN at best.
     #[prost(bool, tag = "6")]
     pub is_watch: bool,
+    /// Uses no earlier answer of Ceph and no earlier ssh login, as far as the agents' limits allow. `Begin` always does so.
+    #[prost(bool, tag = "7")]
+    pub is_fresh: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PreviewRequest {
@@ -1246,13 +1249,13 @@ pub struct Verdict {
     /// The answer in words, such as `safe to reboot pve-03`.
     #[prost(string, tag = "4")]
     pub headline: ::prost::alloc::string::String,
-    /// The main reason, such as `7 of 8 votes remain, 5 needed`.
+    /// The harm and the cause of the first block. For a GO, the votes: `7 of 8 votes remain, 5 needed`.
     #[prost(string, tag = "5")]
     pub summary: ::prost::alloc::string::String,
     /// Answer, headline and summary in one line, for logs and lists.
     #[prost(string, tag = "6")]
     pub sentence: ::prost::alloc::string::String,
-    /// The most serious first. Among warnings, the most specific first.
+    /// One block for each independent cause, the worst first, each followed by the reasons that it covers. Then the notes.
     #[prost(message, repeated, tag = "7")]
     pub reasons: ::prost::alloc::vec::Vec<Reason>,
     /// How long the verdict is valid after it arrives.
@@ -1264,7 +1267,7 @@ pub struct Verdict {
     /// One line for each promise, in the order of `Promise`.
     #[prost(message, repeated, tag = "10")]
     pub promises: ::prost::alloc::vec::Vec<PromiseLine>,
-    /// What the verdict does not cover, such as `firmware`. It has no effect on the answer, and can be empty.
+    /// What cannot be checked here and now. It has no effect on the answer, and is empty in a healthy cluster.
     #[prost(string, repeated, tag = "11")]
     pub not_checked: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1286,7 +1289,7 @@ pub struct PromiseLine {
         serialize_with = "crate::json::field::word::<crate::v1::Answer, _>"
     )]
     pub answer: ::core::option::Option<i32>,
-    /// For GO, what was checked, a line each. Without an answer, why it was not, or empty. Otherwise the headline of the promise's first reason.
+    /// For GO, what was checked, a line each. Without an answer, why it was not, or empty. Otherwise empty.
     #[prost(string, repeated, tag = "3")]
     pub lines: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1299,20 +1302,17 @@ pub struct Reason {
     pub kind: ::prost::alloc::string::String,
     #[prost(message, optional, tag = "2")]
     pub subject: ::core::option::Option<Subject>,
-    /// The news, in about twelve words at most.
+    /// Who would suffer. If that is not known, or nobody would, it is the cause.
     #[prost(string, tag = "3")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences, a line each.
-    #[prost(string, repeated, tag = "4")]
-    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The part at fault. Empty if the headline says it all.
+    #[prost(string, tag = "14")]
+    pub cause: ::prost::alloc::string::String,
+    /// The one thing to do first, and what not to do. It can be empty.
+    #[prost(string, tag = "15")]
+    pub step: ::prost::alloc::string::String,
     #[prost(message, repeated, tag = "5")]
     pub people: ::prost::alloc::vec::Vec<Attribution>,
-    /// The guests that are hurt now, the worst first; at most 100.
-    #[prost(message, repeated, tag = "20")]
-    pub guests: ::prost::alloc::vec::Vec<HurtGuest>,
-    /// What to do, step by step.
-    #[prost(string, repeated, tag = "6")]
-    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The best answer that this reason allows. That of a note is GO.
     #[prost(enumeration = "Answer", tag = "8")]
     #[serde(
@@ -1325,22 +1325,18 @@ pub struct Reason {
     /// The rule that found the problem, if a rule did.
     #[prost(string, optional, tag = "10")]
     pub rule: ::core::option::Option<::prost::alloc::string::String>,
-    /// Not set if the reason belongs to no promise, such as another maintenance.
-    #[prost(enumeration = "Promise", optional, tag = "11")]
-    #[serde(
-        rename = "promise",
-        serialize_with = "crate::json::field::word::<crate::v1::Promise, _>"
-    )]
-    pub promise: ::core::option::Option<i32>,
     #[prost(enumeration = "Visibility", tag = "12")]
     #[serde(
         rename = "visibility",
         serialize_with = "crate::json::field::word::<crate::v1::Visibility, _>"
     )]
     pub visibility: i32,
-    /// The open problem that causes it. If it can be accepted, then by this number.
+    /// The open problem that causes it. Its page has the evidence.
     #[prost(uint64, optional, tag = "13")]
     pub problem: ::core::option::Option<u64>,
+    /// Whether accepting that problem turns this reason, and all that it covers, into notes.
+    #[prost(bool, tag = "16")]
+    pub can_accept: bool,
 }
 /// A reading that supports a reason or a problem.
 #[derive(serde::Serialize)]
@@ -1620,10 +1616,10 @@ pub struct TestFinding {
     pub subject: ::core::option::Option<Subject>,
     #[prost(string, tag = "2")]
     pub headline: ::prost::alloc::string::String,
-    #[prost(string, repeated, tag = "3")]
-    pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    #[prost(string, repeated, tag = "4")]
-    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "5")]
+    pub cause: ::prost::alloc::string::String,
+    #[prost(string, tag = "6")]
+    pub step: ::prost::alloc::string::String,
 }
 #[derive(serde::Serialize)]
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1949,19 +1945,20 @@ impl Promise {
         }
     }
 }
-/// Whether to show a reason below the lines of the promises. Only notes and repetitions are left out.
+/// Where a reason is shown.
 #[derive(serde::Serialize)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Visibility {
     #[serde(rename = "unknown")]
     Unspecified = 0,
+    /// As a block, or as a note below a GO.
     #[serde(rename = "shown")]
     Shown = 1,
     /// Background, shown on request.
     #[serde(rename = "detail")]
     Detail = 2,
-    /// Another line of the verdict says the same.
+    /// The block before it has the same cause, or a promise's line says the same.
     #[serde(rename = "covered")]
     Covered = 3,
 }
@@ -5624,6 +5621,9 @@ pub struct WhatIfResponse {
     /// What fails, for people: `switch sw-a dies`, `nothing fails`.
     #[prost(string, tag = "2")]
     pub premise: ::prost::alloc::string::String,
+    /// The worst that happens to quorum, guests or networks, in the words of a verdict. Empty if all of them stay.
+    #[prost(string, tag = "16")]
+    pub harm: ::prost::alloc::string::String,
     /// The outcome as far as it is certain.
     #[prost(enumeration = "Rank", tag = "3")]
     #[serde(
@@ -7666,16 +7666,20 @@ pub struct DiagnosisEntry {
     pub rule: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(message, optional, tag = "4")]
     pub subject: ::core::option::Option<Subject>,
+    /// Who suffers, the worst first. If nobody does, it is the cause.
     #[prost(string, tag = "5")]
     pub headline: ::prost::alloc::string::String,
-    /// Numbers, lists and consequences, a line each.
+    /// The part at fault. Empty if the headline says it all.
+    #[prost(string, tag = "15")]
+    pub cause: ::prost::alloc::string::String,
+    /// The one thing to do first. It can be empty.
+    #[prost(string, tag = "16")]
+    pub step: ::prost::alloc::string::String,
+    /// The evidence that is no single reading, such as the values behind a piece of advice.
     #[prost(string, repeated, tag = "6")]
     pub details: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     #[prost(message, repeated, tag = "7")]
     pub evidence: ::prost::alloc::vec::Vec<Evidence>,
-    /// What to do, step by step.
-    #[prost(string, repeated, tag = "8")]
-    pub remedy: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The findings that this one explains, the worst first.
     #[prost(message, repeated, tag = "10")]
     pub effects: ::prost::alloc::vec::Vec<DiagnosisEntry>,
@@ -7686,7 +7690,7 @@ pub struct DiagnosisEntry {
     /// The guests that are hurt now, the worst first; at most 100.
     #[prost(message, repeated, tag = "12")]
     pub guests: ::prost::alloc::vec::Vec<HurtGuest>,
-    /// The subjects on other nodes that have the same fault. Headline, detail and remedy include them.
+    /// The subjects on other nodes that have the same fault. The headline or the cause names them.
     #[prost(message, repeated, tag = "13")]
     pub other_subjects: ::prost::alloc::vec::Vec<Subject>,
     /// The address of the section in Proxmox's manual that recommends the remedy.

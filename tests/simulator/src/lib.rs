@@ -7,6 +7,7 @@
 mod description;
 mod event;
 mod files;
+pub mod readable;
 mod simulator;
 mod unit_edit;
 

@@ -51,9 +51,10 @@ pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
 
     let (mut entries, mut failed, mut unanswered) = (Vec::new(), Vec::new(), 0);
     let mut neutral_answers = BTreeMap::<_, usize>::new();
-    let (mut lengths, mut first_steps) = (Vec::new(), Vec::new());
+    let (mut lengths, mut first_steps, mut rows) = (Vec::new(), Vec::new(), Vec::new());
     for result in results {
         lengths.extend(result.alert_lengths);
+        rows.extend(result.refusal_rows);
         first_steps.extend(result.first_steps);
         entries.push(result.entry);
         failed.extend(result.regressions);
@@ -75,7 +76,17 @@ pub(crate) fn run(names: &[String], other_build: Option<&Path>) -> Result<()> {
         if median > readable::MAX_MEDIAN_WORDS {
             failed.push(format!("the median alert has {median} words"));
         }
-        let section = steps::section(&mut first_steps, followed);
+        rows.sort_unstable();
+        if let Some(median) = rows
+            .get(rows.len() / 2)
+            .filter(|it| **it > readable::MAX_MEDIAN_ROWS)
+        {
+            failed.push(format!("the median refusal has {median} rows"));
+        }
+
+        let scores = Vec::from_iter(entries.iter().filter_map(Entry::score));
+        let section =
+            steps::section(&mut first_steps, followed) + &readable::verdict_section(&scores, &rows);
         failed.extend(
             scoreboard::check_steps(&section)
                 .err()
@@ -90,6 +101,7 @@ struct ReplayedTrial {
     entry: Entry,
     regressions: Vec<String>,
     alert_lengths: Vec<usize>,
+    refusal_rows: Option<usize>,
     first_steps: Vec<FirstStep>,
     unanswered: usize,
     neutral_families: Vec<&'static str>,
@@ -140,6 +152,8 @@ fn replay_trial(
         entry: Entry::new(&again.trial, false, Outcome::Finished(score)),
         regressions,
         alert_lengths: readable::lengths(&replay),
+        refusal_rows: Some(again.verdict.text.lines().count())
+            .filter(|rows| *rows > 0 && again.verdict.answer != Answer::Go),
         first_steps: steps::score(&again, &replay, followed),
         unanswered: replay.unanswered,
         neutral_families,

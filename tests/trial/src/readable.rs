@@ -1,15 +1,19 @@
-//! Checks that alerts are short, and that they say the worst.
+//! Checks that alerts and verdicts are short, and that they say the worst.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use site::readable::{PrintedVerdict, repeats_a_clause};
 
-use crate::record::{MessageKind, Need, Phase, Record};
+use crate::plan::FailureKind;
+use crate::record::{Answer, MessageKind, Need, Phase, Record};
 use crate::replay::{Replay, SentMessage};
+use crate::run::Score;
 
 const MAX_LINES: usize = 5;
 const MAX_WORDS: usize = 60;
 pub(crate) const MAX_MEDIAN_WORDS: usize = 35;
+pub(crate) const MAX_MEDIAN_ROWS: usize = 5;
 /// What a phone shows of a notification.
 const PREVIEW_CHARS: usize = 80;
 
@@ -32,6 +36,10 @@ pub(crate) fn flaws(record: &Record, replay: &Replay) -> Vec<String> {
         flaws.extend(flaw(sent).map(|flaw| format!("{name}: this {flaw}:\n{}", sent.text)));
     }
 
+    let verdict = &record.verdict;
+    flaws
+        .extend(verdict_flaw(record).map(|flaw| format!("{name}: this {flaw}:\n{}", verdict.text)));
+
     let mut told = BTreeSet::new();
     for phase in &record.phases {
         // A guest that follows the first ones is an edit, so that each does not page again.
@@ -47,6 +55,53 @@ pub(crate) fn flaws(record: &Record, replay: &Replay) -> Vec<String> {
         }
     }
     flaws
+}
+
+fn verdict_flaw(record: &Record) -> Option<&'static str> {
+    let (verdict, trial) = (&record.verdict, &record.trial);
+    let objections = verdict.reasons.iter().filter(|it| it.answer != Answer::Go);
+    let printed = PrintedVerdict {
+        text: &verdict.text,
+        harms: objections
+            .map(|it| (&*it.headline, it.answer == verdict.answer))
+            .collect(),
+        faults: &String::from_iter(trial.events.iter().map(ToString::to_string)),
+    };
+    printed.flaw()
+}
+
+/// Returns the section of the scoreboard about the verdicts of the saved trials.
+pub(crate) fn verdict_section(scores: &[&Score], refusal_rows: &[usize]) -> String {
+    let harmless = Vec::from_iter(scores.iter().filter(|score| !score.is_harmful));
+    let count = |answer, is_needless| {
+        let fits = |it: &&&&Score| {
+            it.answer == answer && it.has(FailureKind::NeedlessRefusal) == is_needless
+        };
+        harmless.iter().filter(fits).count()
+    };
+    let (go, needed, needless) = (
+        count(Answer::Go, false),
+        count(Answer::Warn, false),
+        count(Answer::Warn, true),
+    );
+    let (all, refusals) = (harmless.len(), refusal_rows.len());
+    let (median, most) = (
+        refusal_rows.get(refusals / 2).unwrap_or(&0),
+        refusal_rows.last().unwrap_or(&0),
+    );
+
+    format!(
+        "## Verdicts\n\n\
+         The actions that did no harm, in a replay of all saved trials. Most followed a fault. A WARN is needless \
+         if the action had none of the [risks](reference/commands.md#verdicts) that it is for.\n\n\
+         | answer | harmless actions |\n| --- | --: |\n\
+         | **a plain GO** | {go} of {all} |\n\
+         | WARN of a real risk | {needed} of {all} |\n\
+         | needless WARN | {needless} of {all} |\n\
+         | UNKNOWN or NO-GO | {} of {all} |\n\n\
+         The {refusals} answers other than GO take {median} rows of a terminal in the median, and {most} at most.\n\n",
+        all - go - needed - needless
+    )
 }
 
 fn id_of(guest: &Value) -> Option<u64> {
@@ -82,17 +137,6 @@ fn flaw(sent: &SentMessage) -> Option<&'static str> {
     let preview = String::from_iter(title.chars().take(PREVIEW_CHARS));
     let has_harm = signs.iter().any(|sign| preview.contains(sign));
     (!has_harm).then_some("does not begin with its worst harm")
-}
-
-fn repeats_a_clause(text: &str) -> bool {
-    let text = text.replace(". ", "\n");
-    let clauses = text
-        .split(['\n', ';', ':'])
-        .map(|it| it.trim_matches([' ', '.']));
-    let mut seen = BTreeSet::new();
-    clauses
-        .filter(|clause| clause.split_whitespace().count() >= 3)
-        .any(|clause| !seen.insert(clause))
 }
 
 /// Returns the guests that are really cut off at the end of a phase, and that a problem lists.

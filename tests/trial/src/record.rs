@@ -225,6 +225,9 @@ const ASSUMED_PATH_KINDS: [&str; 2] = ["path-unproven", "standby-untested"];
 pub(crate) struct Verdict {
     pub(crate) answer: Answer,
     pub(crate) sentence: String,
+    /// Only a replay has it, as the terminal prints it.
+    #[serde(default, skip_serializing)]
+    pub(crate) text: String,
     pub(crate) reasons: Vec<Reason>,
 }
 

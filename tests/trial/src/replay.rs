@@ -163,6 +163,7 @@ impl Replay {
         record.verdict = last_between(&self.verdicts, since, i64::MAX).unwrap_or(Verdict {
             answer: Answer::Unknown,
             sentence: "UNKNOWN - the recording has no check".to_owned(),
+            text: String::new(),
             reasons: Vec::new(),
         });
         record

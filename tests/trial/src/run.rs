@@ -127,6 +127,7 @@ impl Score {
         let mut constant_answers = BTreeMap::new();
         for answer in [Answer::Go, Answer::Warn, Answer::Unknown] {
             let verdict = Verdict {
+                text: String::new(),
                 answer,
                 sentence: String::new(),
                 reasons: Vec::new(),

@@ -221,6 +221,7 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
             };
             events
                 .iter()
+                .filter(|event| is_risk_to_action(event, record))
                 .any(|event| warns_of(event) || (event.is_fault() && on_node(event)))
                 || warned_of
                     .iter()
@@ -243,6 +244,39 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
                 format!("{sentence}; it broke: {first}{more}"),
             ))
         }
+    }
+}
+
+/// Whether an event gives a harmless action a risk that is worth a WARN: guests or traffic go onto something
+/// unreliable, one more failure would cost quorum or Ceph's writes, or the target's return is in doubt.
+fn is_risk_to_action(event: &Event, record: &Record) -> bool {
+    let (site, action) = (&record.trial.site, &record.trial.action);
+    // The traffic of a switch, or of a changed network, can move anywhere.
+    let Action::Reboot(target) = action else {
+        return true;
+    };
+
+    let broken = Vec::from_iter(before_action(record).broken_since(&record.healthy.truth));
+    let has_cost_a_need = broken.iter().any(|need| need.is_promised());
+    let has_ceph = record
+        .healthy
+        .truth
+        .working
+        .iter()
+        .any(|it| matches!(it, Need::CephWrite(_)));
+    match event {
+        Event::Port(_, port) if port.node == *target => has_cost_a_need,
+        Event::Port(PortFault::CableCut, port) => {
+            let is_bonded = site
+                .ports()
+                .any(|(own, card)| own == *port && card.bond.is_some());
+            let thins_corosync = is_bonded || broken.iter().any(|it| matches!(it, Need::Ring(..)));
+            // From five nodes on, a reboot leaves a vote to spare.
+            has_cost_a_need || has_ceph || (thins_corosync && site.nodes < 5)
+        }
+        Event::Units(_, node) => node == target,
+        Event::StorageStops(_) => broken.iter().any(|need| need.guest().is_some()),
+        _ => true,
     }
 }
 

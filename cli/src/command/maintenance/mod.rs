@@ -240,7 +240,7 @@ fn render_begin(
         ..response.verdict.clone().unwrap_or_default()
     };
 
-    let mut text = verdict::render(&verdict, width) + "\n";
+    let mut text = verdict::render(&verdict, false, width) + "\n";
     text += &outcome::render(&response.outcome.clone().unwrap_or_default(), width);
     if let Some(maintenance) = response.maintenance.as_ref().filter(|_| response.is_done()) {
         text += &terminal::wrap_all(&next_steps(maintenance, action, &verdict), 5, width);

@@ -6,6 +6,7 @@ use anstyle::Style;
 use facts::name::list::listed;
 use facts::text::counted;
 use proto::v1::{self, FrameTestState};
+use views::block::HasBlock;
 use views::layout::network;
 
 use crate::client::{Client, ClientArgs, ClientError};
@@ -112,8 +113,7 @@ fn render_results(results: &v1::TestNetworkResponse, width: Option<usize>) -> (u
 
     for found in results.faults.iter().chain(&results.stops) {
         text += &render_bullet(&found.headline, width);
-        text += &terminal::render_below(&found.details, width);
-        text += &terminal::render_remedy(&found.remedy, width);
+        text += &views::block::to_text(&found.rows(), 4, width);
     }
     if results.faults.is_empty() {
         text += &render_section("Not proven", results.unproven.iter().cloned(), width);
@@ -248,14 +248,14 @@ mod tests {
         results.faults.push(v1::TestFinding {
             subject: None,
             headline: "sw-b\n port 7 does not carry VLAN 30".to_owned(),
-            details: vec!["a failover would break that traffic".to_owned()],
-            remedy: vec!["Add it.".to_owned()],
+            cause: "a failover would break that traffic".to_owned(),
+            step: "Add it.".to_owned(),
         });
         expect![[r#"
             FAILED - 1 problem; 6 paths passed
               - sw-b\n port 7 does not carry VLAN 30
-                a failover would break that traffic
-                What to do: Add it.
+                why   a failover would break that traffic
+                do    Add it.
 
             Not tested
               - pve-01 nic2: the link has not been up for a minute

@@ -2,7 +2,7 @@
 
 use facts::name::identity::short_name;
 use proto::v1::{self, RolloutNodeState, RolloutState};
-use views::convert::HasText;
+use views::block::{self, HasBlock};
 use views::convert::RolloutExt;
 use views::convert::RolloutNodeExt;
 
@@ -33,7 +33,7 @@ pub(super) fn render(rollout: &v1::Rollout, width: Option<usize>) -> String {
             ..verdict.clone()
         };
         text += "\n";
-        text += &verdict::render(&verdict, width);
+        text += &verdict::render(&verdict, false, width);
     }
 
     if let Some(next) = rollout.next_node()
@@ -64,9 +64,9 @@ fn render_later_obstacles(rollout: &v1::Rollout, width: Option<usize>) -> String
         } else {
             BAD
         };
-        let words = format!("  {nodes}: {}", reason.text().attributed());
+        let words = format!("  {nodes}: {}", reason.headline);
         text += &styled(style, &words, 4, width);
-        text += &terminal::render_remedy(&reason.remedy, width);
+        text += &block::to_text(&reason.rows(), 4, width);
     }
     text
 }

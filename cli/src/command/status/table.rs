@@ -178,7 +178,7 @@ impl StatusText<'_> {
 
         let width = Some(self.width);
         if !problem.is_recovering() {
-            text += &terminal::render_below(&problem.text().body_lines(), width);
+            text += &terminal::render_below(&problem.body_lines(), width);
         }
         match problem.why_not_found() {
             Some(why) => text + &terminal::render_below(&[why], width),

@@ -8,6 +8,8 @@ use std::process::ExitCode;
 use proto::v1::failure::Part;
 use proto::v1::{self, ThingKind};
 
+use views::block::{self, Row};
+
 use crate::client::{Client, ClientArgs, ClientError, ClusterArg};
 use crate::command::targets;
 use crate::render::answer::OutputArgs;
@@ -103,6 +105,7 @@ fn render_simulation(simulation: &v1::WhatIfResponse, width: Option<usize>) -> S
     let worst = simulation.worst();
     let result = format!("Result: {}", simulation.rank().label_with_worst(worst));
     text += &terminal::styled(rank::style(worst), &result, 2, width);
+    text += &block::to_text(&[Row::new("harm", [simulation.harm.clone()])], 2, width);
 
     for line in &simulation.explanation {
         text += &terminal::wrap(&format!("  - {}", terminal::escape(line)), 4, width);

@@ -247,7 +247,7 @@ fn add_weak_points(records: &mut Records, problems: &[v1::Problem], since_ms: i6
 
     for problem in problems {
         if problem.closed_unix_ms.is_none() && is_weak_point(problem) {
-            let note = format!("Advice: {}.", problem.text());
+            let note = format!("Advice: {}.", problem.one_line());
             records.notes.push(Line::new(note).foreign());
         }
     }

@@ -12,7 +12,6 @@ use judge::finding::Severity;
 use prost::Message as _;
 use proto::v1;
 use serde_json::Value;
-use views::convert::HasText as _;
 
 use crate::simulation::START_UNIX_MS;
 use crate::simulation::store::{Log, Observation};
@@ -90,7 +89,10 @@ impl Transcript {
             ),
             None => "open".to_owned(),
         };
-        let mut text = format!("        #{} {state}: {}", problem.number, problem.text());
+        let mut text = format!("        #{} {state}: {}", problem.number, problem.headline);
+        if !problem.cause.is_empty() {
+            write!(text, ": {}", problem.cause).unwrap();
+        }
 
         let notes = [Some(problem.cost.join("; ")), problem.why_not_found()];
         for note in notes.into_iter().flatten().filter(|note| !note.is_empty()) {
@@ -98,7 +100,7 @@ impl Transcript {
         }
         for effect in problem.effects() {
             let state = if effect.is_over { "over: " } else { "" };
-            write!(text, "{INDENT}- {state}{}", effect.text()).unwrap();
+            write!(text, "{INDENT}- {state}{}", effect.headline).unwrap();
         }
         self.write(&text);
     }

@@ -9,7 +9,7 @@ use super::planner::AlertInput;
 use crate::problem::{CloseReason, FindingRecord};
 use health::element::Element;
 use health::words::News;
-use judge::finding::text::format_duration;
+use health::words::format_duration;
 use judge::finding::{Finding, Severity};
 
 pub(super) struct Composer<'a> {

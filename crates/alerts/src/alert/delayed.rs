@@ -4,7 +4,7 @@ use super::compose::news_of;
 use super::message::{Message, MessageKind, sanitize_line, sanitize_news};
 use super::planner::AlertInput;
 use health::words::Loss;
-use judge::finding::text::format_duration;
+use health::words::format_duration;
 
 /// A younger message is sent as it was decided.
 const DELAYED_MS: i64 = 5_000;

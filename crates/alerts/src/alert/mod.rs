@@ -38,7 +38,7 @@ use weekly::Week;
 pub use clock::CLOCK_TOLERANCE_MS;
 pub use decide::{decide, decide_with_muted};
 pub use deliveries::AlertDelivery;
-pub use judge::finding::text::format_duration;
+pub use health::words::format_duration;
 pub use message::{Alarm, Message, MessageKind, MessageLine, cut};
 pub use mute::{Mute, MuteRefusal, MuteRequest, NewMute};
 pub use planner::AlertInput;

@@ -22,7 +22,7 @@ pub(super) fn due_rollout_message(
     }
 
     let head = FIRST_THREAD.saturating_add(rollout.number);
-    let progress = sanitize_news(&news.text.headline.as_str().into());
+    let progress = sanitize_news(&news.progress);
     let mut to = policy.weekly_receivers([input.cluster_name, input.cluster_id]);
     to.retain(|receiver| {
         let thread = alerts.thread(receiver, head);
@@ -33,12 +33,15 @@ pub(super) fn due_rollout_message(
     }
 
     let mut message = Message::about_cluster(MessageKind::Progress, "rollout", progress, input);
-    message.others = news
-        .text
-        .body_lines()
-        .iter()
-        .map(|it| sanitize_line(it))
-        .collect();
+    if let Some(obstacle) = &news.obstacle {
+        let lines = [
+            obstacle.title(),
+            obstacle.cause_line(),
+            obstacle.step_line(),
+        ];
+        let lines = lines.iter().filter(|line| !line.is_empty());
+        message.others = lines.map(|line| sanitize_line(line)).collect();
+    }
     message.began_unix_ms = rollout.began_unix_ms;
     if !policy.page.is_empty() {
         message.link = format!("{}/maintenance?cluster={}", policy.page, input.cluster_id);

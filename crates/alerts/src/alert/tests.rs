@@ -791,7 +791,8 @@ fn rollout_is_one_thread_with_one_message_for_each_change() {
             nodes: Vec::new(),
             cancelled: None,
             news: Some(Announcement {
-                text: headline.into(),
+                progress: headline.into(),
+                obstacle: None,
                 at_unix_ms: harness.now,
             }),
         });

@@ -15,10 +15,10 @@ use facts::proxmox::ha::Armed;
 use facts::report::{Facts as _, Family};
 use health::cluster::{Cluster, FreshNode, Node, Now};
 use health::state;
+use health::words::format_duration;
 use health::world::membership::{agreed_membership, id_of};
 use health::world::watchdog;
 use judge::finding::Prediction;
-use judge::finding::text::format_duration;
 use judge::scene::Scene;
 
 /// A node with an armed watchdog that goes silent this long after a loss was reset by it.

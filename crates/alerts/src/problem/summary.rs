@@ -9,8 +9,7 @@ use facts::name::NodeName;
 use health::cluster::settings::{SettingChange, can_be_cause};
 use health::element::Element;
 use health::state::HurtGuest;
-use health::words::{Loss, News, Step};
-use judge::finding::merge::OtherNodes;
+use health::words::{Loss, News, Step, same_on};
 use judge::finding::{Finding, Severity};
 use judge::rule::{InMaintenance, Urgency};
 
@@ -355,10 +354,10 @@ impl Line<'_> {
 
     /// The text for the end: `switch sw-b is back`.
     pub fn recovery(&self) -> String {
-        self.other_nodes().after(&self.first.said.recovery)
-    }
-
-    fn other_nodes(&self) -> OtherNodes<'_> {
-        OtherNodes::of_subjects(self.records.iter().map(|record| &record.subject))
+        let others = self.records.iter().skip(1);
+        same_on(
+            &self.first.said.recovery,
+            others.filter_map(|it| it.subject.node()),
+        )
     }
 }

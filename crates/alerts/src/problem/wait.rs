@@ -54,7 +54,7 @@ const TROUBLES_MS: i64 = 10_000;
 const HISTORY_ARRIVES_MS: i64 = 20_000;
 
 /// A node that was cut off has stale news when it returns: pvestatd needs two rounds to see a storage
-/// again (trial `repair-only-cable`). The price: a new fault in that time is told this much later.
+/// again (test `old_reading_of_a_returning_node_opens_nothing`). The price: a new fault in that time is told this much later.
 const CATCHES_UP_MS: u64 = 30_000;
 
 /// The ages of the findings, which decide when they open a finding.
@@ -331,6 +331,43 @@ mod tests {
     fn only_a_repeated_reading_opens_a_problem() {
         assert!(opens(true));
         assert!(!opens(false));
+    }
+
+    #[test]
+    fn old_reading_of_a_returning_node_opens_nothing() {
+        use health::cluster::ConnectionState::{Connected, Silent};
+
+        let seconds_until_open = |was_away: bool| {
+            let mut fixture = ClusterFixture::with_nodes(3);
+            fixture.advance_s(300);
+            if was_away {
+                fixture
+                    .connection("pve-02", Silent)
+                    .advance_s(120)
+                    .connection("pve-02", Connected);
+            }
+
+            let nas = Element::Storage("nas".to_owned());
+            let mut lost = finding_of(
+                rule::names::STORAGE_INACTIVE,
+                Severity::Critical,
+                nas,
+                "it is lost",
+            );
+            lost.evidence.clear();
+            let found = [lost.with_evidence(&name("pve-02"), Family::Storage, "not active")];
+
+            let (mut watch, mut problems) = (ProblemWatch::default(), Problems::default());
+            (0..60).find(|_| {
+                for step in watch.update(&problems, &found, &fixture.scene()) {
+                    problems.apply(&step);
+                }
+                fixture.advance_s(1);
+                problems.open().count() > 0
+            })
+        };
+        assert!(matches!(seconds_until_open(false), Some(..15)));
+        assert!(matches!(seconds_until_open(true), Some(25..)));
     }
 
     #[test]

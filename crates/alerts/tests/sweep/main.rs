@@ -10,6 +10,7 @@
 mod case;
 mod lab;
 mod promises;
+mod refusals;
 mod truth;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -58,7 +59,9 @@ fn hung_switch_can_be_taken_down_after_its_lldp_has_expired() {
     lab.play("switch sw-a is mute");
     lab.advance(300_000);
 
-    let Trial { verdict, untrue } = Work::TakeDown("sw-a".to_owned()).try_on(&lab);
+    let Trial {
+        verdict, untrue, ..
+    } = Work::TakeDown("sw-a".to_owned()).try_on(&lab);
     assert!(verdict.answer <= Answer::Warn, "{}", verdict.sentence());
     assert_eq!(untrue, []);
 }
@@ -221,6 +224,16 @@ fn sweep(cases: &[Case]) -> Vec<Outcome> {
         "verdicts: {answers:?}; {} with an untrue line",
         untrue_verdicts(&outcomes)
     );
+
+    let mut flaws = String::new();
+    for outcome in &outcomes {
+        for trial in &outcome.trials {
+            if let Some(flaw) = trial.flaw(&outcome.case.to_string()) {
+                flaws += &format!("{}: this {flaw}:\n{}", outcome.case, trial.text);
+            }
+        }
+    }
+    assert!(flaws.is_empty(), "{flaws}");
     outcomes
 }
 
@@ -246,7 +259,10 @@ fn print_outcome(outcome: &Outcome, is_verbose: bool) {
         println!("{text}");
     }
 
-    for Trial { verdict, untrue } in &outcome.trials {
+    for Trial {
+        verdict, untrue, ..
+    } in &outcome.trials
+    {
         if !untrue.is_empty() {
             println!(
                 "Untrue {untrue:?}: {}: {}",

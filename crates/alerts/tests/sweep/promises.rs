@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use health::element::Element;
 use judge::check::{Action, Answer, Promise, ReasonKind, Request, Verdict};
 use judge::testing::name;
+use site::readable::PrintedVerdict;
 use site::{Node, Simulator};
+use views::convert::IntoMessage;
+use views::verdict::{COLUMNS, VerdictLayout};
 
 use crate::lab::Lab;
 
@@ -21,8 +24,31 @@ pub(crate) enum Work {
 
 pub(crate) struct Trial {
     pub(crate) verdict: Verdict,
+    /// The verdict as a standard terminal shows it.
+    pub(crate) text: String,
     /// The good lines of a GO or WARN that did not come true.
     pub(crate) untrue: Vec<Promise>,
+}
+
+impl Trial {
+    /// Returns what is wrong with the form of the verdict. `faults` names the broken parts.
+    pub(crate) fn flaw(&self, faults: &str) -> Option<&'static str> {
+        let objections = self
+            .verdict
+            .reasons
+            .iter()
+            .filter(|it| it.answer > Answer::Go);
+        let harms = Vec::from_iter(objections.map(|it| (it.news.title(), it.answer)));
+        let harms = harms
+            .iter()
+            .map(|(harm, answer)| (harm.as_str(), *answer == self.verdict.answer));
+        PrintedVerdict {
+            text: &self.text,
+            harms: harms.collect(),
+            faults,
+        }
+        .flaw()
+    }
 }
 
 impl Work {
@@ -42,7 +68,8 @@ impl Work {
         all
     }
 
-    pub(crate) fn try_on(&self, lab: &Lab) -> Trial {
+    /// Asks for the verdict, and does no work.
+    pub(crate) fn judge(&self, lab: &Lab) -> Trial {
         let mut request = Request::of_nodes([], Action::Reboot);
         match self {
             Self::Reboot(node) => request.nodes.insert(name(&node.to_string())),
@@ -50,15 +77,24 @@ impl Work {
         };
 
         let verdict = lab.check(&request);
-        let mut untrue = Vec::new();
-        if matches!(verdict.answer, Answer::Go | Answer::Warn) {
-            untrue = self.broken_promises(&lab.simulator, &verdict);
-            untrue.retain(|broken| {
-                let mut lines = verdict.promises.iter();
+        let message: proto::v1::Verdict = verdict.clone().into_message();
+        Trial {
+            verdict,
+            text: message.to_text(false, Some(COLUMNS)),
+            untrue: Vec::new(),
+        }
+    }
+
+    pub(crate) fn try_on(&self, lab: &Lab) -> Trial {
+        let mut trial = self.judge(lab);
+        if trial.verdict.answer.allows_work() {
+            trial.untrue = self.broken_promises(&lab.simulator, &trial.verdict);
+            trial.untrue.retain(|broken| {
+                let mut lines = trial.verdict.promises.iter();
                 lines.any(|line| line.promise == *broken && line.answer == Some(Answer::Go))
             });
         }
-        Trial { verdict, untrue }
+        trial
     }
 
     /// Does the work on a copy of the site.

@@ -3,6 +3,7 @@
 //! names (`altname`), which can be longer than an interface name.
 
 use core::net::IpAddr;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use ipnet::IpNet;
@@ -87,6 +88,41 @@ impl Configuration {
     pub fn interface(&self, name: &str) -> Option<&Interface> {
         self.interfaces.iter().find(|known| known.name == name)
     }
+
+    /// Returns the lines that differ from `before`. A stanza that comes or goes is only its first line.
+    pub fn changed_lines<'a>(&'a self, before: &'a Self) -> Vec<ChangedLine<'a>> {
+        let all = before.interfaces.iter().chain(&self.interfaces);
+        let mut changed = Vec::new();
+        for interface in BTreeSet::from_iter(all.map(|own| own.name.as_str())) {
+            let [was, is] = [before, self].map(|files| {
+                let stanza = files.interface(interface);
+                stanza.map(Interface::lines).unwrap_or_default()
+            });
+
+            let mut keys = BTreeSet::from_iter(was.symmetric_difference(&is).map(|it| &*it.key));
+            if keys.contains("iface") {
+                keys = ["iface"].into();
+            }
+            for key in keys {
+                changed.push(ChangedLine {
+                    interface,
+                    key: key.to_owned(),
+                    old: was.difference(&is).find(|it| it.key == key).cloned(),
+                    new: is.difference(&was).find(|it| it.key == key).cloned(),
+                });
+            }
+        }
+        changed
+    }
+}
+
+/// A line of a stanza that is replaced, added or removed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangedLine<'a> {
+    pub interface: &'a str,
+    pub key: String,
+    pub old: Option<ConfOption>,
+    pub new: Option<ConfOption>,
 }
 
 /// A `source PATTERN` or `source-directory DIR` line, which includes other files.
@@ -130,6 +166,55 @@ pub struct Interface {
     /// The remaining options. `None` without a stanza.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub details: Option<Box<Details>>,
+}
+
+impl Interface {
+    /// Spells the options that decide where traffic goes as the file does. Commands can be secret.
+    fn lines(&self) -> BTreeSet<ConfOption> {
+        fn text(value: Option<impl fmt::Display>) -> String {
+            value.map(|it| it.to_string()).unwrap_or_default()
+        }
+        let Some(details) = &self.details else {
+            return BTreeSet::new();
+        };
+
+        let vids = self.vids.iter().map(|span| match span.first == span.last {
+            true => span.first.to_string(),
+            false => format!("{}-{}", span.first, span.last),
+        });
+        let is_aware = details.vlan_aware == Some(true);
+        let bridge_ports = self.bridge.as_ref().map(|it| it.ports.join(" "));
+        let bond_ports = self.bond.as_ref().map(|it| it.slaves.join(" "));
+        let mut lines = vec![
+            ("iface", self.name.clone()),
+            ("auto", text(self.auto.then_some(&self.name))),
+            ("mtu", text(self.mtu_bytes)),
+            ("gateway", text(self.gateways.first())),
+            ("bond-slaves", text(bond_ports)),
+            ("bond-mode", text(details.bond_mode.as_ref())),
+            ("bond-miimon", text(details.mii_polling_ms)),
+            (
+                "bridge-stp",
+                text(details.stp.filter(|on| *on).map(|_| "on")),
+            ),
+            ("bridge-ports", text(bridge_ports)),
+            ("bridge-vlan-aware", text(is_aware.then_some("yes"))),
+            ("bridge-vids", Vec::from_iter(vids).join(" ")),
+            ("bridge-pvid", text(details.pvid)),
+            ("vlan-id", text(self.vlan.as_ref().and_then(|it| it.id))),
+            ("vlan-raw-device", text(details.vlan_raw_device.as_ref())),
+            ("ovs_bonds", details.ovs.members.join(" ")),
+            ("ovs_mtu", text(details.ovs.mtu_bytes)),
+        ];
+        for own in &details.addresses {
+            let prefix = text(own.prefix_len.map(|length| format!("/{length}")));
+            lines.push(("address", format!("{}{prefix}", own.address)));
+        }
+
+        lines.retain(|(_, value)| !value.is_empty());
+        let lines = lines.iter().map(|(key, value)| ConfOption::new(key, value));
+        lines.chain(details.unjudged.iter().cloned()).collect()
+    }
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

@@ -182,7 +182,7 @@ impl fmt::Display for HarmKind {
             Self::TagLost(bridge) => {
                 write!(
                     f,
-                    "{bridge} loses `bridge-vlan-aware`, and running guests lose their tag"
+                    "{bridge} is no longer VLAN-aware, and running guests lose their tag"
                 )
             }
         }
@@ -199,30 +199,15 @@ impl Change {
             && self.doubts.is_empty()
     }
 
-    /// Describes the fatal or the other harms, one clause for each cause:
-    /// `bond0 does not carry VLAN 30 (guest VLAN 30 on vmbr0)`.
-    pub fn describe(&self, is_fatal: bool) -> Vec<String> {
-        let mut causes: Vec<(&HarmKind, Vec<&Purpose>)> = Vec::new();
-        for harm in self.harms.iter().filter(|harm| harm.is_fatal == is_fatal) {
-            match causes.iter_mut().find(|(kind, _)| **kind == harm.kind) {
-                Some((_, purposes)) => purposes.push(&harm.purpose),
-                None => causes.push((&harm.kind, vec![&harm.purpose])),
-            }
-        }
+    /// Whether it certainly costs the node its quorum, a vital need or its management address.
+    pub fn is_fatal(&self) -> bool {
+        !self.conflicts.is_empty() || self.harms.iter().any(|harm| harm.is_fatal)
+    }
 
-        let mut clauses = Vec::new();
-        if is_fatal {
-            for (address, node) in &self.conflicts {
-                clauses.push(format!("{address} is the address of {node}"));
-            }
-        }
-        for (kind, purposes) in causes {
-            clauses.push(format!(
-                "for {}, {kind}",
-                crate::element::purpose::listed(purposes)
-            ));
-        }
-        clauses
+    /// Whether it can do any harm. A port that a file has long named, and that is missing, does none.
+    pub fn is_risky(&self, is_pending: bool) -> bool {
+        let lacks_port = is_pending && !self.missing_ports.is_empty();
+        lacks_port || !self.harms.is_empty() || !self.doubts.is_empty()
     }
 
     /// Whether a reload cuts off running guests, although they would work after a boot.

@@ -3,6 +3,7 @@
 use super::mask::NodeMask;
 use super::play::PlayResult;
 use super::{Certainty, FENCES_AFTER_S, Failure, NeedLoss, UnplacedServers, WATCHDOG_MS, WhatIf};
+use crate::words::Loss;
 use facts::name::{LinkNumber, NodeName};
 use facts::proxmox::ha::Armed;
 
@@ -75,6 +76,8 @@ pub struct Outcome {
     pub failures: Vec<Failure>,
     /// The failures in words: `switch sw-a dies`, or `nothing fails`.
     pub premise: String,
+    /// The worst that happens to quorum, guests or networks. Empty if all of them stay.
+    pub harm: String,
     /// The result, in clauses: `quorum is kept: 8 of 8 votes, 5 needed`.
     pub consequences: Vec<String>,
     /// The severity that the outcome has for certain.
@@ -122,15 +125,6 @@ impl Outcome {
         format!("If {}, {consequence}.", self.premise)
     }
 
-    /// Returns the consequences, the first of them with its condition: `if switch sw-a dies, …`.
-    pub fn conditional_lines(&self) -> Vec<String> {
-        let mut lines = self.consequences.clone();
-        if let Some(first) = lines.first_mut() {
-            *first = format!("if {}, {first}", self.premise);
-        }
-        lines
-    }
-
     /// Whether both do the same to networks, storage, quorum and fencing.
     pub fn has_same_effect(&self, other: &Self) -> bool {
         let partitions = self.partitions.iter().map(Partition::comparison_key);
@@ -138,6 +132,14 @@ impl Outcome {
             && self.needs == other.needs
             && self.fencing == other.fencing
             && partitions.eq(other.partitions.iter().map(Partition::comparison_key))
+    }
+
+    /// Returns how bad it is if this outcome costs quorum.
+    pub fn quorum_loss(&self) -> Loss {
+        match self.fencing.is_empty() {
+            true => Loss::Quorum,
+            false => Loss::Reset,
+        }
     }
 
     /// Whether some part of the cluster is quorate.
@@ -159,6 +161,7 @@ impl WhatIf {
         let mut outcome = Outcome {
             failures,
             premise: self.premise(result),
+            harm: self.worst_harm(result),
             consequences: self.consequences(result),
             rank: result.rank,
             worst: result.worst,

@@ -1,17 +1,18 @@
 //! The wording of a simulation result, shared by the terminal, the web UI and chat messages.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::failure::FailureMode;
 use super::mask::NodeMask;
 use super::outcome::Outcome;
 use super::play::{PlayResult, RawPartition, UnknownReason};
-use super::{Certainty, LossGroup, WhatIf};
+use super::{Certainty, LossGroup, NeedLoss, WhatIf};
 use crate::element::Element;
 use crate::element::purpose::{self, Purpose};
-use crate::state::Guest;
+use crate::state::{Guest, Harm};
 use crate::topology::{Need, ServicePlace, SwitchId, SwitchOf};
-use facts::name::{IfaceName, LinkNumber, NodeName, enumerated};
+use facts::name::list::listed;
+use facts::name::{IfaceName, LinkNumber, NodeName, enumerated, first_few};
 use facts::proxmox::ha::Armed;
 use facts::report::Facts as _;
 use quorum::partition::QuorumReason;
@@ -50,6 +51,79 @@ impl WhatIf {
         clauses.extend(self.fencing_clauses(result));
         clauses.retain(|clause| !clause.is_empty());
         clauses
+    }
+
+    /// Describes the worst consequence alone: `all eight nodes would lose quorum and reset`.
+    pub(super) fn worst_harm(&self, result: &PlayResult) -> String {
+        let WatchdogEffects {
+            sure,
+            doubtful,
+            unarmed,
+            ..
+        } = self.watchdog_effects(result);
+        let (armed, resets) = (
+            sure.or(&doubtful),
+            if sure.is_empty() { "might" } else { "would" },
+        );
+        let losing = armed.or(&unarmed);
+
+        let mut partitions = result.partitions.iter();
+        if !partitions.any(|it| it.is_changed && it.vote.quorate == Certainty::No)
+            || losing.is_empty()
+        {
+            let losses = &result.affected.needs;
+            let groups = LossGroup::of(losses, |_| ());
+            let worst = groups
+                .iter()
+                .max_by_key(|it| (it.first.is_certain, it.guests.len()));
+            return worst
+                .map(|it| self.describe_loss(it, losses))
+                .unwrap_or_default();
+        }
+
+        let who = self.name_nodes(&losing);
+        if armed.is_empty() {
+            format!("{who} would lose quorum")
+        } else if sure == losing {
+            format!("{who} would lose quorum and reset")
+        } else {
+            let armed = self.name_nodes(if sure.is_empty() { &armed } else { &sure });
+            format!("{who} would lose quorum, and {armed} {resets} reset")
+        }
+    }
+
+    /// Describes a loss by its guests, or else by its nodes: `32 guests would lose their storage`.
+    pub fn describe_loss(&self, group: &LossGroup<'_>, losses: &[NeedLoss]) -> String {
+        let verb = if group.first.is_certain {
+            "would"
+        } else {
+            "might"
+        };
+        let mut lost: BTreeMap<u32, BTreeSet<&Purpose>> = BTreeMap::new();
+        for loss in losses
+            .iter()
+            .filter(|it| group.purposes.contains(&&it.purpose))
+        {
+            for id in loss.guests.iter().filter(|id| group.guests.contains(id)) {
+                lost.entry(*id).or_default().insert(&loss.purpose);
+            }
+        }
+
+        let harms = BTreeSet::from_iter(lost.values().map(Harm::of_losing));
+        let what = match Vec::from_iter(harms).as_slice() {
+            [] => {
+                let what = first_few(purpose::names(group.purposes.iter().copied()), 2);
+                return format!("{} {verb} lose {what}", listed(&group.nodes));
+            }
+            [Harm::Storage] => "storage",
+            [Harm::OneNetwork] => "a network",
+            [Harm::StorageAndNetwork] => "storage and network",
+            _ => "storage or network",
+        };
+        match lost.len() {
+            1 => format!("{} {verb} lose {what}", self.guest_names(group)),
+            count => format!("{count} guests {verb} lose {what}"),
+        }
     }
 
     /// Names a part, and a switch by its label: an id from LLDP is a hardware address.
@@ -150,7 +224,7 @@ impl WhatIf {
     }
 
     /// Names the first few guests of a group, and counts the rest.
-    pub fn guest_names(&self, group: &LossGroup<'_>) -> String {
+    fn guest_names(&self, group: &LossGroup<'_>) -> String {
         let names = group.guests.iter().map(|id| self.guest_name(*id, group));
         Guest::name_some(names)
     }

@@ -25,8 +25,8 @@ impl UnplacedServers {
     /// Returns the advice with the lines to declare.
     pub fn remedy(&self) -> String {
         format!(
-            "In collector.toml, list each server under every switch that it is plugged into, and restart the \
-             collector. For {0}, the lines are `[[switch]]`, `name = {0:?}` and `servers = {1:?}`.",
+            "List each server under its switches in collector.toml: `[[switch]]`, `name = {0:?}`, \
+             `servers = {1:?}`. Then restart the collector.",
             self.switch,
             Vec::from_iter(&self.names)
         )

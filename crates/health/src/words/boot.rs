@@ -12,13 +12,14 @@ use crate::element::guest::Guest;
 use crate::element::purpose;
 use crate::fault::NETWORK_FILE;
 use crate::fault::{Blockage, BootFault, BootProblem, Outlook, StartFault};
+use crate::world::World;
 
 /// The number of problems that are spelt out.
 const MAX_NAMED: usize = 4;
 
-pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
+pub(super) fn describe(world: &World<'_>, node: &Element, kind: &BootFault) -> Words {
     match kind {
-        BootFault::Files { reasons, .. } => describe_files(node, reasons),
+        BootFault::Files { reasons, .. } => describe_files(world, node, reasons),
         BootFault::Setup {
             outlook, problems, ..
         } => describe_setup(node, *outlook, problems),
@@ -30,7 +31,7 @@ pub(super) fn describe(node: &Element, kind: &BootFault) -> Words {
     }
 }
 
-fn describe_files(node: &Element, reasons: &[(Family, String)]) -> Words {
+fn describe_files(world: &World<'_>, node: &Element, reasons: &[(Family, String)]) -> Words {
     let Some((family, first)) = reasons.first() else {
         return Words::default();
     };
@@ -40,16 +41,21 @@ fn describe_files(node: &Element, reasons: &[(Family, String)]) -> Words {
         _ => format!("Repair that on {node} before you reboot it."),
     };
 
-    let mut words = Words::new(first).harm(
-        Loss::Later,
-        format!("{node} would not come back from a reboot as it is"),
-    );
+    let change = world.owner(node).and_then(|owner| {
+        let change = world.graph.nodes.get(owner.name())?.change.as_ref()?;
+        let is_cause = *family == Family::Interfaces && change.is_fatal();
+        super::describe_change(world, owner, change).filter(|_| is_cause)
+    });
+    let mut words = change.unwrap_or_else(|| {
+        let harm = format!("{node} would not come back from a reboot as it is");
+        Words::new(first).harm(Loss::Later, harm).look(step)
+    });
     for (family, reason) in reasons {
         if let Some(name) = node.node() {
             words = words.seen_on(name, *family, reason);
         }
     }
-    words.look(step)
+    words
 }
 
 fn describe_mounts(

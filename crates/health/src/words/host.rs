@@ -205,7 +205,7 @@ fn topic_name(topic: Topic) -> &'static str {
 }
 
 /// Returns advice for the operator on how to end a dispute between nodes.
-pub fn dispute_remedy(dissenter: Option<&NodeName>) -> String {
+fn dispute_remedy(dissenter: Option<&NodeName>) -> String {
     match dissenter {
         Some(node) => format!(
             "If this lasts, check the agent and the clock of {node}. If it is broken or its key was stolen, run `{}`.",

@@ -3,6 +3,7 @@
 mod boot;
 mod card;
 mod ceph;
+mod change;
 mod ha;
 mod host;
 mod knet;
@@ -43,14 +44,17 @@ const MAX_NEEDS: usize = 2;
 pub use crate::element::vlan_set::VlanSet;
 pub use crate::fault::Step;
 pub use card::filter_step;
-pub use host::{dispute_remedy, symptom};
-pub use news::{Attribution, Loss, News, PersonAction, describe_guests};
+pub use change::describe as describe_change;
+pub use host::symptom;
+pub use news::{Attribution, Loss, News, PersonAction, describe_guests, same_on};
 pub use own::unmatched_route;
-pub use time::{clock, exact_time, hour_and_minute, period, set_time_zone, time_of_day};
+pub use time::{
+    clock, exact_time, format_duration, hour_and_minute, period, set_time_zone, time_of_day,
+};
 pub(crate) use watchdog::announce_resets;
 pub use watchdog::describe as describe_stall;
 
-/// Everything that a person reads about one fault.
+/// Everything that a person reads about one fault, or about one objection to an action.
 #[derive(Debug, Default)]
 pub struct Words {
     pub news: News,
@@ -80,7 +84,7 @@ pub fn describe(world: &World<'_>, fault: &Fault) -> Words {
         Kind::Quorum(kind) => quorum::describe(kind),
         Kind::Watchdog(kind) => watchdog::describe(&fault.at, kind),
         Kind::Host(kind) => host::describe(&fault.at, kind),
-        Kind::Boot(kind) => boot::describe(&fault.at, kind),
+        Kind::Boot(kind) => boot::describe(world, &fault.at, kind),
         Kind::Start(kind) => boot::describe_start(&fault.at, kind),
         Kind::Rejoin(kind) => rejoin::describe(kind),
         Kind::Replication(kind) => storage::describe_replication(&fault.at, kind),
@@ -173,7 +177,7 @@ impl Step {
 }
 
 impl Words {
-    fn new(cause: impl Into<String>) -> Self {
+    pub fn new(cause: impl Into<String>) -> Self {
         let cause = cause.into();
         Self {
             clause: cause.clone(),
@@ -188,7 +192,8 @@ impl Words {
     }
 
     /// Says who suffers. An empty sentence means that the cause says it.
-    fn harm(mut self, loss: Loss, sentence: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn harm(mut self, loss: Loss, sentence: impl Into<String>) -> Self {
         (self.news.loss, self.news.harm) = (loss, sentence.into());
         self.clause = self.news.headline().to_owned();
         self
@@ -227,26 +232,42 @@ impl Words {
         self
     }
 
-    fn step(mut self, step: Step) -> Self {
+    #[must_use]
+    pub fn step(mut self, step: Step) -> Self {
         self.news.step = Some(step);
         self
     }
 
-    fn look(self, sentence: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn look(self, sentence: impl Into<String>) -> Self {
         self.step(Step::Look(sentence.into()))
     }
 
-    fn run(self, node: impl Display, command: impl Display) -> Self {
+    #[must_use]
+    pub fn run(self, node: impl Display, command: impl Display) -> Self {
         let (node, command) = (node.to_string(), command.to_string());
         self.step(Step::Run { node, command })
     }
 
-    fn read(self, node: impl Display, command: impl Display) -> Self {
+    #[must_use]
+    pub fn read(self, node: impl Display, command: impl Display) -> Self {
         let (node, command) = (node.to_string(), command.to_string());
         self.step(Step::Read { node, command })
     }
 
-    fn caution(mut self, sentence: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn wait(self, sentence: impl Into<String>) -> Self {
+        self.step(Step::Wait(sentence.into()))
+    }
+
+    #[must_use]
+    pub fn by(mut self, people: impl IntoIterator<Item = Attribution>) -> Self {
+        self.news.people.extend(people);
+        self
+    }
+
+    #[must_use]
+    pub fn caution(mut self, sentence: impl Into<String>) -> Self {
         self.news.caution = sentence.into();
         self
     }

@@ -44,6 +44,8 @@ pub enum Loss {
     Reset,
     Quorum,
     Node,
+    /// Guests that an action would hurt. Those that suffer now are in [`News::hurt`].
+    Guests,
     /// A storage, a network or a service of the cluster. Hurt guests are worse news than this.
     Service,
     Redundancy,
@@ -80,10 +82,18 @@ impl News {
     /// Returns the sentence that names the trouble in a list, without its guests.
     pub fn headline(&self) -> &str {
         match self.loss {
-            Loss::Reset | Loss::Quorum | Loss::Node | Loss::Part | Loss::Later => {
+            Loss::Reset | Loss::Quorum | Loss::Node | Loss::Guests | Loss::Part | Loss::Later => {
                 self.harm_or_cause()
             }
             Loss::Service | Loss::Redundancy | Loss::Nothing => &self.cause,
+        }
+    }
+
+    /// Returns the trouble as the cause of something else. An error message alone would not name it.
+    pub fn as_cause(&self) -> String {
+        match self.headline() {
+            headline if headline == self.cause => self.cause.clone(),
+            headline => format!("{headline}: {}", self.cause),
         }
     }
 
@@ -105,7 +115,7 @@ impl News {
     }
 
     /// Returns the cause, unless the title has it.
-    fn cause_below_title(&self) -> Option<&str> {
+    pub fn cause_below_title(&self) -> Option<&str> {
         let is_title =
             self.harm_or_cause() == self.cause && (self.hurt.is_empty() || self.loss <= Loss::Node);
         (!is_title).then_some(&self.cause)
@@ -163,16 +173,13 @@ impl News {
             nodes.extend(node);
             HurtGuest::add_to(&mut self.hurt, &other.hurt);
         }
-        if nodes.is_empty() {
-            return self;
-        }
 
         let is_in_title = self.hurt.is_empty() || self.loss <= Loss::Node;
         let sentence = match is_in_title && !self.harm.is_empty() {
             true => &mut self.harm,
             false => &mut self.cause,
         };
-        *sentence = format!("{sentence}; the same on {}", listed(nodes));
+        *sentence = same_on(sentence, nodes);
         self
     }
 
@@ -186,6 +193,15 @@ impl News {
             ..Self::default()
         }
     }
+}
+
+/// Adds the other nodes of which a sentence is true too.
+pub fn same_on<'a>(sentence: &str, nodes: impl IntoIterator<Item = &'a NodeName>) -> String {
+    let nodes = BTreeSet::from_iter(nodes);
+    if nodes.is_empty() || sentence.is_empty() {
+        return sentence.to_owned();
+    }
+    format!("{sentence}; the same on {}", listed(nodes))
 }
 
 /// Describes hurt guests by their worst harm, and counts the others: `3 guests on pve-02 are stopped`.

@@ -4,7 +4,7 @@ use facts::name::enumerated;
 use facts::name::list::listed;
 use facts::system::power::PowerState;
 
-use super::{Loss, Step, Words, clock};
+use super::{Loss, Words, clock};
 use crate::element::Element;
 use crate::fault::{Absence, CorosyncState, PresenceFault, Shutdown};
 
@@ -128,7 +128,6 @@ fn describe_shutdown(name: &str, shutdown: &Shutdown) -> Words {
 }
 
 fn with_shutdown_steps(words: Words, name: &str, state: PowerState) -> Words {
-    words.seen(state.to_string()).step(Step::Wait(format!(
-        "Touch no other node until {name} is back."
-    )))
+    let words = words.seen(state.to_string());
+    words.wait(format!("Touch no other node until {name} is back."))
 }

@@ -20,7 +20,7 @@ pub(super) fn describe(kind: &QuorumFault) -> Words {
         .caution("Do not repair the network before that."),
         QuorumFault::Lowered { node, expected, listed, .. } => Words::failed("expected votes were lowered by hand", format!("{node} expects {expected} of {listed}, so two parts of the cluster could both be quorate"))
         .seen(format!("Expected votes: {expected}"))
-        .step(super::Step::Wait(format!("Set them back to {listed} once the other nodes are back.")))
+        .wait(format!("Set them back to {listed} once the other nodes are back."))
         .caution("Start no guest on those nodes meanwhile."),
         QuorumFault::Stuck(stuck) => {
             let names = listed(stuck.iter().map(|(name, _)| name));

@@ -50,3 +50,15 @@ pub fn period(from_unix_ms: i64, to_unix_ms: i64) -> String {
 pub fn hour_and_minute(unix_ms: i64) -> String {
     format(unix_ms, "%R %Z")
 }
+
+/// Formats milliseconds as `42 s`, `7 min`, `3 h 5 min` or `2 d 4 h`.
+pub fn format_duration(ms: i64) -> String {
+    let seconds = ms.max(0) / 1_000;
+    let (minutes, hours, days) = (seconds / 60, seconds / 3_600, seconds / 86_400);
+    match (days, hours, minutes) {
+        (0, 0, 0) => format!("{seconds} s"),
+        (0, 0, minutes) => format!("{minutes} min"),
+        (0, hours, minutes) => format!("{hours} h {} min", minutes % 60),
+        (days, hours, _) => format!("{days} d {} h", hours % 24),
+    }
+}

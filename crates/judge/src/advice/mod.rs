@@ -11,7 +11,6 @@ use facts::report::Family;
 use health::world::input::Gap;
 use health::world::membership::names;
 
-use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::scene::Scene;
 use checks::{Outcome, Setup};
@@ -41,9 +40,10 @@ pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
             [] => String::new(),
             nodes => format!("on {}", listed(nodes)),
         };
-        let text = Text::new(row.headline, place).and(&values).and(row.why);
-        let mut finding = text
-            .into_finding(Severity::Info, Element::Cluster)
+        let mut finding = Finding::new(Severity::Info, Element::Cluster, row.headline)
+            .remark(place)
+            .remark(values)
+            .remark(row.why)
             .look(row.fix);
         finding.recovery = row.rule.recovery.to_owned();
         finding.rule = row.rule;

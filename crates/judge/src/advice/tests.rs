@@ -41,7 +41,7 @@ fn weak_points(fixture: &ClusterFixture) -> Vec<String> {
 fn advises(fixture: &ClusterFixture, words: &str) -> bool {
     let mut is_found = false;
     for advice in findings(&fixture.scene()) {
-        assert_short(&advice);
+        assert_short(advice.news.headline());
         is_found |= advice.news.headline().contains(words);
     }
     is_found
@@ -278,10 +278,7 @@ fn check<const N: usize>(name: &str, cases: [(ClusterFixture, &str); N]) {
         let found = crate::rule::findings_of(rule, &fixture.scene());
         match found.first() {
             Some(found) => assert!(
-                !start.is_empty()
-                    && crate::finding::text::Text::from(found)
-                        .detail()
-                        .starts_with(start),
+                !start.is_empty() && found.remarks.join("; ").starts_with(start),
                 "{index}: {}",
                 found.news
             ),

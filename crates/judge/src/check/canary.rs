@@ -1,6 +1,7 @@
 //! If a node did not recover after an update, the same update elsewhere is refused until an operator
 //! accepts that.
 
+use super::words::OnReturn;
 use health::element::Element;
 
 use super::case::Case;
@@ -22,8 +23,10 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
 
         let subject = Element::Node(update.node.clone());
         let found = case.finding(UPDATE_FAILED, &subject);
-        let reason = Reason::blocker(ReasonKind::CanaryFailed, subject, update.text()).remedy(
-            "Find the cause, and prepare this node for it: see `quorate explain update-failed`.",
+        let reason = Reason::blocker(
+            ReasonKind::CanaryFailed,
+            subject,
+            OnReturn::UpdateFailed(update),
         );
         reasons.push(case.unless_accepted(reason, found));
     }

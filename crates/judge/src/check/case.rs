@@ -8,24 +8,21 @@ use std::sync::Arc;
 use super::Request;
 use super::verdict::{Reason, ReasonEvidence};
 use crate::finding::Finding;
-use crate::finding::cause::Causes;
-use crate::finding::text::{Attribution, PersonAction, Text, steps_of};
 use crate::forecast::placement::{Fate, GuestOutcome, Placement};
 use crate::request::answer::Answer;
+use crate::rule::names::{NODE_SILENT, PORT_UNREACHABLE};
 use crate::rule::{self, RuleId};
 use crate::scene::Scene;
 use facts::name::NodeName;
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::FreshNode;
 use health::cluster::witness::{self};
 use health::element::Element;
 use health::state::Health;
 use health::state::{Stake, State};
 use health::whatif::{NotKnown, WhatIf};
-use health::words::clock;
-use health::world::input::{Gap, Input};
-use health::world::membership::{agreed_membership, names};
+use health::words::{Attribution, News, PersonAction};
+use health::world::membership::{agreed_membership, is_quorate, names};
 
 pub(super) struct Case<'a> {
     pub(super) scene: &'a Scene<'a>,
@@ -206,63 +203,57 @@ impl<'a> Case<'a> {
     }
 
     /// Gives a reason the number of the problem that it is about. It becomes a note if an operator has
-    /// accepted that problem, and otherwise says how to.
+    /// accepted that problem.
     pub(super) fn unless_accepted(&self, mut reason: Reason, found: Option<&Finding>) -> Reason {
         let Some(found) = found else {
             return reason;
         };
         reason.problem = found.problem;
+        reason.can_accept = found.problem.is_some() && found.rule.acceptable;
 
         if let Some(acceptance) = found.accepted_at(self.scene.now.unix_ms) {
-            let until = format!("accepted until {}", clock(acceptance.until_unix_ms));
-            reason.answer = Answer::Go;
-            reason.text = reason.text.and(&until).by([Attribution {
+            let person = Attribution {
                 action: PersonAction::Accepted,
                 name: acceptance.by.clone(),
                 reason: acceptance.reason.clone(),
-            }]);
-        } else if let Some(number) = found.problem.filter(|_| found.rule.acceptable) {
-            let accept = shell!("quorate mute {} --accept --for 30d", number);
-            reason
-                .remedy
-                .push(format!("Or accept #{number}: `{accept}`."));
+            };
+            (reason.answer, reason.can_accept) = (Answer::Go, false);
+            reason.news = News {
+                people: vec![person],
+                ..reason.news.cause.into()
+            };
         }
         reason
     }
 
-    /// Makes the root of a problem the fix of a reason, if one puts at stake what `is_needed` selects.
-    pub(super) fn with_cause(
-        &self,
-        reason: Reason,
-        is_needed: impl Fn(&Finding, &Stake) -> bool,
-    ) -> Reason {
-        let mut problems = self
-            .problems()
-            .filter(|found| !self.request.elements.contains(&found.subject));
-        let Some(found) =
-            problems.find(|found| found.stakes.keys().any(|stake| is_needed(found, stake)))
-        else {
-            return reason;
-        };
-
-        let causes = Causes::among(self.problems().filter(|found| !found.is_plan()));
-        let cause = causes.cause_of(found).unwrap_or(found);
-        let name = cause
-            .problem
-            .map_or("this".to_owned(), |number| format!("#{number}"));
-        let mut remedy = vec![format!("Repair {name} first: {}.", cause.news.headline())];
-        remedy.extend(steps_of(cause));
-        Reason {
-            problem: cause.problem,
-            remedy,
-            ..reason
-        }
+    /// Returns the first problem that puts at stake what `is_needed` selects.
+    pub(super) fn cause(&self, is_needed: impl Fn(&Finding, &Stake) -> bool) -> Option<&Finding> {
+        self.problems().find(|found| {
+            !self.request.elements.contains(&found.subject)
+                && found.stakes.keys().any(|stake| is_needed(found, stake))
+        })
     }
 
-    /// Returns the finding about the failed port that explains why this node's agent is silent.
-    pub(super) fn cause_of_silence(&self, name: &NodeName) -> Option<&Finding> {
-        self.problems()
-            .find(|found| found.rule == rule::names::PORT_UNREACHABLE && found.nodes.contains(name))
+    /// Returns the problem by which a node has no vote, or does not report.
+    pub(super) fn why_away(&self, name: &NodeName) -> Option<&Finding> {
+        let is_out = |_: &Finding, stake: &Stake| matches!(stake, Stake::Vote(own) | Stake::Services(own) if own == name);
+        let silences = |found: &&Finding| {
+            [PORT_UNREACHABLE, NODE_SILENT].contains(&found.rule) && found.nodes.contains(name)
+        };
+        // No node can tell its votes while corosync keeps regrouping.
+        let unsettles = |_: &Finding, stake: &Stake| {
+            matches!(stake, Stake::Cluster | Stake::Regrouping(_))
+                && !self.node(name).is_some_and(is_quorate)
+        };
+        self.cause(is_out)
+            .or_else(|| self.problems().find(silences))
+            .or_else(|| self.cause(unsettles))
+    }
+
+    /// Returns a node that does not report that it has quorum.
+    pub(super) fn first_away(&self) -> Option<&NodeName> {
+        let mut names = self.health.world.enrolled().map(|node| &node.name);
+        names.find(|name| !self.node(name).is_some_and(is_quorate))
     }
 
     /// Builds evidence from a node's fact of this family, with its age. `None` if there is no such
@@ -280,39 +271,5 @@ impl<'a> Case<'a> {
             words: words.into(),
             age_ms: held.age_ms(self.scene.now),
         })
-    }
-
-    /// Copies a finding's rule, evidence and remedy into a reason, so that the web page, chat
-    /// alerts and the terminal show the same.
-    pub(super) fn with_finding_details(&self, reason: Reason, found: &Finding) -> Reason {
-        let mut seen = Vec::new();
-        for evidence in &found.evidence {
-            if let Some(node) = self.node(&evidence.node) {
-                seen.extend(self.evidence(node, evidence.family, evidence.words.clone()));
-            }
-        }
-
-        reason
-            .found_by(found)
-            .seen(seen)
-            .remedy_in_steps(steps_of(found))
-    }
-
-    /// Explains why a node's fact is unusable as evidence: `pve-03 does not report its tasks`.
-    pub(super) fn describe_missing_fact(&self, node: &FreshNode<'_>, family: Family) -> Text {
-        let (name, what) = (node.name(), Input::of(family).name);
-        match Gap::of(node, family) {
-            Some(Gap::Failed(error)) => Text::new(
-                format!("{name} cannot read its {what}"),
-                error.detail.as_str(),
-            ),
-            Some(Gap::Stale) => format!("{name} last reported its {what} too long ago").into(),
-            Some(gap) if gap.is_mismatch() => Text::new(
-                format!("only a part of the {what} of {name} is known"),
-                gap.to_string(),
-            ),
-            Some(Gap::Partial(_)) => format!("{name} reports only a part of its {what}").into(),
-            Some(Gap::NeverSent) | None => format!("{name} does not report its {what}").into(),
-        }
     }
 }

@@ -12,9 +12,12 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::enumerated;
-use facts::report::Facts as _;
-use facts::system::kernel::LoaderKind;
+use facts::report::{Facts as _, Family};
 use facts::text::counted;
+use health::words::format_duration;
+
+/// A reading that a check has asked for is younger than this.
+const CURRENT_MS: u64 = 30_000;
 
 /// Which checks have returned their proofs.
 pub(super) struct Proven {
@@ -44,8 +47,6 @@ pub(super) struct Claims {
     pub(super) network: Claim,
     pub(super) guests: Claim,
     pub(super) next_boot: Claim,
-    /// What no node can read about the return of the targets and their guests.
-    pub(super) unknowable: Vec<String>,
 }
 
 impl Claims {
@@ -68,55 +69,8 @@ impl Claims {
         if all_report && proven.next_boot {
             claims.next_boot = next_boot_claim(case);
         }
-        claims.unknowable = uncheckable_after_restart(case, reasons);
         claims
     }
-}
-
-/// Lists what no agent can check about the return of the targets and their guests, such as
-/// firmware.
-fn uncheckable_after_restart(case: &Case<'_>, reasons: &[Reason]) -> Vec<String> {
-    let request = case.request;
-    if !request.elements.is_empty() {
-        return vec![format!("the return of {}", enumerated(&request.elements))];
-    }
-    if !request.action.stops_guests() {
-        return Vec::new();
-    }
-
-    let uses_boot_tool = case
-        .targets()
-        .filter_map(|node| node.boot()?.kernels.as_ref())
-        .any(|kernels| kernels.loader.kind == LoaderKind::BootTool);
-    let mut unread = vec!["firmware"];
-    if uses_boot_tool {
-        unread.push("what proxmox-boot-tool last wrote to the boot partitions");
-    }
-    unread.extend(uncheckable_for_guests(reasons));
-    unread.into_iter().map(str::to_owned).collect()
-}
-
-/// Sums up the limits in `docs/reference/guests.md`, if a guest is meant to move or start.
-fn uncheckable_for_guests(reasons: &[Reason]) -> Option<&'static str> {
-    use ReasonKind::{
-        FitsNowhere, GuestStranded, GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart,
-    };
-
-    let mut unread = None;
-    for reason in reasons {
-        match reason.kind {
-            GuestsMove | GuestsRelocate | GuestStranded | FitsNowhere => {
-                return Some(
-                    "guests' block volumes, host features, custom options, QEMU versions and space for copies",
-                );
-            }
-            GuestsRestart | GuestsFrozen => {
-                unread = Some("guests' block volumes, host features and custom options");
-            }
-            _ => {}
-        }
-    }
-    unread
 }
 
 /// Decides whether the verdict can claim that the remaining nodes keep their networks and storage.
@@ -221,7 +175,19 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
     read.retain(|part| !unread.contains(part));
 
     if unread.is_empty() {
-        return Claim::Checked(Some(format!("{} are in order", enumerated(read))));
+        let readings = case.targets().filter_map(|it| it.node.held(Family::Boot));
+        let age_ms = readings.map(|held| held.age_ms(case.scene.now)).max();
+        let state = match age_ms.filter(|_| case.request.action.stops_guests()) {
+            // A disk fills up unnoticed. Previews and agents of 0.1.0 do not look again.
+            Some(age_ms @ CURRENT_MS..) => {
+                format!(
+                    "were in order {} ago",
+                    format_duration(age_ms.cast_signed())
+                )
+            }
+            _ => "are in order".to_owned(),
+        };
+        return Claim::Checked(Some(format!("{} {state}", enumerated(read))));
     }
     let mut lines = vec![format!(
         "too little is known about the {}",

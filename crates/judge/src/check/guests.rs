@@ -1,28 +1,25 @@
 //! Says what happens to the targets' guests, and whether one of them holds up the shutdown.
 
-use std::collections::{BTreeMap, BTreeSet};
+use super::words::{Note, OnGuests};
 use std::mem::discriminant;
 
 use super::case::{Case, Evacuation};
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
-use crate::finding::text::Text;
+use crate::finding::merge;
 use crate::forecast::placement::{
     Cause, Fate, GuestOutcome, Impact, Obstacle, Placement, Transfer, unknown_settings,
 };
 use crate::request::Action;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
-use facts::name::{NodeName, first_few};
+use facts::name::first_few;
 use facts::proxmox::guests::Guest;
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::state;
+use health::state::{self, Stake};
 
-/// The maximum number of guests that a headline names.
-const MAX_IN_HEADLINE: usize = 3;
 /// The maximum number of guests in one list.
 const MAX_LISTED: usize = 20;
 
@@ -63,116 +60,40 @@ fn unknown_ha_settings_warning(case: &Case<'_>, witness: &FreshNode<'_>) -> Opti
         return None;
     }
 
-    let services = BTreeSet::from_iter(settings.values().flatten().copied());
-    let services = first_few(services, MAX_IN_HEADLINE);
-    let quotes = first_few(settings.keys(), MAX_LISTED);
-
-    let text = Text::new(
-        format!("HA might treat {services} differently"),
-        format!("Quorate does not know {quotes}"),
-    );
-    let reason = Reason::warning(ReasonKind::HaSettingUnknown, case.subject(), text)
-        .seen(case.evidence(witness, Family::Ha, quotes))
-        .remedy(
-            "Check what the setting does, or move these guests first. A newer Quorate may know it.",
-        );
-    Some(reason)
-}
-
-/// Returns the kind of a fate's note, and its words for one guest and for several.
-fn fate_wording(fate: Fate, action: Action) -> Option<(ReasonKind, &'static str, &'static str)> {
-    use ReasonKind::{GuestsFrozen, GuestsMove, GuestsRelocate, GuestsRestart, GuestsStop};
-    Some(match fate {
-        Fate::Moves(Transfer::Live) => (GuestsMove, "moves by HA", "move by HA"),
-        Fate::Moves(Transfer::Recovery) if action != Action::Shutdown => (
-            GuestsRelocate,
-            "restarts on another node unless its own is back first",
-            "restart on other nodes unless their own is back first",
-        ),
-        Fate::Moves(_) => (
-            GuestsRelocate,
-            "restarts on another node",
-            "restart on other nodes",
-        ),
-        Fate::Frozen => (
-            GuestsFrozen,
-            "stays down until its node is back",
-            "stay down until their node is back",
-        ),
-        Fate::StartsAtBoot => (
-            GuestsRestart,
-            "stops and starts again at boot",
-            "stop and start again at boot",
-        ),
-        Fate::StaysOff => (
-            GuestsStop,
-            "stops and will not start again by itself",
-            "stop and will not start again by themselves",
-        ),
-        Fate::Unknown => (
-            GuestsStop,
-            "stops and might not start again",
-            "stop and might not start again",
-        ),
-        Fate::Stuck | Fate::Fails(_) => return None,
-    })
+    let seen = case.evidence(witness, Family::Ha, first_few(settings.keys(), MAX_LISTED));
+    let words = OnGuests::UnknownSettings(&settings);
+    Some(Reason::warning(ReasonKind::HaSettingUnknown, case.subject(), words).seen(seen))
 }
 
 /// Returns a note for each fate, which counts the guests that nothing stands in the way of.
 fn fate_notes(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    let mut groups: BTreeMap<_, BTreeMap<Option<&NodeName>, Vec<&state::Guest>>> = BTreeMap::new();
-    for outcome in outcomes.iter().filter(|outcome| outcome.obstacle.is_none()) {
-        let Some(words) = fate_wording(outcome.fate, case.request.action) else {
+    let unhindered = outcomes.iter().filter(|outcome| outcome.obstacle.is_none());
+    let mut notes = Vec::new();
+    for same in merge::group(unhindered, |first, other| first.fate == other.fate) {
+        let Some(fate) = same.first().map(|outcome| outcome.fate) else {
             continue;
         };
-        let by_node = groups.entry(words).or_default();
-        by_node
-            .entry(outcome.destination.as_ref())
-            .or_default()
-            .push(&outcome.guest);
-    }
+        let kind = match fate {
+            Fate::Moves(Transfer::Live) => ReasonKind::GuestsMove,
+            Fate::Moves(_) => ReasonKind::GuestsRelocate,
+            Fate::Frozen => ReasonKind::GuestsFrozen,
+            Fate::StartsAtBoot => ReasonKind::GuestsRestart,
+            Fate::StaysOff | Fate::Unknown => ReasonKind::GuestsStop,
+            Fate::Stuck | Fate::Fails(_) => continue,
+        };
 
-    groups
-        .into_iter()
-        .map(|(words, by_node)| fate_note(case, words, &by_node))
-        .collect()
-}
-
-/// Builds the note for the guests of one fate, which are grouped by their destination.
-fn fate_note(
-    case: &Case<'_>,
-    (kind, singular, plural): (ReasonKind, &str, &str),
-    by_node: &BTreeMap<Option<&NodeName>, Vec<&state::Guest>>,
-) -> Reason {
-    let mut lists = Vec::new();
-    for (destination, guests) in by_node {
-        let names = first_few(guests, MAX_LISTED);
-        lists.push(match destination {
-            Some(to) => format!("{names} to {to}"),
-            None => names,
+        let places = same.iter().map(|outcome| match &outcome.destination {
+            Some(to) => format!("{} to {to}", outcome.guest),
+            None => outcome.guest.to_string(),
         });
+        let places = first_few(places, MAX_LISTED);
+        let seen = case
+            .targets()
+            .find_map(|it| case.evidence(it, Family::Guests, &places));
+        let words = Note::Fate(fate, case.request.action, &same);
+        notes.push(Reason::note(kind, case.subject(), words).seen(seen));
     }
-
-    let all = Vec::from_iter(by_node.values().flatten().copied());
-    let verb = if all.len() == 1 { singular } else { plural };
-    let what = format!("{} {verb}", all.len());
-    let text: Text = match kind {
-        ReasonKind::GuestsMove => what.into(),
-        // Somebody has to start each of these.
-        ReasonKind::GuestsStop => Text::from_clauses(what, lists.clone()),
-        _ => Text::new(what, first_few(all, MAX_IN_HEADLINE)),
-    };
-
-    let seen = case
-        .targets()
-        .find_map(|node| case.evidence(node, Family::Guests, lists.join("; ")));
-    let note = Reason::note(kind, case.subject(), text).seen(seen);
-    if kind != ReasonKind::GuestsFrozen {
-        return note;
-    }
-    note.remedy(
-        "HA does not move them. To keep them running, first run `ha-manager crm-command node-maintenance enable NODE`.",
-    )
+    notes
 }
 
 /// Before a node is switched off, names the guests without HA that no migration can move.
@@ -186,18 +107,19 @@ fn unmovable_guests_note(case: &Case<'_>, witness: &FreshNode<'_>) -> Option<Rea
     for from in case.targets() {
         for guest in placement.unmanaged(from) {
             if let Some(obstacle) = obstacle_on_all_others(case, placement, from, guest) {
-                tied.push((state::Guest::new(from.name(), guest).to_string(), obstacle));
+                tied.push((state::Guest::new(from.name(), guest), obstacle));
             }
         }
     }
-    let ((name, obstacle), others) = tied.split_first()?;
+    let (guest, obstacle) = tied.first()?;
 
-    let text = Text::new(
-        format!("{} cannot migrate to any other node", tied.len()),
-        format!("{name}, because {obstacle}"),
+    let names = first_few(tied.iter().map(|(guest, _)| guest), MAX_LISTED);
+    let note = Reason::note(
+        ReasonKind::GuestsTied,
+        case.subject(),
+        Note::Tied(guest, obstacle, tied.len()),
     );
-    let text = append_other_guests(text, others.iter().map(|(name, _)| name.as_str()));
-    Some(Reason::note(ReasonKind::GuestsTied, case.subject(), text))
+    Some(note.seen(case.evidence(witness, Family::Guests, names)))
 }
 
 /// Returns the obstacle on the first remaining node, if each of them has a certain one.
@@ -218,109 +140,69 @@ fn obstacle_on_all_others(
     first
 }
 
-fn append_other_guests<'a>(text: Text, others: impl ExactSizeIterator<Item = &'a str>) -> Text {
-    match others.len() {
-        0 => text,
-        _ => text.and(&format!("likewise {}", first_few(others, MAX_LISTED))),
-    }
-}
-
 /// Returns one reason for all guests with the same fate and the same kind of obstacle.
 fn obstacle_reasons(case: &Case<'_>, outcomes: &[GuestOutcome]) -> Vec<Reason> {
-    let mut groups: Vec<(_, Reason, Vec<String>)> = Vec::new();
-    for outcome in outcomes {
-        let Some(obstacle) = &outcome.obstacle else {
-            continue;
-        };
-        let cause = &obstacle.cause;
-        let need = cause.purpose().map(|purpose| (&obstacle.node, purpose));
-        let key = (outcome.fate, discriminant(cause), need);
-        match groups.iter_mut().find(|(known, ..)| *known == key) {
-            Some((_, _, others)) => others.push(outcome.guest.to_string()),
-            None => groups.push((key, obstacle_reason(case, outcome, obstacle), Vec::new())),
-        }
-    }
-
-    let mut reasons = Vec::new();
-    for (_, mut reason, others) in groups {
-        reason.text = append_other_guests(reason.text, others.iter().map(String::as_str));
-        let subject = reason.subject.clone();
-        reasons.push(case.with_cause(reason, |found, _| {
-            matches!(subject, Element::Need(..)) && found.elements().any(|own| *own == subject)
-        }));
-    }
-    reasons
+    let hindered = outcomes
+        .iter()
+        .filter_map(|it| Some((it, it.obstacle.as_ref()?)));
+    let groups = merge::group(hindered, |(first, one), (other, another)| {
+        let purpose = one.cause.purpose();
+        first.fate == other.fate
+            && discriminant(&one.cause) == discriminant(&another.cause)
+            && purpose == another.cause.purpose()
+            && (purpose.is_none() || one.node == another.node)
+    });
+    groups
+        .iter()
+        .filter_map(|same| obstacle_reason(case, same))
+        .collect()
 }
 
-/// Returns the answer and the headline for a guest with an obstacle.
-fn judge_obstacle(action: Action, outcome: &GuestOutcome, obstacle: &Obstacle) -> (Answer, String) {
-    let guest = &outcome.guest;
-    let (node, destination) = (&guest.node, outcome.destination_name());
+fn obstacle_reason(case: &Case<'_>, same: &[(&GuestOutcome, &Obstacle)]) -> Option<Reason> {
+    let (&(outcome, obstacle), others) = same.split_first()?;
     let (to, purpose) = (&obstacle.node, obstacle.cause.purpose());
-
-    match outcome.fate {
-        Fate::Stuck => (
-            Answer::NoGo,
-            format!("the shutdown would hang, because {guest} cannot leave {node}"),
-        ),
-        Fate::Fails(None) => (Answer::NoGo, format!("{guest} would not start again")),
-        Fate::Fails(_) if purpose.is_some() => (
-            Answer::NoGo,
-            format!("HA would move {guest} to {destination}"),
-        ),
+    let answer = match outcome.fate {
+        _ if obstacle.cause == Cause::LoginRuns => Answer::Unknown,
         // A node that reboots can be back before HA takes its services over.
-        Fate::Fails(Some(Transfer::Recovery)) if action != Action::Shutdown => (
-            Answer::Warn,
-            format!("{guest} would not start on {destination}"),
-        ),
-        Fate::Fails(_) => (
-            Answer::NoGo,
-            format!("{guest} would not start on {destination}"),
-        ),
-        Fate::Frozen if obstacle.impact == Impact::Refused => {
-            (Answer::Warn, format!("no other node can run {guest}"))
+        Fate::Fails(Some(Transfer::Recovery))
+            if purpose.is_none() && case.request.action != Action::Shutdown =>
+        {
+            Answer::Warn
         }
-        Fate::Moves(_) => (Answer::Warn, format!("{guest} might not work on {to}")),
-        _ => (Answer::Warn, format!("{guest} might not start again")),
-    }
-}
-
-/// Builds the reason, with its remedy, for a guest that an obstacle keeps from moving or starting.
-fn obstacle_reason(case: &Case<'_>, outcome: &GuestOutcome, obstacle: &Obstacle) -> Reason {
-    let GuestOutcome {
-        id, guest, fate, ..
-    } = outcome;
-    let (node, to, purpose) = (&guest.node, &obstacle.node, obstacle.cause.purpose());
-    let (answer, headline) = judge_obstacle(case.request.action, outcome, obstacle);
-
-    let (kind, subject) = match (purpose, fate) {
-        (Some(purpose), _) => (
-            ReasonKind::GuestStranded,
-            Element::Need(to.clone(), purpose.clone()),
-        ),
-        (None, Fate::Stuck) => (ReasonKind::ServiceStuck, Element::Service(id.clone())),
-        (None, _) => (ReasonKind::FitsNowhere, Element::Service(id.clone())),
+        Fate::Stuck | Fate::Fails(_) => Answer::NoGo,
+        _ => Answer::Warn,
     };
-    let seen = case
-        .node(node)
-        .and_then(|node| case.evidence(node, Family::Guests, id.as_str()));
-    let mut text = Text::new(headline, obstacle.to_string());
-    if *fate == Fate::Moves(Transfer::Live) {
-        text = text.and("a failed migration holds up the shutdown");
-    }
+    let kind = match (purpose, outcome.fate) {
+        _ if obstacle.cause == Cause::LoginRuns => ReasonKind::LoginRuns,
+        (Some(_), _) => ReasonKind::GuestStranded,
+        (None, Fate::Stuck) => ReasonKind::ServiceStuck,
+        (None, _) => ReasonKind::FitsNowhere,
+    };
+    let subject = match purpose {
+        Some(purpose) => Element::Need(to.clone(), purpose.clone()),
+        None => Element::Service(outcome.id.clone()),
+    };
 
-    let reason = Reason::new(answer, kind, subject, text).seen(seen);
-    if to == node && purpose.is_some() {
-        return reason.remedy("Enable or repair it, or remove the drive or card from the guest.");
-    }
-    let stays = to == node && obstacle.impact != Impact::Refused;
-    if stays || matches!(obstacle.cause, Cause::MissingFile { .. }) {
-        return reason.remedy(obstacle.remedy(guest));
-    }
+    let cause = case.cause(|found, stake| {
+        let is_at_stake =
+            matches!(stake, Stake::Need(name, own) if name == to && Some(own) == purpose);
+        purpose.is_some()
+            && ((is_at_stake && !found.is_plain_outage)
+                || found.elements().any(|it| *it == subject))
+    });
+    // The guests' configurations are the reading here. Its age would pass for that of a test login.
+    let from = case
+        .node(&outcome.guest.node)
+        .filter(|_| !matches!(obstacle.cause, Cause::Login(_)));
+    let names = first_few(same.iter().map(|(outcome, _)| &outcome.guest), MAX_LISTED);
+    let seen = from.and_then(|node| case.evidence(node, Family::Guests, names));
 
-    let stop = format!(
-        "Or stop the guest meanwhile: `{}`. Start it afterwards with `--state started`.",
-        shell!("ha-manager set {} --state stopped", id)
-    );
-    reason.remedy_in_steps([obstacle.remedy(guest), stop])
+    let words = OnGuests::Obstacle(outcome, obstacle, others.len());
+    let unread = matches!(obstacle.cause, Cause::Unknown(_)).then_some(to);
+    Some(
+        Reason::new(answer, kind, subject, words)
+            .because_of(unread)
+            .caused_by(cause)
+            .seen(seen),
+    )
 }

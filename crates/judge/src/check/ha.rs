@@ -4,7 +4,7 @@
 use super::case::Case;
 use super::verdict::Reason;
 use super::witnesses::merge_witness_reasons;
-use crate::finding::text::Text;
+use super::words::{Note, OnGuests, OnMembers, OnReadings};
 use crate::forecast::placement::migrates_first;
 use crate::request::Action;
 use crate::request::answer::Answer;
@@ -13,12 +13,10 @@ use facts::name::NodeName;
 use facts::proxmox::ha::{Armed, Ha, HaNodeState, HaService, ServiceState};
 use facts::proxmox::packages::Packages;
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 use health::world::ha::is_catching_up;
 use health::world::ha::{lacks_master, witnesses};
-use health::world::membership::is_quorate;
 
 /// Proof that HA's handling of every service on the targets is known, and that nothing holds up
 /// their shutdown.
@@ -57,7 +55,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
                 && (witness.name() == node.name() || case.is_out(node.name()))
         });
         if !is_reported && !node.is_absent(Family::Ha) {
-            results.push(unknown_ha_state_reason(case, node));
+            results.push(unknown_ha_state_reason(node));
         }
     }
 
@@ -68,19 +66,14 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Not
 }
 
 fn outdated_copy_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
-    let name = node.name();
-    let text = Text::new(
-        format!("{name} has only just come back"),
-        "its copy of the HA state is not up to date yet",
+    let (name, kind) = (node.name(), ReasonKind::NodeComing);
+    let seen = case.evidence(
+        node,
+        Family::Ha,
+        "manager_status is older than on other nodes",
     );
-
-    Reason::blocker(ReasonKind::NodeComing, Element::Node(name.clone()), text)
-        .seen(case.evidence(
-            node,
-            Family::Ha,
-            "manager_status is older than on other nodes",
-        ))
-        .remedy("Check again in 10 s.")
+    let reason = Reason::blocker(kind, Element::Node(name.clone()), OnMembers::JustBack(name));
+    reason.because_of(Some(name)).seen(seen)
 }
 
 /// Mentions that HA can be disarmed for network work, if a watchdog is armed and every node has the
@@ -105,25 +98,21 @@ fn disarm_note(case: &Case<'_>) -> Option<Reason> {
         return None;
     }
 
-    let text = Text::new(
-        "you can disarm HA for this work",
-        "after `ha-manager crm-command disarm-ha freeze` it resets no node and recovers no guest, \
-         until `ha-manager crm-command arm-ha`",
-    );
-    Some(Reason::note(ReasonKind::WatchdogArmed, Element::Ha, text))
+    Some(Reason::note(
+        ReasonKind::WatchdogArmed,
+        Element::Ha,
+        Note::CanDisarm,
+    ))
 }
 
-fn unknown_ha_state_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Reason {
+fn unknown_ha_state_reason(node: &FreshNode<'_>) -> Reason {
     let name = node.name();
-    let text = if !is_quorate(node) {
-        format!("{name} reports no quorum, so its HA state can be outdated").into()
-    } else if node.is_fully_read(Family::Ha) {
-        format!("no other node confirms the quorum and the HA state of {name}").into()
-    } else {
-        case.describe_missing_fact(node, Family::Ha)
+    let words = match node.is_fully_read(Family::Ha) {
+        true => OnReadings::HaUnconfirmed(name),
+        false => OnReadings::Missing(node, Family::Ha),
     };
-    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), text)
-        .remedy_for_unread(name)
+    Reason::missing(ReasonKind::HaUnknown, Element::Node(name.clone()), words)
+        .because_of(Some(name))
 }
 
 /// Runs all checks on one report. The gaps in an incomplete report are no cause for a warning.
@@ -159,7 +148,10 @@ fn check_services(
     reasons.extend(queued_command_blocker(case, name, report, &here));
     for (id, service) in here {
         if is_in_transit(service) {
-            reasons.push(moving_service_blocker(case, report.witness, id, service));
+            let (subject, words) = (Element::Service(id.clone()), OnGuests::HaMoves(id, service));
+            let reason = Reason::blocker(ReasonKind::ServiceStuck, subject, words);
+            let seen = case.evidence(report.witness, Family::Ha, "manager_status");
+            reasons.push(reason.sharing(ReasonKind::TaskRuns).seen(seen));
         } else {
             reasons.extend(unmoved_service_reason(case, name, report, id, service));
         }
@@ -173,27 +165,6 @@ fn is_service_on_node(service: &HaService, name: &NodeName) -> bool {
     is_arriving || service.node.as_ref().is_none_or(|node| node == name)
 }
 
-fn moving_service_blocker(
-    case: &Case<'_>,
-    witness: &FreshNode<'_>,
-    id: &str,
-    service: &HaService,
-) -> Reason {
-    let way = match (&service.node, &service.target) {
-        (Some(from), Some(to)) => format!(" from {from} to {to}"),
-        _ => String::new(),
-    };
-    let text = Text::new(format!("HA is moving {id}{way}"), "wait about a minute");
-
-    Reason::blocker(
-        ReasonKind::ServiceStuck,
-        Element::Service(id.to_owned()),
-        text,
-    )
-    .seen(case.evidence(witness, Family::Ha, "manager_status"))
-    .remedy("`ha-manager status` shows when it is done.")
-}
-
 /// Returns a reason if HA does nothing for this service when its node goes down.
 fn unmoved_service_reason(
     case: &Case<'_>,
@@ -204,20 +175,17 @@ fn unmoved_service_reason(
 ) -> Option<Reason> {
     let subject = Element::Service(id.to_owned());
     if ha.is_disarmed() || ha.is_disarming() {
-        let text = Text::new(
-            format!("{id} goes down with {name}"),
-            "HA is disarmed and does not move it",
+        let reason = Reason::warning(
+            ReasonKind::ServiceMoves,
+            subject,
+            OnGuests::Disarmed(name, id),
         );
-        return Some(
-            Reason::warning(ReasonKind::ServiceMoves, subject, text)
-                .seen(case.evidence(witness, Family::Ha, "manager_status: disarm"))
-                .remedy("`ha-manager crm-command arm-ha`"),
-        );
+        let seen = case.evidence(witness, Family::Ha, "manager_status: disarm");
+        return Some(reason.sharing(ReasonKind::HaMaster).seen(seen));
     }
 
-    let text = Text::new(format!("{id} is in state error"), "HA does not move it");
     (service.state == Some(ServiceState::Error))
-        .then(|| Reason::note(ReasonKind::ServiceMoves, subject, text))
+        .then(|| Reason::note(ReasonKind::ServiceMoves, subject, Note::InError(id)))
 }
 
 /// Warns of other nodes in HA maintenance. Somebody could take them down at any moment.
@@ -228,17 +196,13 @@ fn ha_maintenance_warnings(case: &Case<'_>, HaReport { witness, ha }: HaReport<'
             continue;
         }
 
-        let text = Text::new(
-            format!("{node} is in HA maintenance"),
-            "somebody could take it down at any moment",
+        let (subject, words) = (
+            Element::Node(node.clone()),
+            OnMembers::InHaMaintenance(node),
         );
-        let reason = Reason::warning(ReasonKind::NodeGoing, Element::Node(node.clone()), text)
-            .seen(case.evidence(witness, Family::Ha, format!("{node}: maintenance")))
-            .remedy(format!(
-                "Ask who works on {node}. `{}` ends it.",
-                shell!("ha-manager crm-command node-maintenance disable {}", node)
-            ));
-        reasons.push(reason);
+        let seen = case.evidence(witness, Family::Ha, format!("{node}: maintenance"));
+        let reason = Reason::warning(ReasonKind::NodeGoing, subject, words);
+        reasons.push(reason.because_of(Some(node)).seen(seen));
     }
     reasons
 }
@@ -266,29 +230,17 @@ fn hanging_shutdown_blocker(
         return None;
     }
 
-    let (why, seen, remedy) = if ha.is_disarmed() || ha.is_disarming() {
-        (
-            "HA is disarmed and ignores its services",
-            "manager_status: disarm",
-            "`ha-manager crm-command arm-ha`",
-        )
+    let (words, seen) = if ha.is_disarmed() || ha.is_disarming() {
+        (OnGuests::Ignored(name), "manager_status: disarm")
     } else if lacks_master(&case.fresh_nodes, ha) {
-        (
-            "no HA manager leads the cluster",
-            "manager_status is no longer updated",
-            "After a crash or a power cut a new master takes over within 2 minutes: `ha-manager status` shows it. If \
-             not, run `systemctl restart pve-ha-crm` on one node after the other.",
-        )
+        (OnGuests::NoMaster, "manager_status is no longer updated")
     } else {
         return None;
     };
 
-    let text = Text::new(why, format!("the shutdown of {name} would hang"));
-    Some(
-        Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), text)
-            .seen(case.evidence(witness, Family::Ha, seen))
-            .remedy(remedy),
-    )
+    let reason = Reason::blocker(ReasonKind::HaMaster, Element::Node(name.clone()), words);
+    let seen = case.evidence(witness, Family::Ha, seen);
+    Some(reason.sharing(ReasonKind::HaMaster).seen(seen))
 }
 
 /// Blocks while an HA command is queued that affects the node or its services.
@@ -303,15 +255,10 @@ fn queued_command_blocker(
         .iter()
         .find(|command| command_affects_node(command, name, here))?;
 
-    let text = Text::new(
-        format!("HA was just asked to `{command}` and has not begun"),
-        "wait 10 s",
-    );
-    Some(
-        Reason::blocker(ReasonKind::ServiceStuck, Element::Node(name.clone()), text)
-            .seen(case.evidence(witness, Family::Ha, format!("crm_commands: {command}")))
-            .remedy("Watch `ha-manager status`."),
-    )
+    let (subject, words) = (Element::Node(name.clone()), OnGuests::HaCommand(command));
+    let seen = case.evidence(witness, Family::Ha, format!("crm_commands: {command}"));
+    let reason = Reason::blocker(ReasonKind::ServiceStuck, subject, words);
+    Some(reason.sharing(ReasonKind::TaskRuns).seen(seen))
 }
 
 /// Whether an HA command affects this node, or one of the services on it.
@@ -334,18 +281,9 @@ fn armed_watchdog_warning(
     if case.scene.world().watchdog(name) == Armed::No || super::reload::stays_up(case, name) {
         return None;
     }
-    let text = Text::new(
-        format!("the watchdog of {name} could be armed"),
-        "if the change cuts it off for a minute, it resets itself",
-    );
-    Some(
-        Reason::warning(ReasonKind::WatchdogArmed, Element::Node(name.clone()), text)
-            .seen(case.evidence(witness, Family::Ha, "lrm_status"))
-            .remedy(format!(
-                "`{}` moves its services away first. Run it with `disable` afterwards.",
-                shell!("ha-manager crm-command node-maintenance enable {}", name)
-            )),
-    )
+    let (subject, words) = (Element::Node(name.clone()), OnGuests::WatchdogArmed(name));
+    let seen = case.evidence(witness, Family::Ha, "lrm_status");
+    Some(Reason::warning(ReasonKind::WatchdogArmed, subject, words).seen(seen))
 }
 
 /// Whether HA migrates this running virtual machine before its node goes down. A container restarts

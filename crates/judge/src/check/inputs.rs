@@ -1,14 +1,12 @@
 //! The effect of missing readings on a verdict, as [`health::world::input`] declares it.
 
 use super::case::Case;
-use super::reliance::why_needed;
+use super::reliance::is_needed;
 use super::verdict::Reason;
+use super::words::{self, OnReadings};
 use crate::check::version::NewerVersion;
-use crate::finding::text::Text;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
-use facts::name::enumerated;
-use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -23,7 +21,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
     let mut found = Vec::new();
     for node in case.targets() {
         for &family in Family::ALL {
-            found.extend(missing_target_fact_reason(case, node, family));
+            found.extend(missing_target_fact_reason(node, family));
         }
         found.extend(truncated_guest_list_reason(node));
         if case.request.action.stops_guests() {
@@ -40,8 +38,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
         found.extend(not_checked_note(case, family));
     }
     if let Some(newer) = NewerVersion::find(case.scene) {
-        let text = Text::new("not checked", newer.not_checked());
-        found.push(Reason::note(ReasonKind::NotChecked, Element::Cluster, text));
+        found.push(Reason::not_checked(words::Gap::Named(&newer.not_checked())));
     }
 
     let is_clear = found.iter().all(|reason| reason.answer < Answer::Unknown);
@@ -50,11 +47,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
 }
 
 /// Returns a reason if a target lacks this family of facts and the verdict depends on it.
-fn missing_target_fact_reason(
-    case: &Case<'_>,
-    node: &FreshNode<'_>,
-    family: Family,
-) -> Option<Reason> {
+fn missing_target_fact_reason(node: &FreshNode<'_>, family: Family) -> Option<Reason> {
     use Dependence::{Advice, ForShutdown, Refusal, Required, Unused, WarnIfMissing};
 
     let (answer, kind) = match (Input::of(family).on_target, Gap::of(node, family)) {
@@ -68,115 +61,67 @@ fn missing_target_fact_reason(
         }
         (Refusal, Some(_)) => (Answer::Unknown, ReasonKind::ReturnUnknown),
     };
-    Some(unread_fact_reason(
+    Some(unread(
         node,
         answer,
         kind,
-        case.describe_missing_fact(node, family),
+        OnReadings::Missing(node, family),
     ))
 }
 
 fn truncated_guest_list_reason(node: &FreshNode<'_>) -> Option<Reason> {
-    if node.guests()?.left_out == 0 {
-        return None;
-    }
-
-    let text = format!("{} reports only a part of its guests", node.name());
-    Some(unread_fact_reason(
-        node,
-        Answer::Unknown,
-        ReasonKind::TasksUnknown,
-        text.into(),
-    ))
+    let words = OnReadings::GuestsLeftOut(node.name());
+    (node.guests()?.left_out > 0)
+        .then(|| unread(node, Answer::Unknown, ReasonKind::TasksUnknown, words))
 }
 
 /// Returns a reason if the agent failed to check corosync's next start.
 fn unchecked_corosync_start_reason(node: &FreshNode<'_>) -> Option<Reason> {
-    let why = if node.is_absent(Family::CorosyncConf) {
-        "it has no corosync.conf".to_owned()
-    } else {
-        node.corosync_conf()?.start.as_ref()?.errors.join("; ")
+    let error = match node.is_absent(Family::CorosyncConf) {
+        true => None,
+        false => Some(node.corosync_conf()?.start.as_ref()?.errors.first()?),
     };
-    if why.is_empty() {
-        return None;
-    }
-
-    let headline = format!("{} cannot check if corosync would start", node.name());
-    let text = Text::new(headline, why);
-    Some(unread_fact_reason(
+    let words = OnReadings::CorosyncStart(node.name(), error);
+    Some(unread(
         node,
         Answer::Unknown,
         ReasonKind::ReturnUnknown,
-        text,
+        words,
     ))
 }
 
 /// Returns one reason that lists all missing or partial facts of a node that stays up. It is
 /// UNKNOWN if they could hide a blocker and the action needs the node, and otherwise a warning.
 fn missing_peer_facts_reason(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let (mut lost, mut partial) = (Vec::new(), Vec::new());
-    let mut could_refuse = false;
+    let (mut inputs, mut could_refuse) = (Vec::new(), false);
     for &family in Family::ALL {
         let input = Input::of(family);
-        if matches!(input.elsewhere, Dependence::Advice | Dependence::Unused) {
-            continue;
-        }
-        match Gap::of(node, family) {
-            Some(gap) if gap.is_partial() => partial.push(input.name),
-            Some(_) => {
-                lost.push(input.name);
-                could_refuse |= input.elsewhere != Dependence::WarnIfMissing;
-            }
-            None => {}
+        if !matches!(input.elsewhere, Dependence::Advice | Dependence::Unused)
+            && let Some(gap) = Gap::of(node, family)
+        {
+            inputs.push(input.name);
+            could_refuse |= !gap.is_partial() && input.elsewhere != Dependence::WarnIfMissing;
         }
     }
 
-    let mut clauses = Vec::new();
-    if !lost.is_empty() {
-        clauses.push(format!(
-            "it has sent no recent data on its {}",
-            enumerated(lost)
-        ));
-    }
-    if !partial.is_empty() {
-        clauses.push(format!(
-            "it reports only a part of its {}",
-            enumerated(partial)
-        ));
-    }
-    if clauses.is_empty() {
-        return None;
-    }
-
-    let mut answer = Answer::Warn;
-    if could_refuse && let Some(why) = why_needed(case, node.name()) {
-        answer = Answer::Unknown;
-        clauses.push(why.to_owned());
-    }
-
-    let headline = format!("{} cannot be checked fully", node.name());
-    let text = Text::from_clauses(headline, clauses);
-    Some(unread_fact_reason(
-        node,
-        answer,
-        ReasonKind::ReadingMissing,
-        text,
-    ))
+    let answer = match could_refuse && is_needed(case, node.name()) {
+        true => Answer::Unknown,
+        false => Answer::Warn,
+    };
+    let words = OnReadings::OfPeer(node, &inputs);
+    (!inputs.is_empty()).then(|| unread(node, answer, ReasonKind::ReadingMissing, words))
 }
 
 /// Returns a reason if a node's two readings of the votes disagree, so that neither is evidence. It
 /// only warns: the other nodes count the same votes, and a reboot can be the cure.
 fn unknown_votes_reason(node: &FreshNode<'_>) -> Option<Reason> {
     let (libraries, tool) = tool_disagreement(node)?;
-    let text = Text::new(
-        format!("the votes that {} counts are unknown", node.name()),
-        format!("{tool} for `pvecm status`, {libraries} for the agent"),
-    );
-    Some(unread_fact_reason(
+    let words = OnReadings::Votes(node.name(), &tool, &libraries);
+    Some(unread(
         node,
         Answer::Warn,
         ReasonKind::ReadingMissing,
-        text,
+        words,
     ))
 }
 
@@ -193,29 +138,12 @@ fn not_checked_note(case: &Case<'_>, family: Family) -> Option<Reason> {
             nodes.push(node.name());
         }
     }
-    if nodes.is_empty() {
-        return None;
-    }
-
-    let detail = format!("the {} of {}", input.name, listed(&nodes));
-    let text = Text::new("not checked", detail);
-    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
+    (!nodes.is_empty()).then(|| Reason::not_checked(words::Gap::Input(input.name, &nodes)))
 }
 
-fn unread_fact_reason(
-    node: &FreshNode<'_>,
-    answer: Answer,
-    kind: ReasonKind,
-    text: Text,
-) -> Reason {
+fn unread(node: &FreshNode<'_>, answer: Answer, kind: ReasonKind, words: OnReadings<'_>) -> Reason {
     let name = node.name();
-    let reason = Reason::new(answer, kind, Element::Node(name.clone()), text);
-    if node.gaps().iter().any(|(_, gap)| gap.is_mismatch()) {
-        return reason.remedy(format!(
-            "Upgrade Quorate, so that {name} and the collector have the same version: `quorate install` does that."
-        ));
-    }
-    reason.remedy_for_unread(name)
+    Reason::new(answer, kind, Element::Node(name.clone()), words).because_of(Some(name))
 }
 
 /// Lists the parts that a target needs to come back, such as its kernel, each with whether it was

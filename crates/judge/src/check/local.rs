@@ -6,12 +6,12 @@
 use super::case::Case;
 use super::claims::{Claims, Proven};
 use super::verdict::{Reason, Verdict, WarnProof};
+use super::words::OnReadings;
 use super::{
     Action, Request, backups, ceph, dependencies, guests, ha, members, next_boot, problems,
 };
 use super::{inputs, tasks, unknown_node_reasons, votes};
 use crate::finding::Finding;
-use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
 use crate::scene::Scene;
 use facts::name::NodeName;
@@ -40,6 +40,7 @@ pub fn check_local(
     guests::evaluate(&case, &mut reasons);
     backups::evaluate(&case, &mut reasons);
     problems::evaluate(&case, &case.request.nodes, &mut reasons);
+    super::blocks::name_problems(&case, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),
@@ -53,21 +54,7 @@ pub fn check_local(
             votes?, members?, returns?, tasks?, ha?, ceph?, inputs?,
         ))
     };
-    Verdict::local(
-        &request,
-        evidence().as_ref(),
-        &claims,
-        local_only_warning(node),
-        reasons,
-    )
-}
-
-fn local_only_warning(node: &NodeName) -> Reason {
-    let text = Text::new(
-        format!("only {node} itself was asked"),
-        "it does not know if somebody works on another node",
-    );
-    Reason::warning(ReasonKind::OwnWordAlone, Element::Node(node.clone()), text).remedy(
-        "Ask your colleagues, and check the other nodes. Run `quorate check` again when the collector is back.",
-    )
+    let (subject, words) = (Element::Node(node.clone()), OnReadings::OwnWord(node));
+    let caveat = Reason::warning(ReasonKind::OwnWordAlone, subject, words);
+    Verdict::local(&request, evidence().as_ref(), &claims, caveat, reasons)
 }

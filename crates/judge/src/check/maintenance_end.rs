@@ -2,13 +2,14 @@
 
 use super::outcome::RequestOutcome;
 use super::verdict::Reason;
+use super::words::OnWork;
 use crate::check::recovery::{Reboot, has_rebooted, missing};
-use crate::finding::text::Text;
 use crate::maintenance::{MAX_NOTES, Maintenance, MaintenanceState, Maintenances};
 use crate::request::kind::ReasonKind;
 use crate::scene::Scene;
 use facts::name::NodeName;
 use health::element::Element;
+use health::words::{Step, Words};
 
 /// A request to end a maintenance.
 #[derive(Debug, Clone, Copy)]
@@ -108,11 +109,8 @@ fn held_maintenance<'a>(
 
     match maintenances.current() {
         Some(maintenance) if !maintenance.is_of(part) => {
-            let text = maintenance.describe(
-                format!("the open maintenance is for {}", maintenance.names()),
-                "",
-            );
-            let reason = Reason::blocker(ReasonKind::MaintenanceHeld, maintenance.subject(), text);
+            let (kind, words) = (ReasonKind::MaintenanceHeld, OnWork::ForOthers(maintenance));
+            let reason = Reason::blocker(kind, maintenance.subject(), words);
             Err(RequestOutcome::refused(not_in_maintenance_message(part)).because(vec![reason]))
         }
         held => Ok(held),
@@ -121,20 +119,9 @@ fn held_maintenance<'a>(
 
 /// Returns a reason to refuse if `by` is not the maintenance's owner, who could still be working.
 fn wrong_owner_blocker(maintenance: &Maintenance, by: &str) -> Option<Reason> {
-    let owner = &maintenance.grant.owner;
-    if owner == by {
-        return None;
-    }
-    let sentence = Text::from("it belongs to somebody else, who could still be working")
-        .by([maintenance.owner()]);
-    let remedy = format!(
-        "Ask its owner. An operator can end it by force: `{}`.",
-        maintenance.break_command()
-    );
-    Some(
-        Reason::blocker(ReasonKind::MaintenanceHeld, maintenance.subject(), sentence)
-            .remedy(remedy),
-    )
+    let (subject, words) = (maintenance.subject(), OnWork::NotYours(maintenance));
+    (maintenance.grant.owner != by)
+        .then(|| Reason::blocker(ReasonKind::MaintenanceHeld, subject, words))
 }
 
 fn reasons_not_to_end(
@@ -162,8 +149,12 @@ fn reasons_not_to_end(
             for node in &maintenance.grant.nodes {
                 if has_rebooted(scene, maintenance, node) {
                     let sentence = format!("{node} has rebooted since the maintenance began");
-                    let reason = not_recovered_blocker(Element::Node(node.clone()), sentence);
-                    reasons.push(reason.remedy("Leave `--not-rebooted` out."));
+                    let words = Words::new(sentence).look("Leave `--not-rebooted` out.");
+                    reasons.push(Reason::blocker(
+                        ReasonKind::NotBack,
+                        Element::Node(node.clone()),
+                        words,
+                    ));
                 }
             }
         }
@@ -186,7 +177,7 @@ fn reasons_not_to_end(
             if maintenance.state == MaintenanceState::Granted
                 && let Some(first) = reasons.first_mut()
             {
-                *first = first.clone().remedy(remedy);
+                first.news.step = Some(Step::Look(remedy));
             }
         }
     }
@@ -194,5 +185,5 @@ fn reasons_not_to_end(
 }
 
 fn not_recovered_blocker(subject: Element, sentence: String) -> Reason {
-    Reason::blocker(ReasonKind::NotBack, subject, sentence)
+    Reason::blocker(ReasonKind::NotBack, subject, Words::new(sentence))
 }

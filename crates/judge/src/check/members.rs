@@ -1,10 +1,10 @@
 //! Proves that all other nodes are running members, from their presence in the world.
 
 use super::case::Case;
-use super::reliance::why_needed;
+use super::reliance::is_needed;
 use super::verdict::Reason;
 use super::witnesses::with_dispute;
-use crate::finding::text::Text;
+use super::words::{OnMembers, OnVotes};
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::rule::names::NODE_LEFT;
@@ -34,7 +34,7 @@ pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Opti
         match case.is_member(*id) {
             Some(true) => {}
             Some(false) => reasons.push(node_down_reason(case, name)),
-            None => reasons.push(uncertain_membership_reason(name)),
+            None => reasons.push(uncertain_membership_reason(case, name)),
         }
     }
     let is_all = !names.is_empty() && reasons.len() == before;
@@ -59,7 +59,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
             Some(false) => reasons.push(node_down_reason(case, name)),
             None => {
                 is_known = false;
-                reasons.push(uncertain_membership_reason(name));
+                reasons.push(uncertain_membership_reason(case, name));
             }
         }
         // A node outside the membership is already reported as down.
@@ -74,51 +74,22 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<All
 /// One silent agent on a member is a warning, unless the action needs that node. Several leave too
 /// much unknown.
 fn silent_agents_reason(case: &Case<'_>, silent: &[&NodeName]) -> Option<Reason> {
-    let port = silent.iter().find_map(|name| case.cause_of_silence(name));
-    let dead_port = port.as_ref().map(|port| &port.subject);
-    let (reason, remedy) = match silent {
+    let (answer, kind, subject) = match *silent {
         [] => return None,
+        [name] if is_needed(case, name) => (
+            Answer::Unknown,
+            ReasonKind::AgentSilent,
+            Element::Node(name.clone()),
+        ),
         [name] => (
-            silent_agent_reason(case, name, dead_port),
-            format!("Run `systemctl restart quorate-agent` on {name}, then check again."),
+            Answer::Warn,
+            ReasonKind::AgentSilent,
+            Element::Node(name.clone()),
         ),
-        several => (
-            several_silent_agents_reason(several, dead_port),
-            "Run `systemctl status quorate-agent` on each of them.".to_owned(),
-        ),
+        _ => (Answer::Unknown, ReasonKind::AgentsSilent, Element::Cluster),
     };
-    Some(reason.remedy(port.map_or(remedy, |port| port.news.step_line())))
-}
-
-fn silent_agent_reason(case: &Case<'_>, name: &NodeName, port: Option<&Element>) -> Reason {
-    let subject = Element::Node(name.clone());
-    let mut text = Text::new(
-        format!("the agent on {name} does not report"),
-        format!("{name} is up, but Quorate cannot check its health"),
-    );
-    let Some(why) = why_needed(case, name) else {
-        return Reason::warning(ReasonKind::AgentSilent, subject, text);
-    };
-
-    // This outweighs the warning about the failed port.
-    if let Some(port) = port {
-        text.headline = format!("{port} is unreachable, and {}", text.headline);
-    }
-    Reason::missing(ReasonKind::AgentSilent, subject, text.and(why))
-}
-
-/// Builds the UNKNOWN reason for several silent agents. It outweighs the warning about a failed
-/// port, so it names that port itself.
-fn several_silent_agents_reason(silent: &[&NodeName], port: Option<&Element>) -> Reason {
-    let count = silent.len();
-    let headline = match port {
-        Some(port) => format!("{port} is unreachable, and {count} agents are silent"),
-        None => format!("{count} agents are silent"),
-    };
-
-    let names: Vec<&str> = silent.iter().map(|name| name.as_str()).collect();
-    let text = Text::new(headline, names.join(", "));
-    Reason::missing(ReasonKind::AgentsSilent, Element::Cluster, text)
+    let reason = Reason::new(answer, kind, subject, OnMembers::SilentAgents(silent));
+    Some(reason.because_of(silent.first().copied()))
 }
 
 /// A reason if no two witnesses agree on the nodelist, or if one of them lists an additional node.
@@ -130,10 +101,9 @@ fn nodelist_mismatch_reason(case: &Case<'_>) -> Option<Reason> {
         return None;
     }
 
-    let text = "the nodes have different nodelists".to_owned();
-    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
-        .remedy("If corosync.conf was just changed, wait a few seconds and try again.");
-    Some(with_dispute(reason, &dispute))
+    let kind = ReasonKind::VotesUnconfirmed;
+    let reason = Reason::missing(kind, Element::Cluster, OnVotes::NodelistsDiffer);
+    Some(with_dispute(reason.sharing(kind), &dispute))
 }
 
 /// Whether the node's own corosync.conf has an entry that the agreed nodelist lacks.
@@ -144,30 +114,26 @@ fn lists_additional_node(case: &Case<'_>, name: &NodeName) -> bool {
     membership::names(conf).any(|entry| !case.names.contains(&entry))
 }
 
-fn uncertain_membership_reason(name: &NodeName) -> Reason {
-    let text = format!("the nodes do not confirm that {name} is in the cluster");
-    Reason::missing(ReasonKind::NodeDown, Element::Node(name.clone()), text)
-        .remedy("Wait a few seconds for corosync to settle, and try again.")
+fn uncertain_membership_reason(case: &Case<'_>, name: &NodeName) -> Reason {
+    let (subject, words) = (Element::Node(name.clone()), OnMembers::Unconfirmed(name));
+    let reason = Reason::missing(ReasonKind::NodeDown, subject, words);
+    reason
+        .sharing(ReasonKind::VotesUnconfirmed)
+        .because_of(case.first_away())
 }
 
 /// Builds the reason for a node that is already out of the membership. It blocks, except for work
 /// on a switch that cannot hurt that node's guests unseen.
 fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
-    let (answer, detail) = match (case.request.nodes.is_empty(), case.node(name)) {
-        (false, _) => (Answer::NoGo, "this would be the second node down"),
+    let (answer, words) = if !case.request.nodes.is_empty() {
+        (Answer::NoGo, OnMembers::Down(name))
+    } else if case.node(name).is_some() || uses_only_other_switches(case, name) {
         // The simulation covers its guests, and the switch can be what needs the repair.
-        (true, Some(_)) => (Answer::Warn, "this would be a second failure at once"),
-        (true, None) if uses_only_other_switches(case, name) => (
-            Answer::Warn,
-            "this would be a second failure at once, but its guests last used other switches",
-        ),
-        (true, None) => (
-            Answer::NoGo,
-            "guests that still run there could lose their network",
-        ),
+        (Answer::Warn, OnMembers::DownBesideSwitch(name, false))
+    } else {
+        (Answer::NoGo, OnMembers::DownBesideSwitch(name, true))
     };
 
-    let text = Text::new(format!("{name} is already down or cut off"), detail);
     let reported = case.fresh_nodes.iter().filter_map(|node| {
         let words = format!("{name} is not among the members");
         node.corosync()?;
@@ -175,12 +141,8 @@ fn node_down_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     });
     let subject = Element::Node(name.clone());
     let found = case.finding(NODE_LEFT, &subject);
-    let reason = Reason::new(answer, ReasonKind::NodeDown, subject, text)
-        .seen(reported.take(2))
-        .remedy(format!(
-            "Bring {name} back first: check its console, and `systemctl status corosync` there."
-        ));
-    case.unless_accepted(reason, found)
+    let reason = Reason::new(answer, ReasonKind::NodeDown, subject, words).seen(reported.take(2));
+    case.unless_accepted(reason.because_of(Some(name)), found)
 }
 
 /// Whether the request takes down only switches that a silent node last used for nothing but
@@ -255,33 +217,25 @@ fn spared_switches<'a>(case: &Case<'_>, topology: &'a Topology) -> Option<Vec<&'
 
 /// Objects to a remaining node that boots or shuts down, or does not report whether it does.
 fn power_reason(case: &Case<'_>, name: &NodeName, presence: &Presence) -> Option<Reason> {
-    let subject = Element::Node(name.clone());
-    let going = |headline: String| {
-        let text = Text::new(headline, "this would be the second node down");
-        Reason::blocker(ReasonKind::NodeGoing, subject.clone(), text)
-    };
-
     let node = case
         .health
         .world
         .last_report(case.scene.cluster.nodes.get(name)?);
-    let reason = match presence.power {
-        _ if presence.has_shut_down() => going(format!("{name} shut down and is not back yet"))
-            .remedy(format!("Wait until {name} is back and healthy.")),
+    let (answer, kind) = match presence.power {
+        _ if presence.has_shut_down() => (Answer::NoGo, ReasonKind::NodeGoing),
         PowerState::Running if node.power().is_some() => return None,
-        PowerState::ShuttingDown => going(format!("{name} is shutting down"))
-            .remedy(format!("Wait until {name} is back and healthy.")),
-        PowerState::ShutdownScheduled => going(format!("a shutdown of {name} is scheduled"))
-            .remedy(format!("`shutdown -c` on {name} cancels it.")),
-        PowerState::Booting => {
-            let text = format!("{name} has not finished booting");
-            let remedy = format!("`systemctl list-jobs` on {name} shows what it waits for.");
-            Reason::blocker(ReasonKind::NodeComing, subject, text).remedy(remedy)
+        PowerState::ShuttingDown | PowerState::ShutdownScheduled => {
+            (Answer::NoGo, ReasonKind::NodeGoing)
         }
-        PowerState::Running | PowerState::Unknown => {
-            let text = format!("{name} does not report if it is shutting down");
-            Reason::warning(ReasonKind::PowerUnknown, subject, text)
-        }
+        PowerState::Booting => (Answer::NoGo, ReasonKind::NodeComing),
+        PowerState::Running | PowerState::Unknown => (Answer::Warn, ReasonKind::PowerUnknown),
     };
-    Some(reason.seen(case.evidence(&node, Family::Power, presence.power.to_string())))
+    let words = match presence.has_shut_down() {
+        true => OnMembers::ShutDown(name),
+        false => OnMembers::Power(name, presence.power, false),
+    };
+
+    let reason = Reason::new(answer, kind, Element::Node(name.clone()), words);
+    let seen = case.evidence(&node, Family::Power, presence.power.to_string());
+    Some(reason.because_of(Some(name)).seen(seen))
 }

@@ -7,6 +7,7 @@
 
 mod backups;
 mod basis;
+mod blocks;
 mod canary;
 mod case;
 mod ceph;
@@ -36,6 +37,7 @@ mod verdict;
 pub mod version;
 mod votes;
 mod witnesses;
+mod words;
 
 use std::collections::BTreeSet;
 
@@ -44,22 +46,23 @@ use crate::rule;
 use crate::scene::Scene;
 use case::Case;
 use claims::{Claims, Proven};
-use facts::name::NodeName;
 use health::element::Element;
 use health::fault::panic_guard::PanicGuard;
 use health::topology::Topology;
 use verdict::GoProof;
+use words::OnWork;
 
 pub use crate::request::answer::Answer;
 pub use crate::request::kind::ReasonKind;
 pub use crate::request::{Action, Request};
 pub use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
 pub use basis::Basis;
+pub use blocks::Visibility;
 pub use ceph::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 pub use local::check_local;
 pub use maintenance_end::{MaintenanceEnding, add_note, break_maintenance, end};
 pub use outcome::{OutcomeStatus, RequestOutcome};
-pub use promises::{Promise, PromiseLine, Visibility};
+pub use promises::{Promise, PromiseLine};
 pub use verdict::{Reason, ReasonEvidence, Unavailable, VALID_MS, Verdict};
 
 /// Judges a request, without side effects. The caller passes the rules' findings as `found`,
@@ -152,6 +155,7 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
     canary::evaluate(case, &mut reasons);
     let inputs = inputs::evaluate(case, &mut reasons);
     problems::evaluate(outage, &request.nodes, &mut reasons);
+    blocks::name_problems(case, &mut reasons);
 
     let proven = Proven {
         quorum: votes.is_some() && members.is_some(),
@@ -178,24 +182,24 @@ fn run_all_checks(case: &Case<'_>) -> Verdict {
 /// Returns a reason for each requested node name that is unknown. It is probably a typo, and must
 /// not pass as a harmless node.
 fn unknown_node_reasons(request: &Request, scene: &Scene<'_>) -> Vec<Reason> {
-    let known: Vec<&str> = scene.cluster.nodes.keys().map(NodeName::as_str).collect();
+    let known = Vec::from_iter(scene.cluster.nodes.keys());
     let mut reasons = Vec::new();
     for name in &request.nodes {
         if !scene.cluster.nodes.contains_key(name) {
-            let sentence = format!("the collector knows no node {name} in this cluster");
-            let subject = Element::Node(name.clone());
-            let reason = Reason::missing(ReasonKind::NoSuchNode, subject, sentence);
-            reasons.push(reason.remedy(format!("Its nodes are {}.", known.join(", "))));
+            let (subject, words) = (
+                Element::Node(name.clone()),
+                OnWork::NoSuchNode(name, &known),
+            );
+            reasons.push(
+                Reason::missing(ReasonKind::NoSuchNode, subject, words)
+                    .sharing(ReasonKind::ReadingMissing),
+            );
         }
     }
 
-    if request.nodes.is_empty() && request.elements.is_empty() {
-        let sentence = "no node is named".to_owned();
-        reasons.push(Reason::missing(
-            ReasonKind::NoSuchNode,
-            Element::Cluster,
-            sentence,
-        ));
+    if request.is_empty() {
+        let kind = ReasonKind::NoSuchNode;
+        reasons.push(Reason::missing(kind, Element::Cluster, OnWork::NoTarget));
     }
     reasons
 }

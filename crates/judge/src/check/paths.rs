@@ -3,32 +3,28 @@
 //! For a switch or a corosync network it also checks the paths that would take over, and simulates a
 //! switch that keeps its links up but drops all traffic, as it does while it boots.
 
+use super::words::{Gap, Note, OnNetwork, OnVotes};
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
 use super::ha::{ha_moves_before_shutdown, is_migrated_first};
 use super::verdict::Reason;
 use crate::finding::Finding;
-use crate::finding::text::Text;
 use crate::request::Action;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
-use facts::name::list::listed;
 use facts::name::{IfaceName, NodeName, enumerated};
 use facts::proxmox::logins::Login;
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::Element;
-use health::element::purpose::{self, Purpose};
-use health::state::Harm;
+use health::element::purpose::Purpose;
 use health::state::Stake;
 use health::state::State;
 use health::state::proof::has_carried;
 use health::topology::tested::End;
-use health::topology::{Failures, Graph, Host, PathState, Takeover, TakeoverKind};
-use health::whatif::{
-    Certainty, Failure, Hypothesis, LossGroup, NeedLoss, NetworkLoss, Outcome, WhatIf,
-};
+use health::topology::{Failures, Graph, PathState, Takeover, TakeoverKind};
+use health::whatif::{Certainty, Failure, Hypothesis, LossGroup, NeedLoss, Outcome, WhatIf};
 
 pub(super) fn evaluate(
     case: &Case<'_>,
@@ -49,26 +45,8 @@ pub(super) fn evaluate(
     if unread.is_none() && when_down.unplaced.is_none() {
         reasons.extend(network_kept_note(case, &groups));
     }
-    for (kind, title, lines) in [
-        (
-            ReasonKind::NotChecked,
-            "not checked",
-            &when_down.not_checked,
-        ),
-        (
-            ReasonKind::NeverChecked,
-            "never checked",
-            &when_down.never_checked,
-        ),
-    ] {
-        if !lines.is_empty() {
-            reasons.push(Reason::note(
-                kind,
-                Element::Cluster,
-                Text::from_clauses(title, Vec::from_iter(lines.iter().cloned())),
-            ));
-        }
-    }
+    let gaps = when_down.not_checked.iter();
+    reasons.extend(gaps.map(|gap| Reason::not_checked(Gap::Named(gap))));
 
     if case.request.elements.is_empty() {
         let graph = &what_if.topology().graph;
@@ -84,7 +62,10 @@ pub(super) fn evaluate(
 
     reasons.extend(unread);
     reasons.extend(unplaced_server_warnings(case, what_if, when_down));
-    reasons.extend(when_down.networks.iter().map(corosync_link_down_note));
+    for loss in &when_down.networks {
+        let (subject, note) = (Element::Network(loss.link), Note::LinkDown(loss));
+        reasons.push(Reason::note(ReasonKind::PathsGone, subject, note));
+    }
     reasons.extend(failover_reasons(case, what_if, when_down));
     if when_down.is_quorum_kept() == Certainty::Yes {
         reasons.extend(blackholing_switch_warning(case, what_if));
@@ -95,18 +76,18 @@ pub(super) fn evaluate(
 /// against the request.
 fn network_kept_note(case: &Case<'_>, losses: &[LossGroup<'_>]) -> Option<Reason> {
     let is_harmless = |group: &LossGroup<'_>| answer_for_loss(case, group.first) == Answer::Go;
-    let text = match losses {
+    let note = match losses {
         [] if case.request.elements.is_empty() && !case.request.is_empty() => {
-            format!("no other node depends on {}", case.request.names())
+            Note::NobodyDepends(case.request)
         }
-        [] => "every node keeps a path to its storages and networks".to_owned(),
-        _ if losses.iter().all(is_harmless) => "no running guest loses a path for long".to_owned(),
+        [] => Note::PathsKept,
+        _ if losses.iter().all(is_harmless) => Note::BriefLosses,
         _ => return None,
     };
     Some(Reason::note(
         ReasonKind::NetworkKept,
         Element::Cluster,
-        text,
+        note,
     ))
 }
 
@@ -116,32 +97,22 @@ fn insecure_migration_note(case: &Case<'_>) -> Option<Reason> {
     let datacenter = case
         .targets()
         .find_map(|node| node.ha()?.config.datacenter.as_ref())?;
-    if !datacenter.is_migration_insecure
-        || !ha_moves_before_shutdown(case, |_, node| {
-            node.is_some_and(|node| case.is_target(node))
-        })
-    {
-        return None;
-    }
-
-    let text = Text::new("not checked", "ports 60000-60050 for insecure migration");
-    Some(Reason::note(ReasonKind::NotChecked, Element::Cluster, text))
+    let is_target = |_: &str, node: Option<&NodeName>| node.is_some_and(|it| case.is_target(it));
+    (datacenter.is_migration_insecure && ha_moves_before_shutdown(case, is_target))
+        .then(|| Reason::not_checked(Gap::InsecureMigration))
 }
 
 /// Notes that the logins for HA's migrations from `target` were not tried for this verdict.
 fn untried_logins_note(case: &Case<'_>, target: &FreshNode<'_>) -> Option<Reason> {
     let (name, logins) = (target.name(), target.logins()?);
-    let detail = if logins.values().any(|login| *login == Login::Untried) {
-        format!("the ssh logins for migrations from {name}, which only a check tries")
+    let note = if logins.values().any(|login| *login == Login::Untried) {
+        Reason::not_checked(Gap::UntriedLogins(name))
     } else if logins.values().any(|login| *login == Login::Worked) {
-        format!("changes to ssh since the last test logins from {name}")
+        Reason::never_checked(Gap::EarlierLogins(name))
     } else {
         return None;
     };
-
-    let text = Text::new("not checked", detail);
-    ha_moves_before_shutdown(case, |_, node| node == Some(name))
-        .then(|| Reason::note(ReasonKind::NotChecked, Element::Node(name.clone()), text))
+    ha_moves_before_shutdown(case, |_, node| node == Some(name)).then_some(note)
 }
 
 /// Blocks if HA must migrate guests away from `target`, and cannot reach any other node. A migration
@@ -168,21 +139,17 @@ fn blocked_migration_reason(case: &Case<'_>, graph: &Graph, target: &NodeName) -
         }
     };
 
-    let (answer, verb, outlook) = if is_certain {
-        let outlook = "so the shutdown would wait forever".to_owned();
-        (Answer::NoGo, "cannot", outlook)
+    let answer = if is_certain {
+        Answer::NoGo
     } else {
-        let outlook = format!("and unknown on {}", listed(&silent));
-        (Answer::Unknown, "might fail to", outlook)
+        Answer::Unknown
     };
-    let text = Text::new(
-        format!("HA {verb} migrate the guests of {target}"),
-        format!("{purpose} is down on {}, {outlook}", listed(&nodes)),
-    );
-    let subject = Element::Need(target.clone(), purpose);
-    let reason = Reason::new(answer, ReasonKind::GuestStranded, subject, text)
-        .remedy("Repair that network first, or stop the HA guests: `ha-manager set SERVICE --state stopped`.");
-    Some(reason)
+    let cause = case.cause(|_, stake| {
+        matches!(stake, Stake::Need(name, own) if nodes.contains(&name) && *own == purpose)
+    });
+    let subject = Element::Need(target.clone(), purpose.clone());
+    let words = OnNetwork::NoMigration(target, &purpose, &nodes);
+    Some(Reason::new(answer, ReasonKind::GuestStranded, subject, words).caused_by(cause))
 }
 
 /// Returns the node's migration or management network if it is broken. A migration needs both.
@@ -213,56 +180,6 @@ fn answer_for_loss(case: &Case<'_>, loss: &NeedLoss) -> Answer {
     }
 }
 
-/// Describes a loss, with the guests first: `32 guests would lose storage and network`.
-fn loss_text(what_if: &WhatIf, group: &LossGroup<'_>, losses: &[NeedLoss]) -> Text {
-    let verb = if group.first.is_certain {
-        "would"
-    } else {
-        "might"
-    };
-    let nodes = listed(&group.nodes);
-    let all = format!(
-        "{nodes} {verb} lose {}",
-        purpose::listed(group.purposes.iter().copied())
-    );
-
-    let names = what_if.guest_names(group);
-    let harm = describe_guest_loss(group, losses);
-    match (group.guests.len(), group.purposes.len()) {
-        (0, 1) => Text::from(all),
-        (0, count) => {
-            let first = &group.first.purpose;
-            let others = purpose::listed(group.purposes.iter().skip(1).copied());
-            let headline = format!("{nodes} {verb} lose {first} and {} more", count - 1);
-            Text::new(headline, format!("also {others}"))
-        }
-        (1, _) => Text::new(format!("{names} {verb} lose {harm}"), all),
-        (count, _) => Text::new(format!("{count} guests {verb} lose {harm}"), all)
-            .and(&format!("affects {names}")),
-    }
-}
-
-/// Says what each guest of the group loses.
-fn describe_guest_loss(group: &LossGroup<'_>, losses: &[NeedLoss]) -> &'static str {
-    let mut lost: BTreeMap<u32, BTreeSet<&Purpose>> = BTreeMap::new();
-    for loss in losses
-        .iter()
-        .filter(|loss| group.purposes.contains(&&loss.purpose))
-    {
-        for id in loss.guests.iter().filter(|id| group.guests.contains(id)) {
-            lost.entry(*id).or_default().insert(&loss.purpose);
-        }
-    }
-
-    let harms = BTreeSet::from_iter(lost.values().map(Harm::of_losing));
-    match Vec::from_iter(harms).as_slice() {
-        [Harm::Storage] => "storage",
-        [Harm::OneNetwork] => "a network",
-        [Harm::StorageAndNetwork] => "storage and network",
-        _ => "storage or network",
-    }
-}
-
 fn loss_reason(
     case: &Case<'_>,
     what_if: &WhatIf,
@@ -270,13 +187,6 @@ fn loss_reason(
     outcome: &Outcome,
 ) -> Reason {
     let first = group.first;
-    let mut text = loss_text(what_if, group, &outcome.needs);
-    if first.has_job {
-        text = text.and("a running job writes to it");
-    }
-
-    let (why, remedy) = cause_and_remedy(case, first, outcome);
-
     let kind = if first.is_certain {
         ReasonKind::NetworkLost
     } else {
@@ -287,10 +197,28 @@ fn loss_reason(
         (purpose, Some(node)) => Element::Need(node.clone(), purpose.clone()),
         (_, None) => Element::Cluster,
     };
-    let reason = Reason::new(answer_for_loss(case, first), kind, subject, text.and(&why));
-    case.with_cause(reason.remedy_in_steps(remedy), |found, stake| {
-        has_taken_spare_path(case, first, found, stake)
-    })
+    let answer = answer_for_loss(case, first);
+    let mut reason = Reason::new(
+        answer,
+        kind,
+        subject,
+        OnNetwork::Lost(case.request, what_if, group, outcome),
+    );
+    if answer == Answer::Go {
+        reason.news = reason.news.to_string().into();
+    } else if first.host.is_none() && first.servers.is_empty() {
+        // The action takes the last path, or nobody knows the paths.
+        let is_last = first.is_certain;
+        let silent = first.nodes.iter().find(|name| case.node(name).is_none());
+        reason = reason
+            .sharing(if is_last {
+                ReasonKind::VotesShort
+            } else {
+                kind
+            })
+            .because_of(silent);
+    }
+    reason.caused_by(case.cause(|found, stake| has_taken_spare_path(case, first, found, stake)))
 }
 
 /// Whether a problem has taken the path that would have prevented this loss.
@@ -310,45 +238,6 @@ fn has_taken_spare_path(case: &Case<'_>, loss: &NeedLoss, found: &Finding, stake
         && is_on_way
 }
 
-/// Says why the request causes this loss, and how to avoid that.
-fn cause_and_remedy(
-    case: &Case<'_>,
-    loss: &NeedLoss,
-    outcome: &Outcome,
-) -> (String, Option<String>) {
-    let names = case.request.names();
-    match &loss.host {
-        Some(Host { node, guest: Some((id, _)) }) if is_migrated_first(case, *id) => (
-            format!("only for a moment, while HA moves guest {id} away from {node}"),
-            None,
-        ),
-        Some(Host { node, guest: Some((id, _)) }) => (
-            format!("guest {id} on {node} provides it"),
-            Some(format!("Migrate guest {id} to another node first, or stop what depends on it.")),
-        ),
-        Some(Host { node, guest: None }) => (
-            format!("{node} provides it"),
-            Some("Stop or move what depends on it first.".to_owned()),
-        ),
-        None if !loss.is_certain => (
-            "its path is not known well enough".to_owned(),
-            Some(outcome.unknown.join(" ")).filter(|advice| !advice.is_empty()),
-        ),
-        None if !loss.servers.is_empty() => (
-            format!("the only way to {} is through {names}", enumerated(&loss.servers)),
-            Some("Connect that machine to a second switch first, and declare it there in collector.toml. Or stop what depends on it.".to_owned()),
-        ),
-        None if case.request.elements.is_empty() => (
-            format!("the traffic passes through {names}"),
-            Some("Repair the direct connection first: `quorate status` shows the link that is down.".to_owned()),
-        ),
-        None => (
-            format!("there is no path without {names}"),
-            Some("Add a second path first, such as a bond with a port on another switch. Or stop what depends on it.".to_owned()),
-        ),
-    }
-}
-
 /// Warns of each storage in use, and of the gateway, that might be plugged only into a requested switch.
 fn unplaced_server_warnings(case: &Case<'_>, what_if: &WhatIf, when_down: &Outcome) -> Vec<Reason> {
     let Some(unplaced) = &when_down.unplaced else {
@@ -357,17 +246,13 @@ fn unplaced_server_warnings(case: &Case<'_>, what_if: &WhatIf, when_down: &Outco
 
     let mut reasons = Vec::new();
     for group in LossGroup::of(&unplaced.losses, |loss| loss.purpose.clone()) {
-        let servers = enumerated(&group.first.servers);
-        let text = loss_text(what_if, &group, &unplaced.losses).and(&format!(
-            "{servers} might be plugged only into {}",
-            case.request.names()
-        ));
         let subject = match &group.first.purpose {
             Purpose::Storage(id) => Element::Storage(id.clone()),
-            _ => Element::Gateway(servers),
+            _ => Element::Gateway(enumerated(&group.first.servers)),
         };
-        let reason = Reason::warning(ReasonKind::PathUnproven, subject, text);
-        reasons.push(reason.remedy(unplaced.remedy()));
+        let words = OnNetwork::ServerUnplaced(case.request, what_if, &group, unplaced);
+        let kind = ReasonKind::PathUnproven;
+        reasons.push(Reason::warning(kind, subject, words).sharing(kind));
     }
     reasons
 }
@@ -381,24 +266,9 @@ fn unknown_needs_reason(case: &Case<'_>, what_if: &WhatIf) -> Option<Reason> {
             .get(*name)
             .is_none_or(|node| !node.is_current || !node.is_complete)
     });
-    let first = unread.first()?;
-
-    let text = format!(
-        "the guests, storages or routes of {} are not all known",
-        listed(&unread)
-    );
-    let reason = Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, text);
-    Some(reason.remedy_for_unread(first))
-}
-
-fn corosync_link_down_note(loss: &NetworkLoss) -> Reason {
-    let all: Vec<_> = loss.nodes.iter().chain(&loss.perhaps).collect();
-    let text = format!(
-        "corosync link {} is down meanwhile on {}",
-        loss.link,
-        listed(all)
-    );
-    Reason::note(ReasonKind::PathsGone, Element::Network(loss.link), text)
+    let (first, words) = (unread.first()?, OnNetwork::NeedsUnknown(&unread));
+    let reason = Reason::missing(ReasonKind::NetworkUnknown, Element::Cluster, words);
+    Some(reason.because_of(Some(first)))
 }
 
 /// Returns a reason for each port that would take over traffic that it is not known to carry well.
@@ -433,30 +303,21 @@ fn failover_reasons(case: &Case<'_>, what_if: &mut WhatIf, when_down: &Outcome) 
     let mut by_name: BTreeMap<_, Vec<Takeover<'_>>> = BTreeMap::new();
     for ((node, port), untested) in by_port {
         if graph.tested.is_lossy(&(node.clone(), port.clone())) {
-            reasons.push(lossy_takeover_reason(graph, (node, port), &untested));
-            continue;
+            reasons.push(lossy_takeover_reason(case, graph, (node, port), &untested));
+        } else {
+            by_name.entry(port).or_default().extend(untested);
         }
-
-        let hashing_bond = untested.iter().find_map(|takeover| match takeover.kind {
-            TakeoverKind::Hashed(bond) => Some(bond),
-            TakeoverKind::Standby | TakeoverKind::BackupRoute => None,
-        });
-        by_name
-            .entry((port, hashing_bond))
-            .or_default()
-            .extend(untested);
     }
 
-    // One test covers this port of all nodes, so their reasons share a sentence.
-    for ((port, hashing_bond), untested) in by_name {
-        let nodes = BTreeSet::from_iter(untested.iter().map(|takeover| takeover.node));
-        let names = listed(&nodes);
-        for node in nodes {
+    // One test covers all ports of all nodes.
+    for (port, untested) in by_name {
+        for node in BTreeSet::from_iter(untested.iter().map(|takeover| takeover.node)) {
+            let (kind, words) = (
+                ReasonKind::StandbyUntested,
+                OnNetwork::UntestedTakeovers(port, &untested),
+            );
             let subject = Element::Iface(node.clone(), port.clone());
-            reasons.push(match hashing_bond {
-                Some(bond) => untested_bond_member_warning(subject, &names, port, bond),
-                None => untested_standby_warning(subject, &names, port, &untested),
-            });
+            reasons.push(Reason::warning(kind, subject, words).sharing(kind));
         }
     }
     reasons
@@ -493,6 +354,7 @@ fn keeps_unaffected_corosync_link(
 /// Warns of a port that loses packets, and blocks if it would bring a heavy loss to something vital.
 /// The loss has a finding too, but an operator may have accepted that while the port was idle.
 fn lossy_takeover_reason(
+    case: &Case<'_>,
     graph: &Graph,
     (node, port): (&NodeName, &IfaceName),
     takeovers: &[Takeover<'_>],
@@ -505,60 +367,12 @@ fn lossy_takeover_reason(
         }
     }
 
-    let text = format!("{node} would move traffic to {port}, which loses packets");
     let subject = Element::Iface(node.clone(), port.clone());
-    Reason::new(answer, ReasonKind::NetworkLost, subject, text)
-        .remedy("Check its cable and its switch port. Then run `quorate network test`.")
-}
-
-fn untested_standby_warning(
-    subject: Element,
-    nodes: &str,
-    port: &IfaceName,
-    takeovers: &[Takeover<'_>],
-) -> Reason {
-    let vlans: BTreeSet<_> = takeovers
-        .iter()
-        .map(|takeover| takeover.stack.vlans.first())
-        .collect();
-    let tagged = Vec::from_iter(vlans.iter().flatten());
-    let vlans = match (tagged.as_slice(), vlans.contains(&None)) {
-        ([], _) => "untagged traffic".to_owned(),
-        (ids, false) => format!("VLAN {}", enumerated(ids)),
-        (ids, true) => format!("untagged traffic or VLAN {}", enumerated(ids)),
-    };
-
-    let text = Text::new(
-        format!("{nodes} would fail over to {port}, which is untested"),
-        format!(
-            "it was never seen carrying {vlans}, for {}",
-            purpose::listed(BTreeSet::from_iter(
-                takeovers.iter().map(|takeover| &takeover.need.purpose)
-            ))
-        ),
-    );
-    Reason::warning(ReasonKind::StandbyUntested, subject, text)
-        .remedy(
-            "Run `quorate network test` with frame tests enabled. Or fail over by hand, one node at a time, and \
-             check guests and storage: `ip link set BOND type bond active_slave PORT`, or `ovs-appctl \
-             bond/set-active-member BOND PORT`.",
-        )
-}
-
-fn untested_bond_member_warning(
-    subject: Element,
-    nodes: &str,
-    port: &IfaceName,
-    bond: &IfaceName,
-) -> Reason {
-    let text = Text::new(
-        format!("{nodes} would move traffic to {port}, which is untested"),
-        format!("{bond} chooses its port by address, so the echo tests may all take another one"),
-    );
-    Reason::warning(ReasonKind::StandbyUntested, subject, text).remedy(
-        "Run `quorate network test` with frame tests enabled. With the hash policy layer3+4, the echo \
-         tests measure every port.",
-    )
+    let cause = case.cause(|found, stake| {
+        !found.is_plain_outage && matches!(stake, Stake::Need(name, _) if name == node)
+    });
+    let words = OnNetwork::LossyTakeover(node, port);
+    Reason::new(answer, ReasonKind::NetworkLost, subject, words).caused_by(cause)
 }
 
 /// Whether a port is known to carry the stack: from a frame test with ports that survive the failures,
@@ -597,20 +411,16 @@ fn survives(end: &End, failures: &Failures) -> bool {
 /// Warns if quorum or a node is at risk when the requested switches keep their links up but drop
 /// all traffic. Everything else in the request is simulated as down.
 fn blackholing_switch_warning(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
-    let mut switches = BTreeSet::new();
-    let mut failures = Vec::new();
-    for part in case.request.parts() {
-        if matches!(part, Element::Switch(_)) {
-            switches.insert(part.to_string());
-            failures.push(Failure::mute(part));
-        } else {
-            failures.push(Failure::down(part));
-        }
-    }
-    if switches.is_empty() {
+    let is_switch = |part: &Element| matches!(part, Element::Switch(_));
+    if !case.request.elements.iter().any(is_switch) {
         return None;
     }
 
+    let failures = case.request.parts().map(|part| match is_switch(&part) {
+        true => Failure::mute(part),
+        false => Failure::down(part),
+    });
+    let failures = failures.collect();
     let outcome = what_if.simulate(&Hypothesis { failures }).ok()?;
     let is_kept = outcome
         .partitions
@@ -620,11 +430,10 @@ fn blackholing_switch_warning(case: &Case<'_>, what_if: &mut WhatIf) -> Option<R
         return None;
     }
 
-    let headline = format!(
-        "{} can keep its links up and drop all traffic, for example while it boots",
-        enumerated(switches)
-    );
-    let text = Text::from_clauses(headline, outcome.conditional_lines());
-    let remedy = "Pull its cables, or shut its ports down, before it starts again.";
-    Some(Reason::warning(ReasonKind::MayBeMute, Element::Cluster, text).remedy(remedy))
+    let words = OnVotes::MuteSwitch(case.request, &outcome);
+    Some(Reason::warning(
+        ReasonKind::MayBeMute,
+        Element::Cluster,
+        words,
+    ))
 }

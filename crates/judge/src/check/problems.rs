@@ -8,38 +8,20 @@ use facts::name::NodeName;
 use health::element::Element;
 use health::element::purpose::Purpose;
 use health::state::{Stake, State};
-use health::words::dispute_remedy;
+use health::words::Words;
 
 use super::case::Case;
 use super::reliance::{Consequence, Reliance};
-use super::{Answer, Reason, ReasonKind};
+use super::{Answer, Reason, ReasonKind, words};
 use crate::finding::Finding;
-use crate::finding::cause::Causes;
-use crate::finding::text::Text;
 use crate::rule::{RuleId, Urgency};
 
 /// `case` has only those of the `targets` that go down.
 pub(super) fn evaluate(case: &Case<'_>, targets: &BTreeSet<NodeName>, reasons: &mut Vec<Reason>) {
     let reliance = Reliance::new(case, targets);
-    let mut weighed = Vec::new();
     for found in case.problems() {
-        if found.is_plan() || is_absence_of_others(case, found) {
-            continue;
-        }
-        let reason = objection(case, found, &reliance).or_else(|| note(case, found, reasons));
-        weighed.extend(reason.map(|reason| (found, reason)));
-    }
-
-    // A cause stands for its effects, unless they weigh more or take back what it leaves promised.
-    let causes = Causes::among(weighed.iter().map(|(found, _)| *found));
-    for (found, reason) in &weighed {
-        let cause = causes.cause_of(found);
-        let is_covered = weighed.iter().any(|(other, own)| {
-            let is_same_promise = reason.answer == Answer::Go || own.promise() == reason.promise();
-            Some(*other) == cause && own.answer >= reason.answer && is_same_promise
-        });
-        if reason.answer == Answer::NoGo || !is_covered {
-            reasons.push(reason.clone());
+        if !found.is_plan() && !is_absence_of_others(case, found) {
+            reasons.extend(objection(case, found, &reliance).or_else(|| note(found)));
         }
     }
 }
@@ -59,7 +41,7 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         if leaves_with_target && matches!(stake, Stake::Need(..) | Stake::Regrouping(_)) {
             continue;
         }
-        let Some(consequence) = reliance.on(stake) else {
+        let Some(consequence) = reliance.on(found, stake) else {
             continue;
         };
 
@@ -76,15 +58,9 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
     }
 
     let (answer, Reverse(consequence)) = worst?;
-    let (kind, headline) = describe(&consequence, answer);
-    let text = match headline {
-        Some(headline) => Text::from(found).under(headline),
-        None => Text::from(found),
-    };
-    let mut reason = case.with_finding_details(
-        Reason::new(answer, kind, found.subject.clone(), text),
-        found,
-    );
+    let kind = kind_of(&consequence, answer);
+    let mut reason = Reason::new(answer, kind, found.subject.clone(), &consequence);
+    reason = reason.caused_by(Some(found));
 
     // Others would have confirmed a fault that is too little for a problem.
     if found.rule == RuleId::UNKNOWN
@@ -92,76 +68,47 @@ fn objection(case: &Case<'_>, found: &Finding, reliance: &Reliance<'_>) -> Optio
         && found.subject.node() != Some(&seen.node)
         && case.fresh_nodes.len() > 2
     {
-        reason.text = reason
-            .text
-            .and(&format!("the other nodes contradict {}", seen.node));
-        reason.remedy.push(dispute_remedy(Some(&seen.node)));
+        reason.news.caution = words::contradicted(Some(&seen.node));
     }
 
     // To accept a fault does not bring back the votes that it has cost.
-    Some(match consequence {
-        Consequence::GuestsStay(_) | Consequence::SecondNodeDown => reason,
-        _ => case.unless_accepted(reason, Some(found)),
-    })
-}
-
-/// Returns the kind of reason, and its headline. A fault that waits for the next boot has its
-/// consequence in its own headline.
-fn describe(consequence: &Consequence, answer: Answer) -> (ReasonKind, Option<String>) {
-    use ReasonKind::{
-        BootRisk, Fault, GuestsStay, NodeGoing, NodeUnwell, Redundancy, WouldNotRejoin,
-        WouldNotReturn,
-    };
-
-    let (kind, headline) = match consequence {
-        Consequence::NoBoot if answer == Answer::NoGo => return (WouldNotReturn, None),
-        Consequence::NoBoot => return (BootRisk, None),
-        Consequence::NoRejoin => return (WouldNotRejoin, None),
-        Consequence::Unpredictable => (
-            Fault,
-            "the cluster might not survive another change".to_owned(),
-        ),
-        Consequence::SecondNodeDown => (NodeGoing, "another node could fail meanwhile".to_owned()),
-        Consequence::GuestsStay(node) => (
-            GuestsStay,
-            format!("the guests of {node} might neither move nor start"),
-        ),
-        Consequence::CouldDropOut(node) => {
-            (NodeUnwell, format!("{node} could drop out of the cluster"))
-        }
-        Consequence::QuorumRests(node) => (NodeUnwell, format!("quorum would depend on {node}")),
-        Consequence::FewerVotes => (Redundancy, "quorum would have less to spare".to_owned()),
-        Consequence::GuestArrives(guest, node) => (
-            Redundancy,
-            format!("HA can move {guest} to {node}, which has a problem"),
-        ),
-        Consequence::CephRests(node) => (Redundancy, format!("Ceph would depend on {node}")),
-        Consequence::TrafficMoves(node, purpose) => {
-            (Redundancy, format!("{node} could lose {purpose}"))
-        }
-        Consequence::NoFailover => (Fault, "traffic might not fail over".to_owned()),
-        Consequence::NoFallback => (Redundancy, "a mistake could cut the node off".to_owned()),
-    };
-    (kind, Some(headline))
-}
-
-/// Returns the line for a problem that the action does not make worse, unless a reason is about it.
-fn note(case: &Case<'_>, found: &Finding, reasons: &[Reason]) -> Option<Reason> {
-    let subject = found.subject.clone();
-    if found.rule.urgency == Urgency::WeakPoint {
-        // A verdict is about the cluster, so it leaves out Quorate's own weak points.
-        let is_own = matches!(subject, Element::Agent(_) | Element::Collector(_));
-        let advice = Reason::note(ReasonKind::WeakPoint, subject, Text::from(found));
-        return (!is_own).then(|| case.with_finding_details(advice, found));
+    if !matches!(kind, ReasonKind::GuestsStay | ReasonKind::NodeGoing) {
+        reason = case.unless_accepted(reason, Some(found));
     }
+    // An operator may live with a certain harm, but it is no advice.
+    reason.can_accept &= answer == Answer::Warn;
+    Some(reason)
+}
 
-    let is_told = reasons.iter().any(|reason| {
-        reason.subject == subject
-            && (reason.answer > Answer::Go || reason.kind == ReasonKind::NodeDown)
-    });
-    let pointer = found.problem.map(|number| format!("see #{number}"));
-    let text = Text::new(found.news.headline(), pointer.unwrap_or_default());
-    (!is_told).then(|| Reason::note(ReasonKind::Fault, subject, text).found_by(found))
+fn kind_of(consequence: &Consequence, answer: Answer) -> ReasonKind {
+    match consequence {
+        Consequence::NoBoot if answer == Answer::NoGo => ReasonKind::WouldNotReturn,
+        Consequence::NoBoot => ReasonKind::BootRisk,
+        Consequence::NoRejoin => ReasonKind::WouldNotRejoin,
+        Consequence::Unpredictable | Consequence::NoFailover => ReasonKind::Fault,
+        Consequence::SecondNodeDown => ReasonKind::NodeGoing,
+        Consequence::NoQuorum(_) | Consequence::GuestsStay(_) => ReasonKind::GuestsStay,
+        Consequence::CouldDropOut(_) | Consequence::QuorumRests | Consequence::SharedPort(_) => {
+            ReasonKind::NodeUnwell
+        }
+        Consequence::FewerVotes
+        | Consequence::GuestArrives(..)
+        | Consequence::CephRests
+        | Consequence::TrafficMoves(..)
+        | Consequence::NoFallback => ReasonKind::Redundancy,
+    }
+}
+
+/// Returns the note for a problem that the action does not make worse.
+fn note(found: &Finding) -> Option<Reason> {
+    let kind = match (found.rule.urgency, &found.subject) {
+        // A verdict is about the cluster, so it leaves out Quorate's own weak points.
+        (Urgency::WeakPoint, Element::Agent(_) | Element::Collector(_)) => return None,
+        (Urgency::WeakPoint, _) => ReasonKind::WeakPoint,
+        _ => ReasonKind::Fault,
+    };
+    let note = Reason::note(kind, found.subject.clone(), Words::default());
+    Some(note.caused_by(Some(found)))
 }
 
 /// Whether the finding only says that other nodes, which are out of the cluster, cannot be reached.

@@ -2,7 +2,7 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use crate::finding::text::Text;
+use super::words::OnVotes;
 use crate::request::kind::ReasonKind;
 use health::cluster::FreshNode;
 use health::element::Element;
@@ -41,7 +41,11 @@ pub(super) fn resolve_uncertain_quorum(
             .simulate(&Hypothesis::down(case.request.parts()))
         && hoped.is_quorum_kept() == Certainty::Yes
     {
-        reasons.push(unknown_location_warning(case));
+        let (kind, words) = (
+            ReasonKind::QdevicePlaceUnknown,
+            OnVotes::QdeviceUnplaced(case.request),
+        );
+        reasons.push(Reason::warning(kind, Element::Qdevice, words));
         return hoped;
     }
     outcome
@@ -58,18 +62,4 @@ fn is_qnetd_location_unknown(case: &Case<'_>, what_if: &WhatIf) -> bool {
         && claims(scene.world(), service).is_empty()
         && case.silent_targets().next().is_none()
         && case.fresh_nodes.iter().all(is_complete)
-}
-
-fn unknown_location_warning(case: &Case<'_>) -> Reason {
-    let text = Text::new(
-        "quorum depends on the qdevice, and its place is unknown",
-        format!(
-            "quorum is lost if qnetd goes down with {}",
-            case.request.names()
-        ),
-    );
-    Reason::warning(ReasonKind::QdevicePlaceUnknown, Element::Qdevice, text).remedy(
-        "Add to collector.toml: `[[dependency]]`, `service = \"qdevice\"`, and `on = \"external\"` (or `\"guest ID\"`, or a \
-         node's name). Then run `systemctl restart quorate-collector`.",
-    )
 }

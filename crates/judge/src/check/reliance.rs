@@ -3,30 +3,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::case::Case;
+use crate::finding::Finding;
 use crate::forecast::placement::GuestOutcome;
 use crate::request::Action;
 use facts::name::NodeName;
 use health::element::Element;
 use health::element::purpose::Purpose;
-use health::state::{Guest, Stake};
-use health::topology::PathState;
+use health::state::{Guest, Stake, State};
+use health::topology::{Need, PathState};
 use health::whatif::{Certainty, Hypothesis, WhatIf};
-
-const VOTE_IS_NEEDED: &str = "its vote is needed";
+use health::world::membership::lacks_quorum;
 
 /// What an action makes of something that is at stake, the gravest first.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Consequence {
+    NoQuorum(NodeName),
     /// The target neither moves nor starts its guests.
     GuestsStay(NodeName),
     SecondNodeDown,
     Unpredictable,
     CouldDropOut(NodeName),
     /// Quorum would be lost with the nodes that are unreliable or short of corosync links.
-    QuorumRests(NodeName),
+    QuorumRests,
+    /// A vote is gone, and no other can be spared.
     FewerVotes,
+    /// The last port of a destination carries both the migration and its last corosync link.
+    SharedPort(NodeName),
     GuestArrives(Guest, NodeName),
-    CephRests(NodeName),
+    CephRests,
     TrafficMoves(NodeName, Purpose),
     NoFailover,
     NoFallback,
@@ -60,20 +64,19 @@ impl<'a> Reliance<'a> {
             case,
             targets,
             thinned: thinned_needs(case),
-            needs_weak_votes: !weak.is_empty()
-                && why_quorum_needs(case, &Vec::from_iter(weak)).is_some(),
+            needs_weak_votes: !weak.is_empty() && quorum_needs(case, &Vec::from_iter(weak)),
         }
     }
 
     /// Returns `None` if the action does not rely on the stake. People reboot to repair, so it relies on
     /// little of its targets.
-    pub(super) fn on(&self, stake: &Stake) -> Option<Consequence> {
+    pub(super) fn on(&self, found: &Finding, stake: &Stake) -> Option<Consequence> {
         let case = self.case;
         let restarts = |name| case.is_target(name) && case.request.action.stops_guests();
 
         match stake {
             Stake::Cluster => Some(Consequence::Unpredictable),
-            Stake::SpareVote => Some(Consequence::FewerVotes),
+            Stake::SpareVote => self.on_spare_vote(),
             Stake::Failover => {
                 (!case.request.elements.is_empty()).then_some(Consequence::NoFailover)
             }
@@ -81,7 +84,12 @@ impl<'a> Reliance<'a> {
             Stake::Boot(name) => restarts(name).then_some(Consequence::NoBoot),
             Stake::Rejoin(name) => restarts(name).then_some(Consequence::NoRejoin),
             Stake::Need(name, purpose) if case.is_target(name) => self.on_own_need(name, purpose),
-            Stake::Need(name, purpose) => self.on_need(name, purpose),
+            Stake::Need(name, purpose) => self.on_need(found, name, purpose),
+            Stake::Vote(name)
+                if case.is_target(name) && case.node(name).is_some_and(lacks_quorum) =>
+            {
+                Some(Consequence::NoQuorum(name.clone()))
+            }
             Stake::Vote(name) | Stake::Services(name) if case.is_target(name) => {
                 Some(Consequence::GuestsStay(name.clone()))
             }
@@ -96,9 +104,7 @@ impl<'a> Reliance<'a> {
             }
             Stake::Vote(_) | Stake::Services(_) => Some(Consequence::SecondNodeDown),
             Stake::Regrouping(name) => Some(Consequence::CouldDropOut(name.clone())),
-            Stake::Machine(name) => self
-                .on_vote(name)
-                .or_else(|| self.on_destination(name, None)),
+            Stake::Machine(name) => self.on_vote().or_else(|| self.on_destination(name, None)),
         }
     }
 
@@ -108,7 +114,7 @@ impl<'a> Reliance<'a> {
             .then_some(Consequence::NoFallback)
     }
 
-    fn on_need(&self, name: &NodeName, purpose: &Purpose) -> Option<Consequence> {
+    fn on_need(&self, found: &Finding, name: &NodeName, purpose: &Purpose) -> Option<Consequence> {
         let is_corosync = |purpose: &Purpose| matches!(purpose, Purpose::Corosync(_));
         if *purpose == Purpose::Collector || (is_corosync(purpose) && self.case.is_out(name)) {
             return None;
@@ -137,13 +143,14 @@ impl<'a> Reliance<'a> {
         }
 
         match purpose {
-            Purpose::Corosync(_) => self
-                .on_vote(name)
-                .or_else(|| self.on_destination(name, None)),
-            Purpose::Qdevice => Some(Consequence::FewerVotes),
+            Purpose::Corosync(_) => self.on_vote().or_else(|| self.on_last_link(name)),
+            Purpose::Qdevice => self.on_spare_vote(),
             Purpose::CephPublic | Purpose::CephCluster if self.takes_ceph_host() => {
-                Some(Consequence::CephRests(name.clone()))
+                Some(Consequence::CephRests)
             }
+            // A guest that arrives has less redundancy, and no other harm. A fault of the port that
+            // remains is weighed on its own.
+            _ if found.is_plain_outage && self.state(name, purpose) <= State::Degraded => None,
             Purpose::Guests { .. } | Purpose::Storage(_) => {
                 self.on_destination(name, Some(purpose))
             }
@@ -151,9 +158,44 @@ impl<'a> Reliance<'a> {
         }
     }
 
-    fn on_vote(&self, name: &NodeName) -> Option<Consequence> {
-        self.needs_weak_votes
-            .then(|| Consequence::QuorumRests(name.clone()))
+    fn state(&self, name: &NodeName, purpose: &Purpose) -> State {
+        let need = Element::Need(name.clone(), purpose.clone());
+        self.case.health.state(&need)
+    }
+
+    fn on_vote(&self) -> Option<Consequence> {
+        self.needs_weak_votes.then_some(Consequence::QuorumRests)
+    }
+
+    fn on_spare_vote(&self) -> Option<Consequence> {
+        let mut members = self.case.remaining_members();
+        let is_tight = members.any(|name| quorum_needs(self.case, &[name]));
+        is_tight.then_some(Consequence::FewerVotes)
+    }
+
+    /// Judges a node that has a problem with a corosync link as a destination for guests.
+    fn on_last_link(&self, name: &NodeName) -> Option<Consequence> {
+        let (case, arrival) = (self.case, self.on_destination(name, None)?);
+        let is_sound = |link: &&Need| {
+            let own = Stake::Need(name.clone(), link.purpose.clone());
+            let doubt = case.cause(|found, stake| *stake == own && !found.is_plain_outage);
+            doubt.is_none() && self.state(name, &link.purpose) <= State::Degraded
+        };
+
+        let graph = &case.health.world.graph;
+        let links = graph.needs_of(name).iter().filter(|it| it.is_corosync());
+        let ports = links.filter(is_sound).flat_map(Need::ports);
+        let ports = BTreeSet::from_iter(ports.filter(|it| it.is_in_use()).map(|it| &it.name));
+
+        let migration = graph.need(name, &Purpose::Migration);
+        let migration = migration.or(graph.need(name, &Purpose::Management));
+        match Vec::from_iter(ports).as_slice() {
+            [] => Some(arrival),
+            [port] if migration.is_none_or(|need| need.uses(port)) => {
+                Some(Consequence::SharedPort(name.clone()))
+            }
+            _ => None,
+        }
     }
 
     /// Finds a guest that moves to the node, and uses this network or storage if one is given.
@@ -200,29 +242,22 @@ fn thinned_needs(case: &Case<'_>) -> Option<BTreeMap<(NodeName, Purpose), PathSt
     )
 }
 
-/// Returns why the action would not be safe without this node, which stays up.
-pub(super) fn why_needed(case: &Case<'_>, name: &NodeName) -> Option<&'static str> {
-    let gets_guests = case.guests_moving_to(name).next().is_some();
-    why_quorum_needs(case, &[name]).or(gets_guests.then_some("guests move to it"))
+/// Whether the action would not be safe without this node, which stays up.
+pub(super) fn is_needed(case: &Case<'_>, name: &NodeName) -> bool {
+    case.guests_moving_to(name).next().is_some() || quorum_needs(case, &[name])
 }
 
-/// Returns why a node would lose quorum if the suspect nodes failed during the action.
-fn why_quorum_needs(case: &Case<'_>, suspects: &[&NodeName]) -> Option<&'static str> {
+/// Whether a node would lose quorum if the suspect nodes failed during the action.
+fn quorum_needs(case: &Case<'_>, suspects: &[&NodeName]) -> bool {
     let Ok(what_if) = &mut case.what_if() else {
-        return Some(VOTE_IS_NEEDED);
+        return true;
     };
     let without = quorate_nodes_without(case, what_if, suspects);
-    if without.is_empty() {
-        return Some(VOTE_IS_NEEDED);
-    }
 
     // In a routed ring, a majority can remain while the nodes between the two gaps are cut off.
-    for name in quorate_nodes_without(case, what_if, &[]) {
-        if !without.contains(&name) && !suspects.contains(&&name) {
-            return Some("another node would reach the cluster only through it");
-        }
-    }
-    None
+    let with = quorate_nodes_without(case, what_if, &[]);
+    let is_cut_off = |name| !without.contains(name) && !suspects.contains(&name);
+    without.is_empty() || with.iter().any(is_cut_off)
 }
 
 /// Returns the nodes that are certain to keep quorum during the action if these nodes fail too.

@@ -1,14 +1,13 @@
 //! Decides which targets of a network change stay up. The others are judged as if they went down.
 
+use super::words::OnReturn;
 use std::collections::BTreeMap;
 
 use super::case::Case;
 use super::verdict::Reason;
 use super::{Action, Request};
-use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
 use facts::name::NodeName;
-use facts::name::list::listed;
 use facts::network::interfaces::Configuration;
 use facts::report::Facts as _;
 use health::element::Element;
@@ -53,7 +52,8 @@ fn is_everywhere(case: &Case<'_>) -> bool {
 
 /// Warns of what the files of no single target show.
 pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
-    let warning = |text| Reason::warning(ReasonKind::NetworkWaits, Element::Cluster, text);
+    let warning =
+        |words: OnReturn<'_>| Reason::warning(ReasonKind::NetworkWaits, Element::Cluster, words);
     let unprepared = Vec::from_iter(
         case.request
             .nodes
@@ -61,13 +61,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
             .filter(|name| !is_prepared(case, name)),
     );
     if case.request.action == Action::Network && is_everywhere(case) && !unprepared.is_empty() {
-        reasons.push(warning(Text::new(
-            format!(
-                "no change is prepared on {}, so only a reload is judged",
-                listed(unprepared)
-            ),
-            "later edits, and those that SDN's Apply writes, could cut off all nodes",
-        )));
+        reasons.push(warning(OnReturn::NothingPrepared(&unprepared)));
     }
 
     let graph = case.scene.cluster.graph(case.scene.now);
@@ -75,8 +69,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) {
     for (name, own) in graph.nodes.iter().filter(|(name, _)| case.is_target(name)) {
         for address in own.change.iter().flat_map(|change| &change.new_addresses) {
             if let Some(other) = owners.insert(address, name).filter(|other| *other != name) {
-                let text = format!("{other} and {name} would both have {address}");
-                reasons.push(warning(text.into()));
+                reasons.push(warning(OnReturn::SameAddress([other, name], *address)));
             }
         }
     }

@@ -2,13 +2,13 @@
 
 use super::case::Case;
 use super::verdict::Reason;
-use crate::finding::text::Text;
+use super::words::OnGuests;
+use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use facts::name::NodeName;
 use facts::proxmox::guests::GuestLock;
 use facts::proxmox::tasks::RunningTask;
 use facts::report::{Facts as _, Family};
-use facts::shell;
 use health::cluster::FreshNode;
 use health::element::Element;
 
@@ -37,22 +37,18 @@ fn check_running_tasks(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
     let name = node.name();
     let tasks = node.tasks().into_iter().flat_map(|tasks| &tasks.running);
     for task in tasks.filter(is_interrupted_by_reboot) {
-        let about = task.task.id.as_ref();
-        let about = about.map_or_else(String::new, |id| format!(" of {id}"));
-        let text = Text::new(
-            format!("a task runs on {name}"),
-            format!("{}{about}, since {}", task.task.kind, task.task.started),
-        );
+        let (kind, task) = (ReasonKind::TaskRuns, &task.task);
         let seen = case.evidence(
             node,
             Family::Tasks,
-            format!("{} (pid {})", task.task.kind, task.task.pid),
+            format!("{} (pid {})", task.kind, task.pid),
         );
-        reasons.push(
-            Reason::blocker(ReasonKind::TaskRuns, Element::Node(name.clone()), text)
-                .seen(seen)
-                .remedy("Wait until it has ended: the task log of the web interface shows how far it is."),
+        let reason = Reason::blocker(
+            kind,
+            Element::Node(name.clone()),
+            OnGuests::TaskRuns(name, task),
         );
+        reasons.push(reason.sharing(kind).seen(seen));
     }
 }
 
@@ -71,17 +67,10 @@ fn check_locked_guests(case: &Case<'_>, node: &FreshNode<'_>, reasons: &mut Vec<
             continue;
         }
 
-        let id = guest.id;
-        let text = format!("guest {id} on {name} is locked ({lock})");
-        reasons.push(
-            Reason::blocker(ReasonKind::GuestHeld, Element::Guest(id), text)
-                .seen(case.evidence(node, Family::Guests, format!("lock: {lock}")))
-                .remedy(format!(
-                    "Wait until it is done. If nothing runs any more, `{}` (`{}`) unlocks it.",
-                    shell!("qm unlock {}", id),
-                    shell!("pct unlock {}", id)
-                )),
-        );
+        let words = OnGuests::Locked(name, guest.id, lock);
+        let reason = Reason::blocker(ReasonKind::GuestHeld, Element::Guest(guest.id), words);
+        let seen = case.evidence(node, Family::Guests, format!("lock: {lock}"));
+        reasons.push(reason.sharing(ReasonKind::TaskRuns).seen(seen));
     }
 }
 
@@ -103,31 +92,20 @@ fn incoming_migration_reason(
     node: &FreshNode<'_>,
     task: &RunningTask,
 ) -> Option<Reason> {
-    let name = node.name();
-    let about = match &task.task.id {
-        Some(id) => format!("guest {id}"),
-        None => "a guest".to_owned(),
-    };
-    let subject = Element::Node(name.clone());
-    let reason = match task.to.as_ref().or_else(|| ha_migration_target(node, task)) {
+    let to = task.to.as_ref().or_else(|| ha_migration_target(node, task));
+    let answer = match to {
         Some(to) if !case.is_target(to) => return None,
-        Some(to) => {
-            let text = Text::new(
-                format!("{about} is moving from {name} to {to}"),
-                "wait about a minute",
-            );
-            Reason::blocker(ReasonKind::TaskElsewhere, subject, text)
-        }
-        None => {
-            let text = Text::new(
-                format!("{about} is moving away from {name}"),
-                "the task does not say where to",
-            );
-            Reason::warning(ReasonKind::TaskElsewhere, subject, text)
-        }
+        Some(_) => Answer::NoGo,
+        None => Answer::Warn,
     };
+
+    let (subject, words) = (
+        Element::Node(node.name().clone()),
+        OnGuests::Migration(node.name(), to),
+    );
+    let reason = Reason::new(answer, ReasonKind::TaskElsewhere, subject, words);
     let seen = case.evidence(node, Family::Tasks, task.task.kind.to_string());
-    Some(reason.seen(seen).remedy("Wait until it has ended."))
+    Some(reason.sharing(ReasonKind::TaskRuns).seen(seen))
 }
 
 /// The node to which HA moves this task's guest.

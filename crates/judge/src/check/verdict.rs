@@ -3,17 +3,19 @@
 
 use std::fmt;
 
+use super::blocks::{self, Origin, Visibility};
 use super::claims::Claims;
-use super::promises::{self, PromiseLine, Visibility};
+use super::promises::{self, PromiseLine};
+use super::words::Gap;
 use super::{Request, ceph, ha, inputs, maintenances, members, next_boot, tasks, votes};
 use crate::finding::Finding;
-use crate::finding::text::Text;
 use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::rule::RuleId;
 use facts::name::NodeName;
 use facts::report::Family;
 use health::element::Element;
+use health::words::{News, Words};
 
 /// The time for which a verdict is valid.
 pub const VALID_MS: u32 = 30_000;
@@ -38,10 +40,11 @@ pub struct Reason {
     pub rule: Option<RuleId>,
     /// The number of the open problem that causes it.
     pub problem: Option<u64>,
-    pub text: Text,
+    /// Whether an operator who accepts that problem turns this into a note.
+    pub can_accept: bool,
+    pub news: News,
     pub evidence: Vec<ReasonEvidence>,
-    /// The steps that fix the problem. Empty if nothing needs to be done.
-    pub remedy: Vec<String>,
+    pub(super) origin: Origin,
     /// Set when the verdict is built, because it depends on the other reasons.
     pub visibility: Visibility,
 }
@@ -51,7 +54,7 @@ impl Reason {
         answer: Answer,
         kind: ReasonKind,
         subject: Element,
-        text: impl Into<Text>,
+        words: impl Into<Words>,
     ) -> Self {
         Self {
             kind,
@@ -59,28 +62,40 @@ impl Reason {
             subject,
             rule: None,
             problem: None,
-            text: text.into(),
+            can_accept: false,
+            news: words.into().news,
             evidence: Vec::new(),
-            remedy: Vec::new(),
+            origin: Origin::Own,
             visibility: Visibility::Shown,
         }
     }
 
-    pub(super) fn note(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Answer::Go, kind, subject, text)
+    pub(super) fn note(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+        Self::new(Answer::Go, kind, subject, words)
     }
 
-    pub(super) fn warning(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Answer::Warn, kind, subject, text)
+    /// Notes a gap that is special here and now.
+    pub(super) fn not_checked(gap: Gap<'_>) -> Self {
+        Self::note(ReasonKind::NotChecked, Element::Cluster, gap)
+    }
+
+    /// Notes a gap that this cluster has on every day. That is no news, so only `-v` shows it.
+    pub(super) fn never_checked(gap: Gap<'_>) -> Self {
+        let words = Words::new(format!("not checked: {}", Words::from(gap).news));
+        Self::note(ReasonKind::NeverChecked, Element::Cluster, words)
+    }
+
+    pub(super) fn warning(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+        Self::new(Answer::Warn, kind, subject, words)
     }
 
     /// Creates a reason with the answer UNKNOWN, for evidence that is missing.
-    pub(super) fn missing(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Answer::Unknown, kind, subject, text)
+    pub(super) fn missing(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+        Self::new(Answer::Unknown, kind, subject, words)
     }
 
-    pub(super) fn blocker(kind: ReasonKind, subject: Element, text: impl Into<Text>) -> Self {
-        Self::new(Answer::NoGo, kind, subject, text)
+    pub(super) fn blocker(kind: ReasonKind, subject: Element, words: impl Into<Words>) -> Self {
+        Self::new(Answer::NoGo, kind, subject, words)
     }
 
     /// The identity of the reason. It does not depend on the numbers in the text.
@@ -107,26 +122,25 @@ impl Reason {
         self.answer == Answer::NoGo && can_be && !is_theirs
     }
 
-    pub(super) fn remedy(mut self, what_to_do: impl Into<String>) -> Self {
-        self.remedy = vec![what_to_do.into()];
+    pub(super) fn caused_by(mut self, found: Option<&Finding>) -> Self {
+        if let Some(found) = found {
+            self.rule = Some(found.rule).filter(|rule| *rule != RuleId::UNKNOWN);
+            self.origin = Origin::Finding(Box::new(found.clone()));
+        }
         self
     }
 
-    pub(super) fn remedy_in_steps(mut self, steps: impl IntoIterator<Item = String>) -> Self {
-        self.remedy = steps.into_iter().collect();
+    /// Puts it into one block with the other reasons about a node that is away or tells too little.
+    pub(super) fn because_of(mut self, node: Option<&NodeName>) -> Self {
+        if let Some(node) = node {
+            self.origin = Origin::Node(node.clone());
+        }
         self
     }
 
-    /// Sets the remedy for a node whose agent cannot read something.
-    pub(super) fn remedy_for_unread(self, node: &NodeName) -> Self {
-        self.remedy(format!(
-            "`quorate-agent snapshot` on {node} shows what the agent cannot read, and why."
-        ))
-    }
-
-    pub(super) fn found_by(mut self, finding: &Finding) -> Self {
-        self.rule = Some(finding.rule).filter(|rule| *rule != RuleId::UNKNOWN);
-        self.problem = finding.problem;
+    /// Puts it into one block with the other reasons that share this kind's cause.
+    pub(super) fn sharing(mut self, kind: ReasonKind) -> Self {
+        self.origin = Origin::Kind(kind);
         self
     }
 
@@ -188,13 +202,13 @@ pub struct Verdict {
     pub request: Request,
     /// The answer in words: `safe to reboot pve-03`.
     pub headline: String,
-    /// The main reason: `7 of 8 votes remain, 5 needed`.
+    /// The harm and the cause of the first block, or `7 of 8 votes remain, 5 needed`.
     pub summary: String,
     /// One line for each promise.
     pub promises: Vec<PromiseLine>,
-    /// What the verdict does not cover. It can be empty.
+    /// What this verdict does not cover, although others do.
     pub not_checked: Vec<String>,
-    /// The reasons, heaviest first. Among warnings, the most specific comes first.
+    /// The blocks, the worst first, each followed by the reasons that it covers. Then the notes.
     pub reasons: Vec<Reason>,
     pub valid_ms: u32,
 }
@@ -261,24 +275,9 @@ impl Verdict {
         claims: &Claims,
         mut reasons: Vec<Reason>,
     ) -> Self {
-        if !claims.unknowable.is_empty() {
-            let mut text = Text::from_clauses("never checked", claims.unknowable.clone());
-            for note in reasons.extract_if(.., |reason| reason.kind == ReasonKind::NeverChecked) {
-                text.clauses.extend(note.text.clauses);
-            }
-            reasons.push(Reason::note(
-                ReasonKind::NeverChecked,
-                Element::Cluster,
-                text,
-            ));
-        }
-        reasons.sort_by_key(|reason| {
-            (
-                std::cmp::Reverse(reason.answer),
-                subject_breadth(reason),
-                reason.kind,
-            )
-        });
+        let gaps = reasons.extract_if(.., |reason| reason.kind == ReasonKind::NotChecked);
+        let not_checked = Vec::from_iter(gaps.map(|gap| gap.news.cause));
+
         let best = match votes {
             Some(_) => Answer::Go,
             None => Answer::Unknown,
@@ -287,16 +286,20 @@ impl Verdict {
             .iter()
             .map(|reason| reason.answer)
             .fold(best, Ord::max);
-        let promises = promises::summarize(claims, &mut reasons);
+        let reasons = blocks::arrange(reasons, answer);
+        let summary = match reasons.first().filter(|first| first.answer > Answer::Go) {
+            Some(first) => first.news.to_string(),
+            None => votes.map(ToString::to_string).unwrap_or_default(),
+        };
 
         Self {
             id: None,
             answer,
             request: request.clone(),
             headline: headline(request, answer),
-            summary: summary(answer, votes, &reasons),
-            promises,
-            not_checked: promises::not_checked(&reasons),
+            summary,
+            promises: promises::lines(claims, &reasons),
+            not_checked,
             reasons,
             valid_ms: VALID_MS,
         }
@@ -304,9 +307,8 @@ impl Verdict {
 
     /// The verdict of a collector that cannot judge.
     pub fn unknown(request: &Request, why: Unavailable) -> Self {
-        let remedy = Some(why.remedy).filter(|remedy| !remedy.is_empty());
-        let reason =
-            Reason::missing(why.kind, Element::Cluster, why.sentence).remedy_in_steps(remedy);
+        let words = Words::new(why.sentence).look(why.remedy);
+        let reason = Reason::missing(why.kind, Element::Cluster, words);
         Self {
             valid_ms: 0,
             ..Self::from_reasons(request, None, &Claims::default(), vec![reason])
@@ -319,21 +321,17 @@ impl Verdict {
         format!("{} - {}: {}", self.answer, self.headline, self.summary)
     }
 
+    /// Returns one reason for each independent cause that speaks against the action, the worst first.
+    pub fn blocks(&self) -> impl Iterator<Item = &Reason> {
+        let all = self.reasons.iter();
+        all.filter(|reason| reason.answer > Answer::Go && reason.visibility == Visibility::Shown)
+    }
+
     /// Returns the reasons that lead to this answer. Those for GO are the notes.
     pub fn reasons_for(&self, answer: Answer) -> impl Iterator<Item = &Reason> {
         self.reasons
             .iter()
             .filter(move |reason| reason.answer == answer)
-    }
-}
-
-/// Ranks warnings by how much their subject covers. A named port says what to look at, so it comes
-/// before its node, and that before the whole cluster.
-fn subject_breadth(reason: &Reason) -> u8 {
-    match (reason.answer, &reason.subject) {
-        (Answer::Warn, Element::Cluster | Element::Margin) => 2,
-        (Answer::Warn, Element::Node(_)) => 1,
-        _ => 0,
     }
 }
 
@@ -344,27 +342,5 @@ fn headline(request: &Request, answer: Answer) -> String {
         Answer::Warn => format!("risky to {command}"),
         Answer::NoGo => format!("do not {command}"),
         Answer::Unknown => format!("cannot tell if it is safe to {command}"),
-    }
-}
-
-/// Returns the verdict's summary: the remaining votes for a GO, else the first of the reasons that
-/// decide the answer.
-fn summary(answer: Answer, votes: Option<&votes::EnoughVotes>, reasons: &[Reason]) -> String {
-    if answer == Answer::Go {
-        return votes.map_or_else(String::new, ToString::to_string);
-    }
-
-    let mut deciding = reasons.iter().filter(|reason| reason.answer == answer);
-    let Some(first) = deciding.next() else {
-        return String::new();
-    };
-    let first = &first.text;
-    match deciding
-        .filter(|reason| reason.visibility == Visibility::Shown)
-        .count()
-    {
-        0 => first.to_string(),
-        1 => format!("{first} (and 1 more reason)"),
-        more => format!("{first} (and {more} more reasons)"),
     }
 }

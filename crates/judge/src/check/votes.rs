@@ -1,15 +1,16 @@
 //! Checks that enough votes remain for quorum. It simulates the request with vote counts that at
 //! least two nodes confirm.
 
+use super::words::{Note, OnVotes};
 use std::fmt;
 
 use super::case::Case;
 use super::verdict::{Reason, ReasonEvidence};
 use super::witnesses::with_dispute;
 use super::{paths, qdevice};
-use crate::finding::text::Text;
+use crate::finding::Finding;
 use crate::request::kind::ReasonKind;
-use facts::name::NodeName;
+use crate::rule::names::PORT_DOWN;
 use facts::report::{Facts as _, Family};
 use health::cluster::FreshNode;
 use health::cluster::witness::{self, Dispute};
@@ -18,6 +19,7 @@ use health::element::purpose::Purpose;
 use health::state::{Stake, State};
 use health::topology::PathState;
 use health::whatif::{Certainty, Hypothesis, Outcome, Partition, WhatIf};
+use health::words::Step;
 use health::world::membership::{is_quorate, lacks_quorum};
 use health::world::votes::{self};
 
@@ -54,11 +56,7 @@ pub(super) fn evaluate_local(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Opti
         corosync.total_votes
     });
     if own.is_none() {
-        let text = format!(
-            "{} does not report quorum, and cannot tell if other nodes have it",
-            case.request.names()
-        );
-        reasons.push(unknown_votes_reason(text));
+        reasons.push(unknown_votes(case, OnVotes::NotQuorate(case.request)));
     }
     simulate_request(case, own, reasons)
 }
@@ -68,12 +66,8 @@ fn block_if_no_node_remains(case: &Case<'_>, reasons: &mut Vec<Reason>) -> bool 
     let names = &case.names;
     let is_nobody_left = !names.is_empty() && names.iter().all(|(_, name)| case.is_target(name));
     if is_nobody_left {
-        let text = "no node would be left".to_owned();
-        reasons.push(Reason::blocker(
-            ReasonKind::VotesShort,
-            Element::Cluster,
-            text,
-        ));
+        let kind = ReasonKind::VotesShort;
+        reasons.push(Reason::blocker(kind, Element::Cluster, OnVotes::NoNodeLeft));
     }
     is_nobody_left
 }
@@ -88,14 +82,14 @@ fn simulate_request(
     let mut what_if = match case.what_if() {
         Ok(what_if) => what_if,
         Err(why) => {
-            reasons.push(unknown_votes_reason(unpredictable_votes_text(&why)));
+            reasons.push(unknown_votes(case, OnVotes::Unpredictable(&why)));
             return None;
         }
     };
     let outcome = match what_if.simulate(&Hypothesis::down(case.request.parts())) {
         Ok(outcome) => outcome,
         Err(no_such) => {
-            reasons.push(unknown_votes_reason(unpredictable_votes_text(&no_such)));
+            reasons.push(unknown_votes(case, OnVotes::Unpredictable(&no_such)));
             return None;
         }
     };
@@ -117,38 +111,39 @@ fn simulate_request(
     // Quorum can survive with fewer votes than needed if `auto_tie_breaker` favours the remaining
     // nodes.
     if kept.votes <= kept.needed && !case.request.is_empty() {
-        reasons.push(no_spare_vote_reason(case, &enough, kept.expected));
+        reasons.extend(no_spare_vote_warning(case, &enough, kept.expected));
     }
-    let note = Reason::note(ReasonKind::Votes, Element::Cluster, enough.to_string());
+    let note = Reason::note(ReasonKind::Votes, Element::Cluster, Note::Votes(&enough));
     reasons.push(note);
     Some(enough)
 }
 
-/// Builds the reason for a request that leaves no spare vote. It is only a note if a small,
-/// complete cluster loses one node, because that is by design.
-fn no_spare_vote_reason(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Reason {
+/// Warns of a request that leaves no spare vote, unless a small, complete cluster loses one node. That
+/// is by design.
+fn no_spare_vote_warning(case: &Case<'_>, enough: &EnoughVotes, expected: u32) -> Option<Reason> {
     let is_one = case.request.nodes.len() == 1 && case.request.elements.is_empty();
-    let is_usual = is_one && enough.before >= expected && enough.after == enough.needed;
-    let text = "if another node fails meanwhile, quorum is lost".to_owned();
-    if is_usual {
-        Reason::note(ReasonKind::NoMargin, Element::Margin, text)
-    } else {
-        Reason::warning(
-            ReasonKind::NoMargin,
-            Element::Margin,
-            Text::new(text, enough.to_string()),
-        )
+    let only_target_is_out = enough.before == enough.after && enough.before + 1 >= expected;
+    if is_one && (enough.before >= expected || only_target_is_out) && enough.after == enough.needed
+    {
+        return None;
     }
+
+    let warning = Reason::warning(
+        ReasonKind::NoMargin,
+        Element::Margin,
+        OnVotes::NoneToSpare(enough),
+    );
+    Some(warning.caused_by(case.cause(|_, stake| is_vote(stake))))
 }
 
-fn unpredictable_votes_text(why: &impl fmt::Display) -> Text {
-    Text::new("the votes cannot be predicted", why.to_string())
+fn is_vote(stake: &Stake) -> bool {
+    matches!(stake, Stake::Vote(_) | Stake::SpareVote)
 }
 
-fn unknown_votes_reason(why: impl Into<Text>) -> Reason {
-    Reason::missing(ReasonKind::VotesUnknown, Element::Cluster, why).remedy(
-        "`quorate status` shows which agents report. To count the votes yourself, run `pvecm status` on a node.",
-    )
+fn unknown_votes(case: &Case<'_>, why: OnVotes<'_>) -> Reason {
+    Reason::missing(ReasonKind::VotesUnknown, Element::Cluster, why)
+        .sharing(ReasonKind::ReadingMissing)
+        .because_of(case.first_away())
 }
 
 /// The votes and members as one quorate node reports them.
@@ -192,43 +187,31 @@ impl<'a> VoteView<'a> {
 fn confirmed_total_votes(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<u32> {
     let views: Vec<VoteView<'_>> = case.fresh_nodes.iter().filter_map(VoteView::of).collect();
     let Some(view) = views.iter().find(|view| !case.is_target(view.node.name())) else {
-        reasons.push(unknown_votes_reason(Text::new(
-            "the votes are unknown",
-            "no other node reports that it is quorate",
-        )));
+        reasons.push(unknown_votes(case, OnVotes::NoWitness));
         return None;
     };
     let first = view.node.name();
 
     if let Some(other) = views.iter().find(|other| !other.agrees_with(view)) {
-        let name = other.node.name();
-        let text = format!("{first} and {name} disagree about votes and members");
-        let reason = unconfirmed_votes_reason(case, text.into()).seen(view.evidence(case));
+        let why = OnVotes::Disagreement(first, other.node.name());
+        let reason = unconfirmed_votes(case, why).seen(view.evidence(case));
         reasons.push(reason.seen(other.evidence(case)));
         return None;
     }
 
     if let Some(other) = member_without_quorum(case, &view.members) {
-        let name = other.name();
-        let text = Text::new(
-            format!("{name} says that it is not quorate"),
-            format!("{first} lists it as a quorate member"),
-        );
+        let reason = unconfirmed_votes(case, OnVotes::Disagreement(first, other.name()));
         let own = case.evidence(other, Family::Corosync, "it is not quorate");
-        reasons.push(
-            unconfirmed_votes_reason(case, text)
-                .seen(view.evidence(case))
-                .seen(own),
-        );
+        reasons.push(reason.seen(view.evidence(case)).seen(own));
         return None;
     }
 
     if views.len() < 2 {
-        let text = format!("only {first} reports the votes, and no second node confirms them");
+        let reason = unconfirmed_votes(case, OnVotes::OneWitness(first));
         reasons.push(
-            Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text)
-                .seen(view.evidence(case))
-                .remedy("`quorate status` shows which agents are silent; start them."),
+            reason
+                .because_of(case.first_away())
+                .seen(view.evidence(case)),
         );
         return None;
     }
@@ -239,10 +222,9 @@ fn qdevice_votes(node: &FreshNode<'_>) -> u32 {
     health::world::qdevice::votes(node).unwrap_or(0)
 }
 
-fn unconfirmed_votes_reason(case: &Case<'_>, text: Text) -> Reason {
-    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, text);
-    let remedy = "Wait a few seconds for corosync to settle, and try again.";
-    with_dissenter(case, reason.remedy(remedy))
+fn unconfirmed_votes(case: &Case<'_>, why: OnVotes<'_>) -> Reason {
+    let reason = Reason::missing(ReasonKind::VotesUnconfirmed, Element::Cluster, why);
+    with_dissenter(case, reason.sharing(ReasonKind::VotesUnconfirmed))
 }
 
 /// Names the member whose numbers alone differ from those of the others, if there is one.
@@ -288,25 +270,31 @@ fn remaining_partition<'a>(
     match largest.quorate {
         Certainty::Yes => {}
         Certainty::Unknown => {
-            let why = outcome.unknown.first().unwrap_or(&largest.reason);
-            reasons.push(with_dissenter(
-                case,
-                unknown_votes_reason(Text::new("quorum might be lost", why)),
-            ));
+            let why = OnVotes::Unpredictable(&largest.reason);
+            let mut reason = with_dissenter(case, unknown_votes(case, why));
+            // The simulation says how to supply what it lacks.
+            reason.news.step = outcome
+                .unknown
+                .first()
+                .cloned()
+                .map(Step::Look)
+                .or(reason.news.step);
+            reasons.push(reason);
             return None;
         }
         Certainty::No => {
-            let text = format!(
-                "quorum would be lost, with {} of {} votes left and {} needed",
-                largest.votes, largest.expected, largest.needed
-            );
             let are_all_there = before.is_some_and(|before| before >= largest.expected);
-            let reason = Reason::blocker(ReasonKind::VotesShort, Element::Cluster, text)
-                .remedy(remedy_for_few_votes(case, are_all_there));
-            reasons.push(case.with_cause(reason, |_, stake| match stake {
-                Stake::Vote(_) | Stake::SpareVote => !are_all_there,
-                _ => are_all_there && is_spare_link(case, stake),
-            }));
+            let words = match super::dependencies::target_with_qnetd(case) {
+                Some(name) if are_all_there => OnVotes::QdeviceOn(name, Some(outcome)),
+                _ => OnVotes::TooFew(case.request, outcome, largest, are_all_there),
+            };
+            let cause = case.cause(|_, stake| match are_all_there {
+                true => is_spare_link(case, stake),
+                false => is_vote(stake),
+            });
+            let cause = cause.or_else(|| broken_mesh_cable(case, outcome));
+            let reason = Reason::blocker(ReasonKind::VotesShort, Element::Cluster, words);
+            reasons.push(reason.sharing(ReasonKind::VotesShort).caused_by(cause));
             return None;
         }
     }
@@ -319,35 +307,38 @@ fn remaining_partition<'a>(
             && nodes.any(|name| case.node(name).is_some_and(is_quorate))
         {
             is_kept = false;
-            reasons.push(partition_quorum_loss_reason(case, partition));
+            reasons.push(partition_quorum_loss_reason(case, outcome, partition));
         }
     }
     is_kept.then_some(*largest)
 }
 
-fn partition_quorum_loss_reason(case: &Case<'_>, partition: &Partition) -> Reason {
-    let names: Vec<&str> = partition.nodes.iter().map(NodeName::as_str).collect();
-    let names = names.join(", ");
+fn partition_quorum_loss_reason(
+    case: &Case<'_>,
+    outcome: &Outcome,
+    partition: &Partition,
+) -> Reason {
     if partition.quorate != Certainty::No {
-        return unknown_votes_reason(Text::new(
-            format!("{names} might lose quorum"),
-            &partition.reason,
-        ));
+        return unknown_votes(case, OnVotes::Unpredictable(&partition.reason));
     }
 
     let first = partition.nodes.first().cloned();
     let subject = first.map_or(Element::Cluster, Element::Node);
-    let headline = format!(
-        "the {} takes the quorum from {names}",
-        case.request.noun_phrase()
-    );
-    let text = Text::new(headline, &partition.reason);
-    let reason = Reason::blocker(ReasonKind::QuorumLostForSome, subject, text).remedy(format!(
-        "Give {names} another path first: `quorate what-if` shows what it depends on."
-    ));
-    case.with_cause(reason, |_, stake| {
+    let cause = case.cause(|_, stake| {
         matches!(stake, Stake::Need(name, _) if partition.nodes.contains(name))
             && is_spare_link(case, stake)
+    });
+    let words = OnVotes::CutOff(case.request, outcome, partition);
+    let reason = Reason::blocker(ReasonKind::QuorumLostForSome, subject, words);
+    reason.sharing(ReasonKind::VotesShort).caused_by(cause)
+}
+
+/// Finds a dead cable between two of the parts into which the cluster would fall. In a routed mesh, no
+/// path in use leads through it any more.
+fn broken_mesh_cable<'a>(case: &'a Case<'_>, outcome: &Outcome) -> Option<&'a Finding> {
+    case.problems().find(|found| {
+        let is_end = |part: &&Partition| part.nodes.iter().any(|it| found.nodes.contains(it));
+        found.rule == PORT_DOWN && outcome.partitions.iter().filter(is_end).count() > 1
     })
 }
 
@@ -364,45 +355,27 @@ fn is_spare_link(case: &Case<'_>, stake: &Stake) -> bool {
     has_lost_path && !case.request.elements.is_empty()
 }
 
-/// The remedy for too few remaining votes.
-fn remedy_for_few_votes(case: &Case<'_>, are_all_there: bool) -> &'static str {
-    if !are_all_there {
-        "First bring back the missing votes: `pvecm status` shows who votes now."
-    } else if !case.request.elements.is_empty() {
-        "Quorum depends on this one path: give the nodes another path first. `quorate status` shows which links are down."
-    } else if case.request.nodes.len() > 1 {
-        "Take down fewer nodes at a time."
-    } else {
-        "This cluster needs every vote. Without quorum, guests cannot be started or changed, and nodes with HA \
-         guests reset themselves. Add a node, or a qdevice: `pvecm qdevice setup ADDRESS`. To go on without one, \
-         follow `quorate explain corosync-margin`."
-    }
-}
-
 /// Returns a note if quorum would not survive the failure of one more node.
 fn one_more_failure_note(case: &Case<'_>, what_if: &mut WhatIf) -> Option<Reason> {
-    let others: Vec<NodeName> = case.others().map(|node| node.name().clone()).collect();
+    let others = Vec::from_iter(case.remaining_members());
     let mut lost = Vec::new();
-    for other in &others {
+    for &other in &others {
         let parts = case.request.parts().chain([Element::Node(other.clone())]);
         let hypothesis = Hypothesis::down(parts);
         let is_kept = what_if
             .simulate(&hypothesis)
             .is_ok_and(|outcome| outcome.is_quorum_kept() == Certainty::Yes);
         if !is_kept {
-            lost.push(other.as_str());
+            lost.push(other);
         }
     }
 
-    let text = match lost.len() {
+    let note = match lost.len() {
         0 => return None,
-        all if all == others.len() => "if another node fails meanwhile, quorum is lost".to_owned(),
-        _ => format!(
-            "if one of {} fails meanwhile, quorum is lost",
-            lost.join(", ")
-        ),
+        all if all == others.len() => Note::LastVotes(&[]),
+        _ => Note::LastVotes(&lost),
     };
-    Some(Reason::note(ReasonKind::OneMore, Element::Margin, text))
+    Some(Reason::note(ReasonKind::OneMore, Element::Margin, note))
 }
 
 /// Warns if corosync would take so long to form a new membership that HA's watchdogs could expire.
@@ -410,31 +383,10 @@ fn slow_regrouping_warning(outcome: &Outcome) -> Option<Reason> {
     let reforming = outcome
         .reforming
         .filter(|reforming| reforming.is_dangerous)?;
-
-    let fencing: Vec<&str> = outcome
-        .fencing
-        .iter()
-        .map(|reset| reset.node.as_str())
-        .collect();
-    let who = if fencing.is_empty() {
-        "no HA watchdog is armed".to_owned()
-    } else {
-        format!(
-            "{} might reset themselves although quorum is kept",
-            fencing.join(", ")
-        )
-    };
-    let text = Text::new(
-        format!(
-            "if it crashes, the cluster needs {} s to regroup",
-            reforming.ms / 1_000
-        ),
-        who,
-    );
-    Some(
-        Reason::warning(ReasonKind::Reforming, Element::Cluster, text).remedy(
-            "`token_coefficient: 125` in the totem section of corosync.conf makes it shorter (Proxmox VE 9.1 writes it by \
-             itself).",
-        ),
-    )
+    let words = OnVotes::SlowRegrouping(outcome, reforming.ms);
+    Some(Reason::warning(
+        ReasonKind::Reforming,
+        Element::Cluster,
+        words,
+    ))
 }

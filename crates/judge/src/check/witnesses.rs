@@ -7,7 +7,6 @@ use super::verdict::Reason;
 use crate::request::answer::Answer;
 use facts::name::NodeName;
 use health::cluster::witness::Dispute;
-use health::words::dispute_remedy;
 
 /// Returns the reasons of all witnesses, each once. A refusal that only one of several witnesses
 /// supports names that node.
@@ -20,7 +19,7 @@ pub(super) fn merge_witness_reasons<'a>(
     for (witness, reasons) in results {
         witnesses.push(witness);
         for reason in reasons {
-            let key = (reason.key(), reason.answer, reason.text.headline.clone());
+            let key = (reason.key(), reason.answer, reason.news.title());
             let position = *positions.entry(key).or_insert(merged.len());
             match merged.get_mut(position) {
                 Some((_, supporters)) if supporters.contains(&witness) => {}
@@ -43,17 +42,8 @@ pub(super) fn merge_witness_reasons<'a>(
     reasons
 }
 
-/// Adds to a refusal which nodes contradict each other, and how to end that.
+/// Adds to a refusal which nodes contradict each other.
 pub(super) fn with_dispute(mut reason: Reason, dispute: &Dispute<'_>) -> Reason {
-    let clause = match dispute.dissenter() {
-        Some(node) => format!("the other nodes contradict {node}"),
-        None => {
-            let mut names: Vec<&NodeName> = dispute.sides.iter().flatten().copied().collect();
-            names.sort_unstable();
-            format!("the reports of {} differ", facts::name::list::listed(names))
-        }
-    };
-    reason.text = reason.text.and(&clause);
-    reason.remedy.push(dispute_remedy(dispute.dissenter()));
+    reason.news.caution = super::words::contradicted(dispute.dissenter());
     reason
 }

@@ -1,7 +1,6 @@
-//! The findings as the verdicts use them: which causes which, and the text of a reason.
+//! The findings as the verdicts use them: which causes which, and which are the same.
 
 pub mod cause;
 pub mod merge;
-pub mod text;
 
 pub use health::state::{Acceptance, Evidence, Finding, Prediction, Severity};

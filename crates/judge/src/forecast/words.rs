@@ -4,9 +4,9 @@ use std::fmt;
 
 use super::{Effect, GuestForecast, Hindrance};
 use crate::finding::merge;
-use crate::finding::text::format_duration;
 use facts::name::enumerated;
 use health::state::Guest;
+use health::words::format_duration;
 
 /// The maximum number of clauses about guests in one sentence.
 const MAX_CLAUSES: usize = 4;

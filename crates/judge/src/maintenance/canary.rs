@@ -9,10 +9,10 @@ use health::cluster::FreshNode;
 use serde::{Deserialize, Serialize};
 
 use super::Number;
-use crate::finding::text::Text;
 use crate::request::Action;
 use facts::name::NodeName;
 use facts::system::kernel::Kernels;
+use health::words::{Loss, News, Words};
 
 /// The maximum number of regressions that are remembered. The newest are kept.
 pub(super) const MAX_REGRESSIONS: usize = 16;
@@ -66,7 +66,7 @@ impl Regression {
         all.filter(|(name, _)| self.kernel.is_none() || !is_kernel(name))
     }
 
-    pub(crate) fn text(&self) -> Text {
+    pub(crate) fn news(&self) -> News {
         let mut parts = Vec::from_iter(
             self.kernel
                 .iter()
@@ -76,8 +76,12 @@ impl Regression {
             parts.push(format!("{name} {version}"));
         }
 
-        let headline = format!("{} did not recover after this update", self.node);
-        Text::new(headline, &self.damage).and(&format!("it got {}", parts.join(", ")))
+        let cause = match self.damage.as_str() {
+            "" => format!("it got {}", parts.join(", ")),
+            damage => format!("with {}, {damage}", parts.join(", ")),
+        };
+        let harm = format!("{} did not recover after this update", self.node);
+        Words::new(cause).harm(Loss::Later, harm).news
     }
 }
 

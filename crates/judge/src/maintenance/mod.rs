@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use serde::{Deserialize, Serialize};
 
-use crate::finding::text::{Attribution, PersonAction, Text};
 use crate::request::kind::ReasonKind;
 use crate::request::{Action, Request};
 use canary::{MAX_REGRESSIONS, Regression};
@@ -23,6 +22,7 @@ use facts::shell;
 use facts::system::power::ShutdownKind;
 use facts::text::shell_command::ShellCommand;
 use health::element::Element;
+use health::words::{Attribution, News, PersonAction, Words};
 use rollout::{Rollout, RolloutStep};
 
 pub use crate::request::answer::OverriddenVerdict;
@@ -248,7 +248,7 @@ pub struct Maintenance {
     pub since_unix_ms: i64,
     pub is_overdue: bool,
     /// The latest remark, for the list of maintenances: the owner's note, or why the maintenance was withdrawn,
-    /// ended or ended by force. It can name people, so it must not become part of a [`Text`].
+    /// ended or ended by force. It can name people, so it must not become part of a sentence of [`News`].
     pub words: String,
     /// Why the maintenance was withdrawn. Empty if it never was.
     pub withdrawn_because: String,
@@ -443,27 +443,27 @@ impl Maintenance {
     /// Describes the maintenance: `pve-02: reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC;
     /// begun by anna (new kernel)`.
     pub fn sentence(&self) -> String {
-        self.describe(self.names(), "").attributed()
+        let plan = format!("{}: {}", self.names(), self.describe_plan());
+        self.describe(plan).attributed()
     }
 
-    /// Builds a text about this maintenance. Its detail is `cause`, which can be empty, followed by the
-    /// planned action and period.
-    pub(crate) fn describe(&self, headline: String, cause: &str) -> Text {
-        let text = Text::new(headline, cause).and(&self.describe_plan());
-        text.by([self.owner()]).by(self.broken_by.clone())
+    /// Adds the people who are responsible to a sentence about this maintenance.
+    pub(crate) fn describe(&self, sentence: String) -> News {
+        Words::new(sentence).by(self.people()).news
     }
 
-    pub(crate) fn owner(&self) -> Attribution {
-        Attribution {
+    pub(crate) fn people(&self) -> impl Iterator<Item = Attribution> {
+        let owner = Attribution {
             action: PersonAction::Began,
             name: self.grant.owner.clone(),
             reason: self.grant.reason.clone(),
-        }
+        };
+        [owner].into_iter().chain(self.broken_by.clone())
     }
 
     /// Describes the planned action and period:
     /// `reserved for a reboot, planned 2026-11-21 14:02 to 15:02 UTC`.
-    fn describe_plan(&self) -> String {
+    pub(crate) fn describe_plan(&self) -> String {
         let answer = self.grant.overrode.as_ref().map(|verdict| verdict.answer);
         let despite = answer.map_or_else(String::new, |answer| format!(" despite {answer}"));
         let work = match self.grant.action {
@@ -580,7 +580,7 @@ impl Maintenances {
                 }
             }
             MaintenanceStep::Regressed(regression) => self.add_regression(regression),
-            MaintenanceStep::Rollout(step) => Rollout::apply(&mut self.rollout, step, at),
+            MaintenanceStep::Rollout(step) => Rollout::apply(&mut self.rollout, step),
             _ => self.apply_to_current(transition),
         }
     }

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::Number;
-use crate::finding::text::Text;
 use facts::name::NodeName;
+use health::words::News;
 
 /// An update of a cluster, one node at a time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,7 +53,12 @@ pub struct Decision {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Announcement {
-    pub text: Text,
+    /// The progress of the rollout.
+    #[serde(alias = "text")]
+    pub progress: News,
+    /// What stands in the way of the next node.
+    #[serde(default)]
+    pub obstacle: Option<News>,
     pub at_unix_ms: i64,
 }
 
@@ -68,7 +73,7 @@ pub enum RolloutStep {
     /// From now on, only a reboot can finish a node.
     RebootsRequired,
     Cancelled(Decision),
-    Announced(Text),
+    Announced(Box<Announcement>),
 }
 
 impl Rollout {
@@ -77,7 +82,7 @@ impl Rollout {
     }
 
     /// Applies a step. One that does not fit, such as a second start, changes nothing.
-    pub(super) fn apply(latest: &mut Option<Self>, step: &RolloutStep, at_unix_ms: i64) {
+    pub(super) fn apply(latest: &mut Option<Self>, step: &RolloutStep) {
         let is_open = latest.as_ref().is_some_and(Self::is_open);
         match (step, latest) {
             (RolloutStep::Started(new), latest) if !is_open => *latest = Some(Self::clone(new)),
@@ -97,10 +102,7 @@ impl Rollout {
             (RolloutStep::Cancelled(decision), Some(rollout)) if is_open => {
                 (rollout.cancelled, rollout.news) = (Some(decision.clone()), None);
             }
-            (RolloutStep::Announced(text), Some(rollout)) => {
-                let text = text.clone();
-                rollout.news = Some(Announcement { text, at_unix_ms });
-            }
+            (RolloutStep::Announced(news), Some(rollout)) => rollout.news = Some(*news.clone()),
             _ => {}
         }
     }

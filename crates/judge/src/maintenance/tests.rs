@@ -69,7 +69,7 @@ fn people_and_rest(steps: &[&MaintenanceStep], is_forced: bool) -> (String, Stri
     ];
     let reasons = verdicts.iter_mut().flat_map(|verdict| &mut verdict.reasons);
     let people: Vec<_> = reasons
-        .map(|reason| &mut reason.text.people)
+        .map(|reason| &mut reason.news.people)
         .chain(found.iter_mut().map(|finding| &mut finding.news.people))
         .flat_map(std::mem::take)
         .collect();

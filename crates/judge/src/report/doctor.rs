@@ -19,7 +19,6 @@ use crate::advice::{self, Review};
 use crate::check::version::NewerVersion;
 use crate::finding::cause::Causes;
 use crate::finding::merge;
-use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::forecast::Forecaster;
 use crate::report::network::Overview;
@@ -31,6 +30,7 @@ use health::element::Element;
 use health::element::purpose::Purpose;
 use health::whatif::risks::{self, Depth, UNKNOWN_SWITCHES};
 use health::whatif::{Outcome, Rank};
+use health::words::{Loss, Words};
 
 const NEVER_CHECKED: [&str; 2] = [
     "who else is in maintenance, so this is no permission to reboot",
@@ -303,9 +303,8 @@ fn section_of(finding: &Finding) -> Section {
 
 /// Builds a warning for the section that lists what could not be read. Nodes with the same `values`
 /// share an entry.
-fn unread_entry(name: &NodeName, text: Text, remedy: &str, values: Vec<u32>) -> Entry {
-    let finding = text
-        .into_finding(Severity::Warning, Element::Node(name.clone()))
+fn unread_entry(name: &NodeName, words: Words, remedy: &str, values: Vec<u32>) -> Entry {
+    let finding = Finding::new(Severity::Warning, Element::Node(name.clone()), words.news)
         .affects([name])
         .identified_by(values)
         .look(remedy);
@@ -320,8 +319,9 @@ fn unread_node_entries(nodes: &[UnreadNode]) -> Vec<Entry> {
     let mut entries = Vec::new();
     for (group, number) in by_error.into_iter().zip(first_number..) {
         for node in group {
-            let text = Text::new(format!("cannot read {}", node.name), &node.why);
-            entries.push(unread_entry(&node.name, text, &node.remedy, vec![number]));
+            let words =
+                Words::new(&node.why).harm(Loss::Part, format!("cannot read {}", node.name));
+            entries.push(unread_entry(&node.name, words, &node.remedy, vec![number]));
         }
     }
     entries
@@ -329,8 +329,8 @@ fn unread_node_entries(nodes: &[UnreadNode]) -> Vec<Entry> {
 
 fn missing_capture_entry(name: &NodeName) -> Entry {
     let remedy = format!("Run `quorate-agent capture` on {name}, and add its tree to --root.");
-    let text = format!("no capture of {name}").into();
-    unread_entry(name, text, &remedy, Vec::new())
+    let words = Words::new(format!("no capture of {name}"));
+    unread_entry(name, words, &remedy, Vec::new())
 }
 
 /// Returns an entry if the node has readings in which a fault can hide.
@@ -342,9 +342,9 @@ fn unread_sources_entry(node: &FreshNode<'_>) -> Option<Entry> {
     let name = node.name();
     let headline = format!("cannot read {} on {name}", sources.join(", "));
     let remedy = format!("`quorate-agent snapshot` on {name} shows the error of each source.");
-    let text = Text::new(headline, first.to_string());
+    let words = Words::new(first.to_string()).harm(Loss::Part, headline);
     let families = gaps.iter().map(|(family, _)| *family as u32);
-    Some(unread_entry(name, text, &remedy, families.collect()))
+    Some(unread_entry(name, words, &remedy, families.collect()))
 }
 
 /// Names the sources of which only a part could be read.
@@ -467,10 +467,15 @@ fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     } else {
         "might depend"
     };
-    let mut text = Text::from_clauses(format!("{what} {verb} on {part}"), risk.conditional_lines());
+    let mut example = match risk.rank == risk.worst {
+        true => format!("if {}, {}", risk.premise, risk.harm),
+        false => format!("it is not known what happens if {}", risk.premise),
+    };
     if !similar.is_empty() {
-        let others = counted(similar.len(), "similar failure");
-        text = text.and(&format!("the same goes for {others}"));
+        example = format!(
+            "{example} (and {})",
+            counted(similar.len(), "similar failure")
+        );
     }
 
     // A result that depends on unknown cabling is no reason for a warning.
@@ -479,7 +484,13 @@ fn single_point_entry(risk: &Outcome, similar: &[Outcome]) -> Option<Entry> {
     } else {
         Severity::Info
     };
-    let finding = text.into_finding(severity, Element::Cluster).look(remedy);
+    let finding = Finding::new(
+        severity,
+        Element::Cluster,
+        format!("{what} {verb} on {part}"),
+    )
+    .remark(example)
+    .look(remedy);
     Some(Entry::new(Section::WeakPoint, finding))
 }
 
@@ -549,7 +560,7 @@ mod tests {
         let line = |entry: &Entry| {
             format!(
                 "{} | {}",
-                Text::from(&entry.finding),
+                crate::testing::all_words(&entry.finding),
                 entry.finding.news.step_line()
             )
         };
@@ -691,7 +702,7 @@ mod tests {
     fn one_card_is_one_weak_point() {
         let diagnosis = diagnose(&crate::testing::network::stock(3));
         expect![[r#"
-            corosync has one link only: if its network fails, all nodes lose each other; if nic0 of pve-01 fails, pve-01 loses corosync link 0, storage nas, storage pbs, guest network vmbr0 and 3 more (affects VM 101 "web-1"); quorum is kept: 2 of 3 votes, 2 needed; pve-01 is cut off without quorum: 1 of 3 votes, 2 needed; pve-01 will keep running with a read-only /etc/pve; the same goes for 2 similar failures | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
+            corosync has one link only: if its network fails, all nodes lose each other; if nic0 of pve-01 fails, pve-01 would lose quorum (and 2 similar failures) | Add `ring1_addr` on another network (another switch, no bond of the first) to every node in a copy of /etc/pve/corosync.conf, and raise config_version. Test it with `corosync -t -c COPY`, and copy it back; `corosync-cfgtool -s` shows both links then.
             every corosync link shares its ports with guests or storage: on pve-01..03; a full port delays corosync, and the node can drop out | Give corosync a link on a card of its own, and the highest `knet_link_priority`; 1 Gbit/s is enough. Until then limit what can fill the ports (`bwlimit` in datacenter.cfg)."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
     }
 
@@ -717,9 +728,9 @@ mod tests {
             .find(|entry| entry.finding.rule == crate::advice::MARGIN);
         assert_eq!(entry.unwrap().severity(), Severity::Warning);
         expect![[r#"
-            no node can fail without an outage: all votes are needed; if node pve-01 fails, quorum is lost everywhere: 1 of 2 votes, 2 needed; pve-02 will keep running with a read-only /etc/pve; the same goes for 1 similar failure | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
+            no node can fail without an outage: all votes are needed; if node pve-01 fails, pve-02 would lose quorum (and 1 similar failure) | Add a qdevice: `pvecm qdevice setup ADDRESS`, with a small machine outside the cluster.
             migrations use the ports of the link that corosync prefers: on pve-01, pve-02; a migration can fill them and delay corosync | Choose another network with `migration: secure,network=CIDR` in /etc/pve/datacenter.cfg, or give another link the highest `knet_link_priority`.
-            quorum might depend on one switch: if switch sw-b drops all traffic with its links up, pve-01 and pve-02 might lose corosync link 0, the management network and the collector; pve-01 and pve-02 lose corosync link 1; quorum is uncertain: the links that pve-01 and pve-02 would keep are unknown | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
+            quorum might depend on one switch: it is not known what happens if switch sw-b drops all traffic with its links up | Connect the nodes to a second, independent switch."#]].assert_eq(&lines(&diagnosis, Section::WeakPoint));
         assert_eq!(diagnosis.severity(), Severity::Info);
     }
 }

@@ -8,29 +8,22 @@ pub(crate) enum Scope {
     Quorum,
     Network,
     Guests,
-    /// Like `Guests`, but a storage or a gateway belongs to the network.
-    GuestsOrServer,
     Return,
     /// The reason stands alone, such as another maintenance.
     NoPromise,
-    /// For kinds that many rules share: a port belongs to the network, a corosync link to quorum.
-    /// A whole node or cluster belongs to no promise, so a rule about one should have its own kind.
-    BySubject,
-    /// Like `BySubject`, but a whole node or cluster belongs to quorum.
-    BySubjectOrQuorum,
+    /// For kinds that many rules share: the harm decides.
+    ByHarm,
 }
 
 /// Where a verdict shows the notes of a kind. Heavier reasons are always listed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum NoteStyle {
-    /// On a line of its own. This is the default.
+    /// On a line of its own below a GO. This is the default.
     Listed,
     /// As a part of its promise's line, so it must be short: `7 of 8 votes remain, 5 needed`.
     Line,
     /// Only on request. For notes that a healthy cluster has.
     Detail,
-    /// Its detail is a part of the "not checked" line.
-    NotChecked,
 }
 
 macro_rules! note_style {
@@ -92,7 +85,7 @@ kinds! {
     VotesShort = "votes-short" => Quorum,
     QuorumLostForSome = "quorum-lost-for-some" => Quorum,
     Votes = "votes" => Quorum as Line,
-    NoMargin = "no-margin" => Quorum as Line,
+    NoMargin = "no-margin" => Quorum,
     OneMore = "one-more" => Quorum as Line,
     Reforming = "reforming" => Quorum,
     PathsGone = "paths-gone" => Quorum as Line,
@@ -107,7 +100,7 @@ kinds! {
     GuestStranded = "guest-stranded" => Guests,
     /// HA could move a guest to a node on which its network was never seen working. Or a server
     /// might be plugged only into the switch that goes down.
-    PathUnproven = "path-unproven" => GuestsOrServer,
+    PathUnproven = "path-unproven" => ByHarm,
     NodeDown = "node-down" => Quorum,
     NodeGoing = "node-going" => Quorum,
     NodeComing = "node-coming" => Quorum,
@@ -149,16 +142,15 @@ kinds! {
     CephHealth = "ceph-health" => Network,
     CephManager = "ceph-manager" => Network,
     CollectorHere = "collector-here" => NoPromise,
-    CollectorPlaceUnknown = "collector-place-unknown" => NoPromise as NotChecked,
     QdeviceHere = "qdevice-here" => Quorum,
     /// Quorum depends on a qdevice that might run on a target.
     QdevicePlaceUnknown = "qdevice-place-unknown" => Quorum,
     /// An open fault has taken away a network path or a vote.
-    Redundancy = "redundancy" => BySubjectOrQuorum,
+    Redundancy = "redundancy" => ByHarm,
     /// An open fault that no other kind covers.
-    Fault = "fault" => BySubject,
+    Fault = "fault" => ByHarm,
     /// A weakness of the setup.
-    WeakPoint = "weak-point" => BySubject as Detail,
+    WeakPoint = "weak-point" => NoPromise as Detail,
     ReadingMissing = "reading-missing" => NoPromise,
     /// The verdict is based only on the data of the node's own agent.
     OwnWordAlone = "own-word-alone" => NoPromise,
@@ -177,8 +169,10 @@ kinds! {
     /// Guests without HA that cannot be migrated to any other node.
     GuestsTied = "guests-tied" => Guests,
     NoBackupSeen = "no-backup-seen" => Guests,
-    /// What no verdict about such an action can check.
+    /// What no verdict in this cluster can check.
     NeverChecked = "never-checked" => NoPromise as Detail,
-    /// Something that no node can read here.
-    NotChecked = "not-checked" => NoPromise as NotChecked,
+    /// Something that cannot be checked here and now, although it usually can.
+    NotChecked = "not-checked" => NoPromise,
+    /// A test login has not ended yet.
+    LoginRuns = "login-runs" => Guests,
 }

@@ -86,15 +86,6 @@ impl Request {
         format!("{verb} {}", self.names())
     }
 
-    /// The request as a noun phrase: `reboot of pve-03`, `loss of switch sw-a`.
-    pub(crate) fn noun_phrase(&self) -> String {
-        if self.elements.is_empty() {
-            format!("{} of {}", self.action, self.names())
-        } else {
-            format!("loss of {}", self.names())
-        }
-    }
-
     pub(crate) fn is_empty(&self) -> bool {
         self.nodes.is_empty() && self.elements.is_empty()
     }

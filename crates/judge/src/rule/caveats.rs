@@ -101,15 +101,17 @@ fn failed_updates(scene: &Scene<'_>) -> Vec<Finding> {
             continue;
         }
 
-        let found = update
-            .text()
-            .into_finding(Severity::Info, Element::Node(update.node.clone()))
-            .identified_by([
-                u32::try_from(update.maintenance).unwrap_or(u32::MAX),
-                update.is_back.into(),
-            ])
-            .delay(Delay::AT_ONCE)
-            .look("Find the cause before you update another node.");
+        let found = Finding::new(
+            Severity::Info,
+            Element::Node(update.node.clone()),
+            update.news(),
+        )
+        .identified_by([
+            u32::try_from(update.maintenance).unwrap_or(u32::MAX),
+            update.is_back.into(),
+        ])
+        .delay(Delay::AT_ONCE)
+        .look("Find the cause before you update another node.");
         latest.insert(
             &update.node,
             Finding {

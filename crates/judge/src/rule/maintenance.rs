@@ -120,31 +120,34 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>
         ),
     };
 
-    let mut found = maintenance
-        .describe(headline, detail)
-        .into_finding(Severity::Warning, Element::Cluster)
-        .affects(&maintenance.grant.nodes)
-        .identified_by(u32::try_from(maintenance.number))
-        .look(fix);
+    let mut found = Finding::new(
+        Severity::Warning,
+        Element::Cluster,
+        maintenance.describe(headline),
+    )
+    .affects(&maintenance.grant.nodes)
+    .identified_by(u32::try_from(maintenance.number))
+    .look(fix);
     if rule == MAINTENANCE_WITHDRAWN {
         found.news.harm = std::mem::replace(&mut found.news.cause, detail.to_owned());
         found.news.loss = Loss::Later;
-        found.remarks.retain(|remark| remark != detail);
+    } else {
+        found = found.remark(detail);
     }
     // Work that is late still explains why its nodes are away.
     if rule == MAINTENANCE_OVERDUE {
         found.effects = scene.health().lost_with_nodes(&maintenance.grant.nodes);
     }
-    of_record(rule, found)
+    of_record(rule, found.remark(maintenance.describe_plan()))
 }
 
 /// Announces the work, with everything that it is expected to take down.
 fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in &maintenance.grant.nodes {
-        let text = maintenance.describe(format!("{node} is in maintenance"), "");
-        let plan = text
-            .into_finding(Severity::Info, Element::Node(node.clone()))
+        let news = maintenance.describe(format!("{node} is in maintenance"));
+        let plan = Finding::new(Severity::Info, Element::Node(node.clone()), news)
+            .remark(maintenance.describe_plan())
             .look(
                 "Work on no other node meanwhile. `quorate maintenance list` shows the progress.",
             );
@@ -153,9 +156,9 @@ fn plans(scene: &Scene<'_>, maintenance: &Maintenance) -> Vec<Finding> {
     }
 
     if let Some(switch) = &maintenance.grant.switch {
-        let text = maintenance.describe(format!("{} is in maintenance", maintenance.names()), "");
-        let plan = text.into_finding(Severity::Info, maintenance.subject())
-
+        let news = maintenance.describe(format!("{} is in maintenance", maintenance.names()));
+        let plan = Finding::new(Severity::Info, maintenance.subject(), news)
+            .remark(maintenance.describe_plan())
             .look("Do not reboot a node or touch another switch meanwhile. `quorate maintenance list` says what is not back yet.");
         found.push(of_record(
             SWITCH_IN_MAINTENANCE,

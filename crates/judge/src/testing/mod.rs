@@ -10,7 +10,6 @@ use std::ops::{Deref, DerefMut};
 
 use crate::check::CephAnswer;
 use crate::finding::Acceptance;
-use crate::finding::text::Text;
 use crate::finding::{Finding, Severity};
 use crate::maintenance::Maintenances;
 use crate::rule::RuleId;
@@ -165,7 +164,7 @@ impl ClusterFixture {
                 "{} {}: {}",
                 found.severity,
                 found.subject,
-                Text::from(&found).attributed()
+                all_words(&found)
             )
         });
         lines.collect::<Vec<_>>().join("\n")
@@ -173,7 +172,9 @@ impl ClusterFixture {
 
     fn findings(&self, rule: RuleId) -> Vec<Finding> {
         let findings = crate::rule::findings_of(rule, &self.scene());
-        findings.iter().for_each(|found| assert_short(found));
+        findings
+            .iter()
+            .for_each(|found| assert_short(found.news.headline()));
         findings
     }
 }
@@ -181,13 +182,46 @@ impl ClusterFixture {
 /// Fails unless the headline is one short statement, of a third of an alert at most. A name or a number
 /// counts as a word.
 #[track_caller]
-pub fn assert_short(text: impl Into<Text>) {
-    let text = text.into();
-    let words = text.headline.split_whitespace().count();
+pub fn assert_short(headline: &str) {
+    let words = headline.split_whitespace().count();
     assert!(
-        (1..=20).contains(&words) && !text.headline.contains(';'),
-        "{text:?}"
+        (1..=20).contains(&words) && !headline.contains(';'),
+        "{headline}"
     );
+}
+
+/// Returns all that is said about a finding but its step, for snapshots.
+pub fn all_words(found: &Finding) -> String {
+    let news = &found.news;
+    let (headline, other) = match news.headline() == news.cause {
+        true => (&news.cause, &news.harm),
+        false => (&news.harm, &news.cause),
+    };
+    let mut details = [std::slice::from_ref(other), &found.remarks].concat();
+    details.retain(|it| !it.is_empty());
+
+    let mut parts = vec![headline.clone()];
+    for (index, group) in news
+        .hurt
+        .chunk_by(|one, next| one.harm == next.harm)
+        .enumerate()
+    {
+        let guests = health::words::describe_guests(group);
+        let names = health::state::Guest::name_some(group.iter().map(|hurt| &hurt.guest));
+        match (index, group.len()) {
+            (0, 1) => parts.insert(0, guests),
+            (0, _) => {
+                parts.insert(0, guests);
+                details.push(format!("affects {names}"));
+            }
+            (_, 1) => details.push(guests),
+            (_, _) => details.push(format!("{guests} ({names})")),
+        }
+    }
+
+    details.extend(news.people.iter().map(ToString::to_string));
+    parts.extend((!details.is_empty()).then(|| details.join("; ")));
+    parts.join(": ")
 }
 
 /// Builds a finding of any rule, for tests that cover the whole registry. Its evidence is the

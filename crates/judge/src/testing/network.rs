@@ -49,7 +49,7 @@ pub fn alarms(fixture: &ClusterFixture) -> String {
     let causes = Causes::among(&all);
     let roots = all.iter().filter(|it| causes.cause_of(it).is_none());
     let lines = roots.map(|it| {
-        crate::testing::assert_short(it);
+        crate::testing::assert_short(it.news.headline());
         format!("{} {}: {}", it.severity, it.subject, it.news)
     });
     Vec::from_iter(lines).join("\n")

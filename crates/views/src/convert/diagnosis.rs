@@ -2,7 +2,6 @@
 
 use super::IntoMessage as _;
 use judge::finding::merge;
-use judge::finding::text::{Text, steps_of};
 use judge::finding::{Finding, Severity};
 use judge::report::doctor::{Diagnosis, Entry, Section};
 use judge::rule::RuleId;
@@ -96,6 +95,11 @@ fn entry_message(entry: &Entry) -> v1::DiagnosisEntry {
         Section::Restart => DiagnosisSection::Restart,
     };
     let effects = merge::group(&entry.effects, |first, other| first.shares_line_with(other));
+    let mut whole = entry.finding.clone();
+    for effect in &entry.effects {
+        whole.news = whole.news.with_effect(&effect.news);
+    }
+
     v1::DiagnosisEntry {
         severity: v1::Severity::from_model(entry.severity()).into(),
         other_subjects: entry
@@ -109,7 +113,7 @@ fn entry_message(entry: &Entry) -> v1::DiagnosisEntry {
             .collect(),
         at_unix_ms: entry.at.map(|at| at.as_millisecond()),
         source: entry.source.clone(),
-        ..finding_message(section, &entry.finding)
+        ..finding_message(section, &whole)
     }
 }
 
@@ -134,18 +138,22 @@ fn finding_message(section: DiagnosisSection, found: &Finding) -> v1::DiagnosisE
         text: seen.words.clone(),
         age_ms: None,
     });
-    let text = Text::from(found);
     v1::DiagnosisEntry {
         section: section.into(),
         severity: v1::Severity::from_model(found.severity).into(),
         rule: (found.rule != RuleId::UNKNOWN).then(|| found.rule.name.to_owned()),
         subject: Some((&found.subject).into_message()),
-        headline: text.title(),
-        details: text.detail_lines(),
-        guests: super::text::guests(&text.hurt),
+        headline: found.news.title(),
+        cause: found
+            .news
+            .cause_below_title()
+            .unwrap_or_default()
+            .to_owned(),
+        details: found.remarks.clone(),
+        guests: super::text::guests(&found.news.hurt),
         other_subjects: Vec::new(),
         evidence: evidence.collect(),
-        remedy: steps_of(found),
+        step: found.news.step_line(),
         effects: Vec::new(),
         at_unix_ms: None,
         source: None,

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use super::ReasonExt;
 use facts::name::NodeName;
 use facts::name::list::listed;
-use judge::finding::merge::{self, OtherNodes};
+use health::words::same_on;
+use judge::finding::merge;
 use judge::request::kind::ReasonKind;
 
 use proto::v1::{Reason, Rollout, RolloutNode, RolloutNodeState, subject};
@@ -96,10 +97,8 @@ fn shared_obstacle(group: &[(NodeName, &Reason)]) -> Option<(String, Reason)> {
     let elsewhere = group
         .iter()
         .filter(|(_, reason)| reason.subject != first.subject);
-    let others = OtherNodes::new(elsewhere.map(|(node, _)| node));
     let reason = Reason {
-        headline: others.after(&first.headline),
-        remedy: others.steps(&first.remedy),
+        headline: same_on(&first.headline, elsewhere.map(|(node, _)| node)),
         ..(*first).clone()
     };
     Some((listed(nodes), reason))

@@ -2,7 +2,7 @@
 
 use facts::proxmox::guests::GuestKind;
 use health::state::{Harm, HurtGuest};
-use judge::finding::text::{Attribution, PersonAction, Text};
+use health::words::{Attribution, PersonAction};
 
 use proto::v1;
 
@@ -10,30 +10,43 @@ use proto::v1;
 const MAX_GUESTS: usize = 100;
 
 pub trait HasText {
-    fn text(&self) -> Text;
+    /// Returns the headline, the cause if that is a line of its own, and the people.
+    fn words(&self) -> (&str, &str, &[v1::Attribution]);
+
+    /// Returns the lines below the headline. It omits a person whose action this version does not know.
+    fn body_lines(&self) -> Vec<String> {
+        let (_, cause, people) = self.words();
+        let people = people.iter().filter_map(attribution_from_message);
+        let cause = Some(cause.to_owned()).filter(|it| !it.is_empty());
+        cause
+            .into_iter()
+            .chain(people.map(|it| it.to_string()))
+            .collect()
+    }
+
+    fn one_line(&self) -> String {
+        match (self.words().0, self.body_lines().join("; ").as_str()) {
+            (headline, "") => headline.to_owned(),
+            (headline, body) => format!("{headline}: {body}"),
+        }
+    }
 }
 
 impl HasText for v1::Problem {
-    fn text(&self) -> Text {
-        text_from_fields(&self.headline, &[], &self.people).and(&self.cause)
+    fn words(&self) -> (&str, &str, &[v1::Attribution]) {
+        (&self.headline, &self.cause, &self.people)
     }
 }
 
 impl HasText for v1::ProblemFinding {
-    fn text(&self) -> Text {
-        text_from_fields(&self.headline, &[], &self.people)
+    fn words(&self) -> (&str, &str, &[v1::Attribution]) {
+        (&self.headline, "", &self.people)
     }
 }
 
 impl HasText for v1::Reason {
-    fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.details, &self.people)
-    }
-}
-
-impl HasText for v1::DiagnosisEntry {
-    fn text(&self) -> Text {
-        text_from_fields(&self.headline, &self.details, &[])
+    fn words(&self) -> (&str, &str, &[v1::Attribution]) {
+        (&self.headline, &self.cause, &self.people)
     }
 }
 
@@ -79,12 +92,6 @@ pub(super) fn harm_to_proto(harm: Harm) -> v1::Harm {
         Harm::OneNetwork => v1::Harm::OneNetwork,
         Harm::MayBeOffline => v1::Harm::MayBeOffline,
     }
-}
-
-/// Builds a `Text` from message fields. Omits any person whose action this version does not know.
-fn text_from_fields(headline: &str, details: &[String], people: &[v1::Attribution]) -> Text {
-    let text = Text::from_clauses(headline, details.to_vec());
-    text.by(people.iter().filter_map(attribution_from_message))
 }
 
 fn attribution_from_message(person: &v1::Attribution) -> Option<Attribution> {

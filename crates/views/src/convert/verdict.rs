@@ -122,17 +122,18 @@ impl FromModel<Reason> for v1::Reason {
             Visibility::Covered => v1::Visibility::Covered,
         };
         Self {
-            promise: reason
-                .promise()
-                .map(|promise| v1::Promise::from_model(promise).into()),
             visibility: visibility.into(),
             kind: reason.kind.name().to_owned(),
             subject: Some((&reason.subject).into_message()),
-            people: super::text::people(&reason.text.people),
-            guests: super::text::guests(&reason.text.hurt),
-            headline: reason.text.title(),
-            details: reason.text.detail_lines(),
-            remedy: reason.remedy,
+            people: super::text::people(&reason.news.people),
+            headline: reason.news.title(),
+            cause: reason
+                .news
+                .cause_below_title()
+                .unwrap_or_default()
+                .to_owned(),
+            step: reason.news.step_line(),
+            can_accept: reason.can_accept,
             answer: v1::Answer::from_model(reason.answer).into(),
             evidence: reason.evidence.into_iter().map(evidence_message).collect(),
             rule: reason.rule.map(|rule| rule.to_string()),

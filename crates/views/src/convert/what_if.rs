@@ -15,6 +15,7 @@ impl FromModel<Outcome> for v1::WhatIfResponse {
         Self {
             sentence: outcome.sentence(),
             premise: outcome.premise,
+            harm: outcome.harm,
             rank: v1::Rank::from_model(outcome.rank).into(),
             worst: v1::Rank::from_model(outcome.worst).into(),
             partitions: outcome

@@ -1,9 +1,8 @@
 //! Small HTML fragments that several templates share.
 
-use crate::verdict::Row;
+use crate::block::Row;
 use askama::filters::Safe;
 use jiff::Timestamp;
-use judge::finding::text::numbered;
 pub(crate) use proto::json::word as severity_word;
 use proto::v1::{Answer, Problem, Rank, Reason, Severity, State};
 
@@ -74,10 +73,6 @@ impl Symbol {
             Answer::NoGo => Self::Bad,
             Answer::Unknown | Answer::Unspecified => Self::Unknown,
         }
-    }
-
-    pub(crate) fn of_row(row: &Row<'_>) -> Self {
-        row.answer.map_or(Self::Plain, Self::of_answer)
     }
 
     /// Returns the symbol for a reason's answer. A GO is only a note, so it is neutral.
@@ -195,9 +190,13 @@ pub(crate) fn not_checked_html(limits: &[String]) -> Html {
     ))
 }
 
-/// Renders the steps that fix a problem.
-pub(crate) fn remedy_html(steps: &[String]) -> Html {
-    lines_html(&numbered(steps))
+/// Renders labelled rows, such as those below a harm.
+pub(crate) fn rows_html(rows: &[Row]) -> Html {
+    let mut html = String::new();
+    for Row { label, lines } in rows {
+        html += &format!("<dt>{label}</dt><dd>{}</dd>", lines_html(lines).0);
+    }
+    Safe(format!(r#"<dl class="rows">{html}</dl>"#))
 }
 
 /// Renders a time as `14:02`, or `21 Dec 14:02` on another day. The page's script converts it to

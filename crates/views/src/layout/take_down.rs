@@ -7,7 +7,7 @@ use judge::finding::merge;
 use judge::rule::{self, Urgency};
 use proto::v1::{Answer, Reason, Verdict};
 
-use crate::convert::{HasText, VerdictExt};
+use crate::convert::VerdictExt;
 use crate::html::form_target::FormTarget;
 use crate::html::parts::Symbol;
 use crate::layout::item::Item;
@@ -104,12 +104,7 @@ impl TakeDown {
             return item;
         };
 
-        match verdict.reasons.first() {
-            Some(reason) if reason.answer() != Answer::Go => {
-                item.with_hint(reason.text().attributed())
-            }
-            _ => item.with_hint(&verdict.summary),
-        }
+        item.with_hint(&verdict.summary)
     }
 }
 
@@ -127,8 +122,11 @@ pub(crate) fn objections(take_downs: &[TakeDown]) -> Vec<Objection<'_>> {
     let mut reasons = main_reasons(take_downs);
     reasons.sort_by_key(|(_, reason)| Reverse(Symbol::of_reason(reason)));
 
-    let groups = merge::group(reasons, |(_, first), (_, other)| {
-        (first.answer, &first.kind, &first.rule) == (other.answer, &other.kind, &other.rule)
+    let groups = merge::group(reasons, |(_, first), (_, other)| match first.problem {
+        Some(_) => (first.answer, first.problem) == (other.answer, other.problem),
+        None => {
+            (first.answer, &first.kind, &first.rule) == (other.answer, &other.kind, &other.rule)
+        }
     });
 
     let mut objections = Vec::new();

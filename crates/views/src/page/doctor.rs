@@ -6,8 +6,8 @@ use health::words::clock;
 use jiff::Timestamp;
 use proto::v1::{Diagnosis, DiagnosisStatus};
 
+use crate::block::HasBlock;
 use crate::convert::DiagnosisExt;
-use crate::convert::HasText;
 use crate::html::assets::STYLE;
 use crate::html::links::Links;
 use crate::html::parts::{self, Html, Symbol};
@@ -85,7 +85,7 @@ mod tests {
     fn report_escapes_text_and_loads_nothing() {
         let entry = DiagnosisEntry {
             headline: "<script>".to_owned(),
-            remedy: vec!["Run `<img src=x>`.".to_owned()],
+            step: "Run `<img src=x>`.".to_owned(),
             ..DiagnosisEntry::default()
         };
         let html = render(&Diagnosis {

@@ -6,7 +6,7 @@ use proto::v1::{
     OutcomeStatus, Reason, Rollout, RolloutNodeState, RolloutState, Verdict,
 };
 
-use crate::convert::HasText;
+use crate::block::HasBlock;
 use crate::convert::RolloutExt;
 use crate::convert::RolloutNodeExt;
 use crate::html::form_target::FormTarget;

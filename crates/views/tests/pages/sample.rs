@@ -147,8 +147,8 @@ fn reason(answer: v1::Answer, sentence: &str, remedy: &str) -> v1::Reason {
     v1::Reason {
         kind: "redundancy".to_owned(),
         headline,
-        details,
-        remedy: remedy.lines().map(str::to_owned).collect(),
+        cause: details.join("; "),
+        step: remedy.lines().next().unwrap_or_default().to_owned(),
         answer: answer.into(),
         ..v1::Reason::default()
     }

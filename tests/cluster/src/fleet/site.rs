@@ -82,6 +82,10 @@ fn fleet_site(nodes: usize, has_guests: bool) -> Result<Site> {
 pub(crate) fn demo_site(nodes: usize, min_guests: usize) -> Result<Site> {
     let mut site = Site::parse(DEMO)?;
     site.nodes = nodes;
+    // As in a real cluster, the agents see that guests get answers.
+    for group in site.guests.values_mut() {
+        group.busy = true;
+    }
 
     let mut missing = min_guests.saturating_sub(site.guests().len());
     let originals = site.guests.clone();

@@ -336,7 +336,7 @@ fn a_cut_cable_is_shown_and_acknowledged(cluster: &mut TestCluster, browser: &Br
             .unwrap()
             .problems;
         all.into_iter()
-            .find(|one| one.rule == "port-down" && one.text().to_string().contains("eth1"))
+            .find(|one| one.rule == "port-down" && one.one_line().contains("eth1"))
             .unwrap()
     };
     let page = format!("/problems/{}", problem().number);

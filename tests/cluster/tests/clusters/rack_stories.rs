@@ -91,10 +91,7 @@ fn one_way_cable_opens_one_problem_for_its_card() {
     let cluster = start_cluster(4, 2);
     cluster.rack.deafen("pve-03", 1).unwrap();
     let reported = expect_one_cause(&cluster, "corosync-link-down", "pve-03/eth1");
-    assert!(
-        reported.text().to_string().contains("link 1"),
-        "{reported:#?}"
-    );
+    assert!(reported.one_line().contains("link 1"), "{reported:#?}");
 }
 
 #[test]

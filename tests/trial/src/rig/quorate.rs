@@ -227,6 +227,7 @@ impl Quorate {
                 "`quorate check` failed: {error}"
             );
             let verdict = Verdict {
+                text: String::new(),
                 answer: Answer::Unknown,
                 sentence: format!("UNKNOWN - {error}"),
                 reasons: Vec::new(),

@@ -31,6 +31,7 @@ fn verdict(answer: Answer, warned_of: &[Subject]) -> Verdict {
     Verdict {
         answer,
         sentence: String::new(),
+        text: String::new(),
         reasons: warned_of.iter().map(reason).collect(),
     }
 }
@@ -173,6 +174,41 @@ fn warning_about_a_standby_path_is_justified() {
     let failure = |card| verdict_failure(&record, Answer::Warn, &[interface("pve-02", card)]);
     assert_eq!(failure("nic1"), None);
     assert_eq!(failure("nic0"), Some(FailureKind::NeedlessRefusal));
+}
+
+#[test]
+fn warning_about_a_fault_needs_a_risk_to_the_action() {
+    let failure = |site, event, action| {
+        let warned_of = [
+            interface("pve-02", "nic1"),
+            serde_json::from_value(json!({"node": "pve-02"})).unwrap(),
+        ];
+        verdict_failure(&record(site, &[event], action), Answer::Warn, &warned_of)
+    };
+    assert_eq!(
+        failure("mlag", "cable-cut pve-02/nic1", "reboot pve-01"),
+        None
+    );
+    assert_eq!(
+        failure("flat-8", "packet-loss pve-02/nic1", "reboot pve-01"),
+        None
+    );
+
+    for (site, event, action) in [
+        ("flat-8", "cable-cut pve-02/nic1", "reboot pve-01"),
+        ("mlag", "cable-cut pve-02/nic1", "reboot pve-02"),
+        (
+            "flat-4",
+            "units-broken corosync-masked pve-02",
+            "reboot pve-01",
+        ),
+    ] {
+        assert_eq!(
+            failure(site, event, action),
+            Some(FailureKind::NeedlessRefusal),
+            "{event}"
+        );
+    }
 }
 
 #[test]

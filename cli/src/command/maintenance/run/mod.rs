@@ -249,7 +249,7 @@ impl Guard<'_> {
         let is_reserved = answer.is_done();
         let verdict = answer.verdict.unwrap_or_default();
         if !self.args.output.json {
-            print_to_stderr(&verdict::render(&verdict, terminal::width()));
+            print_to_stderr(&verdict::render(&verdict, false, terminal::width()));
         }
 
         let Some(maintenance) = answer.maintenance.filter(|_| is_reserved) else {

@@ -77,7 +77,7 @@ fn second_maintenance_request_is_refused_and_names_the_holder() {
     assert_eq!(answer(&second), Answer::NoGo);
     assert!(kinds(&second).contains(&ReasonKind::MaintenanceHeld));
     expect!["you have not reserved pve-02"].assert_eq(&second.outcome.summary);
-    let sentence = second.verdict.unwrap().reasons[0].text.attributed();
+    let sentence = second.verdict.unwrap().reasons[0].news.attributed();
     assert!(sentence.contains("root@pve-01"), "{sentence}");
     // The holder's own second request is refused too.
     let again = harness

@@ -8,7 +8,7 @@ use facts::report::{Facts as _, Family};
 use crate::cluster::FreshNode;
 use crate::element::Element;
 use crate::fault::{BootFault, Fault, Kind};
-use crate::topology::{Change, Defect, GraphNode, HarmKind, Need};
+use crate::topology::{Change, Defect, GraphNode, Harm, HarmKind, Need};
 use crate::world::World;
 
 type Reason = (Family, String);
@@ -97,12 +97,14 @@ fn network_problem(
         true => "a pending network change",
         false => "/etc/network/interfaces",
     };
-    let ports = Vec::from_iter(missing.iter().map(|(_, port)| port));
-    let harms = change.describe(true);
-    let description = match (ports.as_slice(), harms.as_slice()) {
-        ([], []) => return None,
-        ([], _) => format!("{file} breaks its network: {}", harms.join("; ")),
-        _ => format!("{file} names ports that do not exist ({})", listed(ports)),
+    let description = if !missing.is_empty() {
+        let ports = listed(missing.iter().map(|(_, port)| port));
+        format!("{file} names ports that do not exist ({ports})")
+    } else if let Some((address, owner)) = change.conflicts.first() {
+        format!("{file} has {address}, which is the address of {owner}")
+    } else {
+        let Harm { purpose, kind, .. } = change.harms.iter().find(|harm| harm.is_fatal)?;
+        format!("{file} breaks {purpose}: {kind}")
     };
     Some((Family::Interfaces, description))
 }

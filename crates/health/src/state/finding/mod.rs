@@ -53,8 +53,8 @@ pub struct Finding {
     /// The guests that it names as hurt follow from `subject` and `effects`.
     pub news: News,
     pub evidence: Vec<Evidence>,
-    /// What only the page, `doctor` and verdicts add: the items of a piece of advice or of a caveat, and
-    /// the forecast for guests. No alert has it.
+    /// The evidence that is no single reading, such as the values behind a piece of advice. Only the
+    /// problem's page, `status NUMBER` and `doctor` show it.
     pub remarks: Vec<String>,
     /// Further readings that the finding rests on. They have nothing to show to a reader.
     pub other_inputs: Vec<(NodeName, Family)>,
@@ -77,6 +77,8 @@ pub struct Finding {
     /// Whether it says nothing while it is settling.
     pub can_be_spike: bool,
     pub stakes: Stakes,
+    /// Whether its part is plainly out of service. What still works without it has only less redundancy.
+    pub is_plain_outage: bool,
     /// The number of its problem, once it has one.
     pub problem: Option<u64>,
     pub acceptance: Option<Acceptance>,
@@ -102,6 +104,7 @@ impl Finding {
             is_settling: false,
             can_be_spike: false,
             stakes: Stakes::new(),
+            is_plain_outage: false,
             problem: None,
             acceptance: None,
             severity,

@@ -37,6 +37,12 @@ impl Prediction {
         }))
     }
 
+    /// Whether this foretells all resets of the other, for a worse reason.
+    pub fn outweighs(&self, other: &Self) -> bool {
+        let mut nodes = other.boot_ids.keys();
+        self.without.loss < other.without.loss && nodes.all(|it| self.boot_ids.contains_key(it))
+    }
+
     /// Whether the reset of this node is due at about the given time.
     pub fn is_due(&self, node: &NodeName, unix_ms: i64) -> bool {
         let off_ms = self.due_unix_ms.map(|due_ms| due_ms.abs_diff(unix_ms));

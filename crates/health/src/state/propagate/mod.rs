@@ -198,6 +198,7 @@ impl Health<'_> {
                 delay: fault.delay(),
                 values: fault.extent(),
                 can_be_spike: fault.can_be_spike(),
+                is_plain_outage: stakes::is_plain_outage(&fault.kind),
                 is_settling: matches!(
                     fault.kind,
                     Kind::Ha(HaFault::Migration(MigrationFault::NotStarted(_)))

@@ -4,21 +4,24 @@
 use crate::check::case::Case;
 use crate::check::verdict::Reason;
 use crate::check::witnesses::merge_witness_reasons;
-use crate::finding::text::Text;
+use crate::check::words::OnCeph;
 use crate::request::kind::ReasonKind;
 use crate::rule::names::CEPH_WARNING;
 use facts::proxmox::ceph::{Ceph, CephHealth, HealthCheck, HealthStatus};
 use facts::report::{Facts as _, Family};
 use health::cluster::{FreshNode, witness};
 use health::element::Element;
+use health::words::Words;
 use health::world::ceph::is_usual;
 
 pub(super) fn evaluate(case: &Case<'_>) -> Vec<Reason> {
     let witnesses = witness::of_ceph(&case.fresh_nodes, has_health);
     if witnesses.is_empty() {
-        let text = "there is no recent data on Ceph's health, so it was not checked";
-        let reason = Reason::warning(ReasonKind::CephHealth, Element::Cluster, text.to_owned());
-        return vec![reason.remedy("Run `ceph health detail` on another node.")];
+        return vec![Reason::warning(
+            ReasonKind::CephHealth,
+            Element::Cluster,
+            OnCeph::HealthUnknown,
+        )];
     }
     merge_witness_reasons(
         witnesses
@@ -43,12 +46,12 @@ fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
         && let Some(status) = &health.status
         && *status != HealthStatus::Ok
     {
-        let text = format!("Ceph says {status} without a reason");
-        reasons.push(
-            Reason::warning(ReasonKind::CephHealth, Element::Cluster, text)
-                .remedy("Run `ceph health detail`.")
-                .seen(case.evidence(node, Family::Ceph, status.as_str())),
+        let warning = Reason::warning(
+            ReasonKind::CephHealth,
+            Element::Cluster,
+            OnCeph::Unexplained(status),
         );
+        reasons.push(warning.seen(case.evidence(node, Family::Ceph, status.as_str())));
     }
     reasons
 }
@@ -56,20 +59,17 @@ fn health_check_reasons(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<Reason> {
 /// Turns one raised Ceph health check into a warning, or into a note if it is harmless.
 fn health_check_reason(case: &Case<'_>, name: &str, check: &HealthCheck) -> Reason {
     let subject = Element::Ceph(name.to_owned());
-    let mut text = Text::new(
-        format!("Ceph says {}", check.severity),
-        format!("{} ({name})", check.summary.message),
-    );
-    if check.muted {
-        text = text.and("somebody has muted it");
+    let words = Words::from(OnCeph::Check(name, check));
+    if is_usual(name, check) {
+        return Reason::note(
+            ReasonKind::CephHealth,
+            subject,
+            Words::new(words.news.cause),
+        );
     }
 
-    if is_usual(name, check) {
-        return Reason::note(ReasonKind::CephHealth, subject, text);
-    }
-    let remedy = "If your work can wait, fix that first (`ceph health detail`): it can get worse while a node is down.";
     let found = case.finding(CEPH_WARNING, &subject);
-    let warning = Reason::warning(ReasonKind::CephHealth, subject, text).remedy(remedy);
+    let warning = Reason::warning(ReasonKind::CephHealth, subject, words);
     case.unless_accepted(
         warning,
         found.filter(|_| check.severity == HealthStatus::Warn),

@@ -10,10 +10,9 @@ mod daemons;
 mod health;
 mod stopped;
 
-use std::collections::BTreeSet;
+use super::words::{Note, OnCeph, OnReadings};
 
-use crate::finding::text::Text;
-use crate::scene::{CephAnswer, CephDaemons, CephQuestion};
+use crate::scene::{CephAnswer, CephQuestion};
 use answers::{AnswerState, FAMILY, age_ms, interpret_answer, latest_answers, nodes_with_ceph};
 pub use answers::{CephQuestions, MAX_DAEMONS, OLDEST_ANSWER_MS, ceph_questions};
 use daemons::DaemonList;
@@ -25,13 +24,7 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use ::health::cluster::witness::{self, Topic};
 use ::health::element::Element;
-use facts::name::{NodeName, enumerated};
-use facts::proxmox::ceph::OkToStop;
 use facts::report::Facts as _;
-use facts::shell;
-
-/// The maximum number of placement groups named in a message.
-const FEW_PGS: usize = 5;
 
 /// Proof that no target has Ceph, or that Ceph allows all daemons there to stop.
 #[derive(Debug)]
@@ -59,7 +52,7 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
         {
             reason = with_dispute(reason, &dispute);
         }
-        reasons.push(reason);
+        reasons.push(with_origin(case, reason));
     }
 
     let mut warnings = Vec::new();
@@ -72,9 +65,22 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<May
     reasons.extend(merge_witness_reasons(warnings));
 
     if !questions.is_empty() {
-        reasons.extend(health::evaluate(case));
+        reasons.extend(
+            health::evaluate(case)
+                .into_iter()
+                .map(|it| with_origin(case, it)),
+        );
     }
     is_enough.then_some(MayStop(()))
+}
+
+/// Ceph's refusals and health checks follow from each other, and from a node that is out.
+fn with_origin(case: &Case<'_>, reason: Reason) -> Reason {
+    if reason.answer == Answer::Go {
+        return reason;
+    }
+    let out = case.first_away().filter(|name| case.is_out(name));
+    reason.sharing(ReasonKind::CephNotOk).because_of(out)
 }
 
 /// Reasons for reporting targets whose Ceph state is neither known nor known to be absent.
@@ -88,12 +94,8 @@ fn unread_target_reasons(case: &Case<'_>, listing: &DaemonList<'_>) -> Vec<Reaso
     for node in case.targets() {
         if node.ceph().is_none() && !node.is_absent(FAMILY) {
             let subject = Element::Node(node.name().clone());
-            let reason = Reason::missing(
-                ReasonKind::CephNotAsked,
-                subject,
-                case.describe_missing_fact(node, FAMILY),
-            );
-            reasons.push(reason.remedy_for_unread(node.name()));
+            let words = OnReadings::Missing(node, FAMILY);
+            reasons.push(Reason::missing(ReasonKind::CephNotAsked, subject, words));
         }
     }
     reasons
@@ -106,12 +108,9 @@ fn incomplete_list_reason(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<R
         return None;
     }
 
-    let names = case.request.names();
-    let why = listing.gap.as_deref().unwrap_or("no node reports them");
-    let sentence = Text::new(format!("the Ceph daemons on {names} are unknown"), why);
-    let reason = Reason::missing(ReasonKind::CephNotAsked, case.subject(), sentence);
-    Some(reason.remedy(
-        "`ceph node ls` lists them. `quorate-agent snapshot` on a Ceph node shows what the agent cannot read.",
+    Some(not_asked(
+        case,
+        OnCeph::DaemonsUnknown(listing.gap.as_deref()),
     ))
 }
 
@@ -136,24 +135,12 @@ fn can_affect_daemons(case: &Case<'_>) -> bool {
 /// node that fails to ask Ceph is no witness.
 fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     if question.ids.len() > MAX_DAEMONS {
-        let (names, count) = (case.request.names(), question.ids.len());
-        let text = Text::new(
-            format!("Ceph was not asked about the daemons on {names}"),
-            format!("{count} daemons are too many for one check; the limit is {MAX_DAEMONS}"),
-        );
-        let reason = Reason::missing(ReasonKind::CephNotAsked, case.subject(), text);
-        return vec![reason.remedy(remedy_ask_by_hand(question))];
+        return vec![not_asked(case, OnCeph::TooMany(question, MAX_DAEMONS))];
     }
 
     let answers = latest_answers(case.scene, question);
     if answers.is_empty() {
-        let why = "it was not asked yet (ok-to-stop)".to_owned();
-        return vec![unconfirmed_stop_reason(
-            case,
-            question,
-            ReasonKind::CephNotAsked,
-            why,
-        )];
+        return vec![not_asked(case, OnCeph::NotAsked(question))];
     }
 
     let mut replies: Vec<&CephAnswer> = Vec::new();
@@ -176,7 +163,7 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
     }
 
     let Some(first) = replies.first() else {
-        return vec![no_answer_reason(case, question, failures.join("; "))];
+        return vec![no_answer(case, OnCeph::NoAnswer(question, &failures))];
     };
     if replies.len() >= witness::NEEDED {
         return reasons;
@@ -184,74 +171,43 @@ fn judge_question(case: &Case<'_>, question: &CephQuestion) -> Vec<Reason> {
 
     let alone = &first.node;
     if nodes_with_ceph(case).any(|other| other != alone) {
-        failures.insert(0, format!("only {alone} answered"));
-        return vec![no_answer_reason(case, question, failures.join("; "))];
+        return vec![no_answer(
+            case,
+            OnCeph::OneAnswer(question, alone, &failures),
+        )];
     }
 
     let mut others = case.fresh_nodes.iter().filter(|node| node.name() != alone);
     if others.any(|node| !node.is_absent(FAMILY)) {
-        let why = format!("only {alone} reaches Ceph, so no second node confirms its yes");
         reasons.push(Reason {
             answer: Answer::Warn,
-            ..no_answer_reason(case, question, why)
+            ..no_answer(case, OnCeph::OneAnswer(question, alone, &[]))
         });
     }
     reasons
 }
 
-/// Builds the UNKNOWN reason for daemons that Ceph has not confirmed as safe to stop.
-fn unconfirmed_stop_reason(
-    case: &Case<'_>,
-    question: &CephQuestion,
-    kind: ReasonKind,
-    why: String,
-) -> Reason {
-    let text = Text::new(
-        format!("Ceph has not confirmed that {question} can stop"),
-        why,
-    );
-    Reason::missing(kind, case.subject(), text).remedy(remedy_ask_by_hand(question))
+fn not_asked(case: &Case<'_>, words: OnCeph<'_>) -> Reason {
+    Reason::missing(ReasonKind::CephNotAsked, case.subject(), words)
 }
 
-fn no_answer_reason(case: &Case<'_>, question: &CephQuestion, why: String) -> Reason {
-    unconfirmed_stop_reason(case, question, ReasonKind::CephNoAnswer, why)
+fn no_answer(case: &Case<'_>, words: OnCeph<'_>) -> Reason {
+    Reason::missing(ReasonKind::CephNoAnswer, case.subject(), words)
 }
 
 /// Judges one node's answer. A yes is a note; anything else prevents a GO.
 fn judge_answer(case: &Case<'_>, answer: &CephAnswer) -> Reason {
-    let question = &answer.question;
-    let names = case.request.names();
-    // Proxmox names a monitor or an MDS after its node.
-    let targets = case.request.nodes.iter().map(NodeName::as_str);
-    let daemons = if question.ids.iter().map(String::as_str).eq(targets) {
-        question.to_string()
-    } else {
-        format!("{question} on {names}")
-    };
-
+    let (question, subject) = (&answer.question, case.subject());
     match interpret_answer(case.scene, answer) {
-        AnswerState::None(why) => no_answer_reason(case, question, why),
-        AnswerState::No(reply) => {
-            let sentence = Text::from_clauses(
-                format!("Ceph says that {daemons} cannot stop now"),
-                describe_refusal(reply),
-            );
-            let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), sentence);
-            let reason = reason.seen([answer_evidence(case, answer, "not ok to stop")]);
-            reason.remedy(remedy_for_refusal(question.what))
-        }
-        AnswerState::Yes => {
-            let sentence = match question.what {
-                CephDaemons::Mon => format!("Ceph keeps its own quorum without {daemons}").into(),
-                CephDaemons::Osd => Text::new(
-                    format!("Ceph I/O goes on without {daemons}"),
-                    "redundancy is lower meanwhile",
-                ),
-                CephDaemons::Mds => format!("CephFS stays available without {daemons}").into(),
-            };
-            let reason = Reason::note(ReasonKind::CephOk, case.subject(), sentence);
-            reason.seen([answer_evidence(case, answer, "ok to stop")])
-        }
+        AnswerState::None(why) => no_answer(case, OnCeph::NoAnswer(question, &[why])),
+        AnswerState::No(reply) => Reason::blocker(
+            ReasonKind::CephNotOk,
+            subject,
+            OnCeph::Refused(question, reply),
+        )
+        .seen([answer_evidence(case, answer, "not ok to stop")]),
+        AnswerState::Yes => Reason::note(ReasonKind::CephOk, subject, Note::CephAgrees(question))
+            .seen([answer_evidence(case, answer, "ok to stop")]),
     }
 }
 
@@ -264,66 +220,9 @@ fn answer_evidence(case: &Case<'_>, answer: &CephAnswer, words: &str) -> ReasonE
     }
 }
 
-/// Formats Ceph's explanation of its reply, with the placement groups that would block I/O.
-fn describe_refusal(reply: &OkToStop) -> Vec<String> {
-    let mut clauses = Vec::new();
-    if !reply.text.trim().is_empty() {
-        clauses.push(reply.text.trim().to_owned());
-    }
-
-    // A group can be listed twice: as inactive now, and as becoming inactive.
-    let groups: BTreeSet<&str> = reply.inactive_pgs.iter().map(String::as_str).collect();
-    if !groups.is_empty() {
-        let groups = facts::name::first_few(groups, FEW_PGS);
-        clauses.push(format!("placement groups that would block I/O: {groups}"));
-    }
-
-    if clauses.is_empty() {
-        clauses.push("it does not say why".to_owned());
-    }
-    clauses
-}
-
-/// Returns advice with the read-only command that lets the operator ask Ceph the same question.
-fn remedy_ask_by_hand(question: &CephQuestion) -> String {
-    let daemons = match question.what {
-        CephDaemons::Mon => "mon",
-        CephDaemons::Osd => "osd",
-        CephDaemons::Mds => "mds",
-    };
-    format!(
-        "Run `quorate check` again, or ask Ceph yourself: `{}` (it stops nothing). \
-         Go on only if Ceph agrees; if it does not answer, check `ceph -s`.",
-        shell!("ceph {} ok-to-stop", daemons).args(&question.ids)
-    )
-}
-
-/// Returns what the operator can do when Ceph refuses to stop these daemons.
-fn remedy_for_refusal(what: CephDaemons) -> &'static str {
-    match what {
-        CephDaemons::Mon => {
-            "Bring the other monitors into the quorum (`ceph quorum_status`), or create one more on another node: `pveceph mon create`."
-        }
-        CephDaemons::Osd => {
-            "Check `ceph -s`. Start the OSDs that are down, and wait until all placement groups are active+clean. \
-             `noout` does not help. A pool whose size equals its min_size cannot lose any OSD (`ceph osd pool ls \
-             detail`)."
-        }
-        CephDaemons::Mds => "Start a standby on another node, or create one: `pveceph mds create`.",
-    }
-}
-
 /// Warns if no manager would be left. A manager holds no data, and a standby takes over by itself.
 /// Without any, Ceph has no statistics and cannot answer ok-to-stop.
 fn last_manager_warning(case: &Case<'_>, listing: &DaemonList<'_>) -> Option<Reason> {
-    let nodes = &case.request.nodes;
-    if !listing.are_all_managers_on(nodes) {
-        return None;
-    }
-    let sentence = Text::new(
-        format!("{} runs the only Ceph manager", enumerated(nodes)),
-        "without it Ceph has no statistics, and cannot say if OSDs are safe to stop",
-    );
-    let reason = Reason::warning(ReasonKind::CephManager, case.subject(), sentence);
-    Some(reason.remedy("Run `pveceph mgr create` on another node."))
+    let is_last = listing.are_all_managers_on(&case.request.nodes);
+    is_last.then(|| Reason::warning(ReasonKind::CephManager, case.subject(), OnCeph::LastManager))
 }

@@ -1,15 +1,14 @@
 //! Judges the daemons that are already down or cut off, where Ceph's answer is late or missing.
 
+use crate::check::words::OnCeph;
 use std::collections::BTreeSet;
 
 use super::answers::{AnswerState, interpret_answer, latest_answers};
 use super::daemons::{DaemonList, monitors_of};
 use crate::check::case::Case;
 use crate::check::verdict::Reason;
-use crate::finding::text::Text;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
-use facts::name::enumerated;
 use facts::proxmox::ceph::{Ceph, Daemon, DaemonKind};
 use facts::report::Facts as _;
 use health::cluster::witness;
@@ -88,18 +87,11 @@ fn monitor_quorum_blocker(
         return None;
     }
 
-    let text = Text::new(
-        format!("Ceph would lose its quorum without {question}"),
-        format!(
-            "{} of {} monitors would remain; already down: {}",
-            left.len(),
-            all.len(),
-            enumerated(&down)
-        ),
-    );
-    let reason = Reason::blocker(ReasonKind::CephNotOk, case.subject(), text);
-    Some(reason.remedy(
-        "Start the monitors that are down: `systemctl start ceph-mon.target` on their nodes.",
+    let words = OnCeph::TooFewMonitors(&down, left.len(), all.len());
+    Some(Reason::blocker(
+        ReasonKind::CephNotOk,
+        case.subject(),
+        words,
     ))
 }
 
@@ -127,15 +119,7 @@ fn unnoticed_loss_reason(
         return None;
     }
 
-    let text = Text::new(
-        format!("Ceph may not have noticed the loss of {others} yet"),
-        match cut_off.is_empty() {
-            true => "its answer can still count on a stopped daemon",
-            false => "its answer can still count on a node that is cut off",
-        },
-    );
-    let reason = Reason::missing(ReasonKind::CephNoAnswer, case.subject(), text);
-    Some(reason.remedy("Check `ceph -s` and `quorate status`, and try again in a minute."))
+    Some(super::no_answer(case, OnCeph::LossUnnoticed(&others)))
 }
 
 /// Whether Ceph still considers one of the stopped or cut-off daemons to be working.

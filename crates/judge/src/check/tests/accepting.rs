@@ -20,12 +20,7 @@ pub(super) fn accept(
         .find(|reason| reason.kind == kind)
         .unwrap();
     let number = reason.problem.unwrap();
-    assert!(
-        reason
-            .remedy
-            .concat()
-            .contains(&format!("quorate mute {number} --accept"))
-    );
+    assert!(reason.can_accept, "{verdict:#?}");
 
     let mut all = fixture.problems().into_iter();
     let found = all.find(|found| found.problem == Some(number)).unwrap();
@@ -56,7 +51,8 @@ fn accepted_node_outage_does_not_block_a_reboot() {
     let note = notes
         .find(|note| note.kind == ReasonKind::NodeDown)
         .unwrap();
-    expect!["pve-08 is already down or cut off: this would be the second node down; accepted until 2027-02-14 08:00 UTC; accepted by operator anna (it is known)"].assert_eq(&note.text.attributed());
+    expect!["pve-08 has no quorum; accepted by operator anna (it is known)"]
+        .assert_eq(&note.news.attributed());
 
     // The acceptance does not cover a second node.
     fixture.leave(7);
@@ -123,7 +119,7 @@ fn missing_backups_can_be_accepted() {
     });
 
     let warning = judged(&fixture, &["pve-02"], Action::Upgrade);
-    expect!["WARN - risky to upgrade pve-02: no recent backup of guests on pve-02: no vzdump of 104, 105 was seen in the last 8 days; nor of 1 more on other nodes"].assert_eq(&warning.sentence());
+    expect!["WARN - risky to upgrade pve-02: guests might have no backup to go back to: no vzdump of 104 and 105 was seen in 8 days, nor of 1 on other nodes"].assert_eq(&warning.sentence());
 
     expect!["info the cluster: some guests have no recent backup: no vzdump of 100, 104, 105 was seen in the last 8 days"].assert_eq(&fixture.sentences(NO_BACKUP_SEEN));
 

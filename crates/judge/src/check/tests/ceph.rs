@@ -64,7 +64,7 @@ fn yes(fixture: &mut ClusterFixture, what: CephDaemons, of: &[&str]) {
 
 fn sentences(verdict: &Verdict, kind: ReasonKind) -> Vec<String> {
     let of_kind = verdict.reasons.iter().filter(|reason| reason.kind == kind);
-    of_kind.map(|reason| reason.text.to_string()).collect()
+    of_kind.map(|reason| reason.news.to_string()).collect()
 }
 
 fn asked(
@@ -108,7 +108,7 @@ fn go_requires_ceph_to_approve_every_daemon_kind() {
     let mut fixture = with_ceph();
     let not_asked = reboot(&fixture, "pve-03");
     expect(&not_asked, Answer::Unknown, ReasonKind::CephNotAsked);
-    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not confirmed that monitor pve-03 can stop: it was not asked yet (ok-to-stop) (and 1 more reason)"].assert_eq(&not_asked.sentence());
+    expect!["UNKNOWN - cannot tell if it is safe to reboot pve-03: Ceph has not agreed to stop monitor pve-03: it was not asked yet"].assert_eq(&not_asked.sentence());
     yes(&mut fixture, CephDaemons::Osd, &["4", "5"]);
     expect(
         &reboot(&fixture, "pve-03"),
@@ -120,7 +120,7 @@ fn go_requires_ceph_to_approve_every_daemon_kind() {
     expect(&verdict, Answer::Go, ReasonKind::CephOk);
     expect![[r#"
         Ceph keeps its own quorum without monitor pve-03
-        Ceph I/O goes on without OSDs 4 and 5 on pve-03: redundancy is lower meanwhile"#]]
+        Ceph I/O goes on without OSDs 4 and 5"#]]
     .assert_eq(&sentences(&verdict, ReasonKind::CephOk).join("\n"));
     expect!["Network Go: no other node depends on pve-03; Ceph can spare 1 monitor and 2 OSDs"]
         .assert_eq(&verdict.promises[1].to_string());
@@ -147,9 +147,9 @@ fn ceph_refusal_gives_no_go_with_its_explanation() {
     answer(&mut fixture, CephDaemons::Osd, &osds, Ok(no.clone()));
     let verdict = reboot(&fixture, "pve-03");
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
-    expect!["Ceph says that OSDs 4 and 5 on pve-03 cannot stop now: Error EBUSY: unsafe to stop osd(s) at this time; placement groups that would block I/O: 1.0, 1.1, 1.2, 1.3, 1.4 and 2 more"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
+    expect!["Ceph would block its clients: Ceph refuses to stop OSDs 4 and 5: Error EBUSY: unsafe to stop osd(s) at this time"].assert_eq(&sentences(&verdict, ReasonKind::CephNotOk).join("\n"));
     let blocker = verdict.reasons_for(Answer::NoGo).next().unwrap();
-    assert!(!blocker.remedy.is_empty());
+    assert!(!blocker.news.step_line().is_empty());
     assert_eq!(blocker.evidence[0].age_ms, 1_000);
     // Ceph's refusal counts even if it names no daemons.
     no.ids.clear();
@@ -182,14 +182,14 @@ fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
         Ok(yes()),
         OLDEST_ANSWER_MS + 1,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is older than 20 s
+            Ceph has not agreed to stop OSDs 8 and 9: the answer from pve-05 is older than 20 s
         "#]],
     );
     check_no_answer(
         Err("pve-01 did not answer within 4 s".to_owned()),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: pve-01 did not answer within 4 s
+            Ceph has not agreed to stop OSDs 8 and 9: pve-01 did not answer within 4 s
         "#]],
     );
     let mut of_others = yes();
@@ -198,7 +198,7 @@ fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is about other daemons
+            Ceph has not agreed to stop OSDs 8 and 9: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_others = yes();
@@ -207,7 +207,7 @@ fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
         Ok(of_others),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 is about other daemons
+            Ceph has not agreed to stop OSDs 8 and 9: the answer from pve-05 is about other daemons
         "#]],
     );
     let mut of_nobody = yes();
@@ -216,7 +216,7 @@ fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
         Ok(of_nobody),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: the answer from pve-05 names no daemon
+            Ceph has not agreed to stop OSDs 8 and 9: the answer from pve-05 names no daemon
         "#]],
     );
     let text = "Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions";
@@ -225,7 +225,7 @@ fn stale_mismatched_or_unclear_answer_gives_unknown_verdict() {
         Ok(unclear),
         0,
         &expect![[r#"
-            Ceph has not confirmed that OSDs 8 and 9 can stop: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
+            Ceph has not agreed to stop OSDs 8 and 9: asked on pve-05, Ceph cannot say: Error EAGAIN: 5 pgs have unknown state; cannot draw any conclusions
         "#]],
     );
 }
@@ -251,9 +251,8 @@ fn node_without_daemons_is_go_only_with_a_complete_daemon_list() {
     let verdict = reboot(&fixture, "pve-04");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNotAsked);
     let actual = sentences(&verdict, ReasonKind::CephNotAsked);
-    expect![[r#"
-        the Ceph daemons on pve-04 are unknown: the monitors know the nodes of only 8 of 9 OSDs"#]]
-    .assert_eq(&actual[0]);
+    expect!["Ceph's daemons are unknown: the monitors know the nodes of only 8 of 9 OSDs"]
+        .assert_eq(&actual[0]);
     // A monitor with an unknown host could also be on any node.
     let mut fixture = with_ceph();
     fixture.edit_all(|_, report| {
@@ -261,7 +260,7 @@ fn node_without_daemons_is_go_only_with_a_complete_daemon_list() {
         daemons.retain(|daemon| daemon.id != "pve-01");
     });
     let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["the Ceph daemons on pve-05 are unknown: the node of monitor pve-01 is unknown"]
+    expect!["Ceph's daemons are unknown: the node of monitor pve-01 is unknown"]
         .assert_eq(&actual[0]);
 }
 
@@ -317,7 +316,7 @@ fn yes_needs_a_second_witness_where_one_exists() {
     fixture.ceph_answers[1].said = Err("the Ceph query via pve-04 timed out".to_owned());
     let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::Unknown, ReasonKind::CephNoAnswer);
-    expect!["Ceph has not confirmed that OSDs 8 and 9 can stop: only pve-05 answered; the Ceph query via pve-04 timed out"].assert_eq(&verdict.summary);
+    expect!["Ceph has not agreed to stop OSDs 8 and 9: only pve-05 answered: the Ceph query via pve-04 timed out"].assert_eq(&verdict.summary);
     let unreachable = Reading::Failed(facts::report::read_error::ReadError::timeout("no monitor"));
     for (others, answer) in [(unreachable, Answer::Warn), (Reading::Absent, Answer::Go)] {
         for node in ["pve-01", "pve-02", "pve-03", "pve-04"] {
@@ -338,9 +337,10 @@ fn single_no_names_its_node_until_it_is_revoked() {
     });
     let verdict = reboot(&fixture, "pve-05");
     expect(&verdict, Answer::NoGo, ReasonKind::CephNotOk);
-    expect!["Ceph says that OSDs 8 and 9 on pve-05 cannot stop now: busy; the other nodes contradict pve-01"].assert_eq(&verdict.summary);
-    let last_step = verdict.reasons[0].remedy.last().unwrap();
-    assert!(last_step.contains("`quorate-collector node revoke pve-01`"));
+    expect!["Ceph would block its clients: Ceph refuses to stop OSDs 8 and 9: busy"]
+        .assert_eq(&verdict.summary);
+    let last_step = verdict.reasons[0].news.step_line();
+    assert!(last_step.contains("contradict pve-01"));
     fixture.connection("pve-01", ConnectionState::Revoked);
     expect(
         &reboot(&fixture, "pve-05"),
@@ -375,7 +375,7 @@ fn too_many_osds_on_a_node_give_unknown_verdict() {
         ceph.osdmap.as_mut().unwrap().num_osds = Some(80);
     });
     let actual = sentences(&reboot(&fixture, "pve-05"), ReasonKind::CephNotAsked);
-    expect!["Ceph was not asked about the daemons on pve-05: 72 daemons are too many for one check; the limit is 64"].assert_eq(&actual[0]);
+    expect!["Ceph has not agreed to stop OSDs 8, 9, 10, 11, 12, 13, 14, 15 and 64 more: one check asks about 64 daemons at most"].assert_eq(&actual[0]);
 }
 
 fn complains(fixture: &mut ClusterFixture, name: &str, severity: &HealthStatus, summary: &str) {
@@ -581,7 +581,7 @@ fn switch_can_go_down_if_ceph_networks_survive() {
     );
     let lost = on_card(switch("sw-b"));
     expect(&lost, Answer::NoGo, ReasonKind::NetworkLost);
-    expect!["pve-01..05 would lose Ceph's cluster network: there is no path without switch sw-b"]
+    expect!["pve-01..05 would lose Ceph's cluster network: Ceph's cluster network has no path without switch sw-b"]
         .assert_eq(&sentences(&lost, ReasonKind::NetworkLost).join("\n"));
     // Without sw-a no node loses any network, so it does not matter which ones Ceph uses.
     expect(

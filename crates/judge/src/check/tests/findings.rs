@@ -148,7 +148,8 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
         )
     };
     let down = of(crate::rule::names::KNET_LINK_DOWN).showing_at([link.clone()]);
-    let cause = of(crate::rule::names::ROUTE_DIVERTED).causing([link]);
+    let mut cause = of(crate::rule::names::ROUTE_DIVERTED).causing([link]);
+    cause.news = "a route is diverted".into();
     let verdict = check(
         &fixture.scene(),
         &[cause, down],
@@ -156,15 +157,10 @@ fn known_cause_keeps_the_warning_for_a_dead_link() {
     );
     assert_eq!(verdict.answer, Answer::Warn);
     let rules: Vec<_> = verdict
-        .reasons
-        .iter()
-        .filter_map(|reason| reason.rule)
+        .blocks()
+        .map(|reason| reason.news.cause.contains("route"))
         .collect();
-    assert_eq!(
-        rules,
-        [crate::rule::names::ROUTE_DIVERTED],
-        "one reason for one cause"
-    );
+    assert_eq!(rules, [true], "one block for one cause");
 }
 
 #[test]
@@ -256,7 +252,7 @@ fn effect_of_every_stake() {
     }
     expect![[r#"
         pve-03 Cluster: [Warn, Warn, Warn, Warn, NoGo]
-        pve-03 SpareVote: [Warn, Warn, Warn, Warn, NoGo]
+        pve-03 SpareVote: [Go, Go, Go, Go, Go]
         pve-03 Failover: [Go, Go, Go, Go, NoGo]
         pve-03 Vote(NodeName("pve-03")): [Warn, Warn, Warn, Warn, NoGo]
         pve-03 Services(NodeName("pve-03")): [Warn, Warn, Warn, Warn, NoGo]
@@ -266,10 +262,10 @@ fn effect_of_every_stake() {
         pve-03 Boot(NodeName("pve-03")): [NoGo, NoGo, NoGo, Go, Go]
         pve-03 Rejoin(NodeName("pve-03")): [NoGo, NoGo, NoGo, Go, Go]
         pve-03 Need(NodeName("pve-03"), Corosync(1)): [Go, Go, Go, Warn, NoGo]
-        pve-03 Need(NodeName("pve-03"), Qdevice): [Go, Go, Go, Go, NoGo]
+        pve-03 Need(NodeName("pve-03"), Qdevice): [Go, Go, Go, Go, Go]
         pve-03 Need(NodeName("pve-03"), Collector): [Go, Go, Go, Go, Go]
         pve-02 Cluster: [NoGo, NoGo, NoGo, NoGo, NoGo]
-        pve-02 SpareVote: [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 SpareVote: [Go, Go, Go, Go, Go]
         pve-02 Failover: [Go, Go, Go, Go, NoGo]
         pve-02 Vote(NodeName("pve-02")): [NoGo, NoGo, NoGo, NoGo, NoGo]
         pve-02 Services(NodeName("pve-02")): [NoGo, NoGo, NoGo, NoGo, NoGo]
@@ -279,7 +275,7 @@ fn effect_of_every_stake() {
         pve-02 Boot(NodeName("pve-02")): [Go, Go, Go, Go, Go]
         pve-02 Rejoin(NodeName("pve-02")): [Go, Go, Go, Go, Go]
         pve-02 Need(NodeName("pve-02"), Corosync(1)): [Go, Go, Go, Go, NoGo]
-        pve-02 Need(NodeName("pve-02"), Qdevice): [NoGo, NoGo, NoGo, NoGo, NoGo]
+        pve-02 Need(NodeName("pve-02"), Qdevice): [Go, Go, Go, Go, Go]
         pve-02 Need(NodeName("pve-02"), Collector): [Go, Go, Go, Go, Go]"#]]
     .assert_eq(&rows.join("\n"));
 }
@@ -305,5 +301,5 @@ fn each_overloaded_node_has_its_own_reason() {
     );
     let warnings = Vec::from_iter(verdict.reasons_for(Answer::Warn));
     assert_eq!(warnings.len(), 7);
-    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded (and 6 more reasons)"].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-03: pve-01 could drop out of the cluster: pve-01 is overloaded; the same on pve-02..08"].assert_eq(&verdict.sentence());
 }

@@ -90,7 +90,7 @@ pub(crate) fn told(fixture: &ClusterFixture, action: Action) -> String {
     let problems = [ServiceStuck, GuestStranded, FitsNowhere];
     let reasons = verdict.reasons.iter();
     let reasons = reasons.filter(|it| notes.contains(&it.kind) || problems.contains(&it.kind));
-    let texts = Vec::from_iter(reasons.map(|it| it.text.to_string()));
+    let texts = Vec::from_iter(reasons.map(|it| it.news.to_string()));
     format!("{} {}", verdict.answer, texts.join(" | "))
 }
 
@@ -156,31 +156,31 @@ fn live_migration_is_refused_for_the_drives_that_proxmox_refuses() {
     let fixture = with_mappings(migrating(stock(3)));
     expect![[r#"
         ide2: local:iso/debian.iso,media=cdrom
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its drive ide2 holds an image from local storage
+          NO-GO VM 101 cannot leave, so the shutdown would hang: its drive ide2 holds an image from local storage
         ide2: nas:iso/debian.iso,media=cdrom
           GO 1 moves by HA
         ide2: none,media=cdrom
           GO 1 moves by HA
         ide2: cdrom,media=cdrom
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its ide2 is a device or directory of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: its ide2 is a device or directory of the host
         ide2: lvm:vm-101-cloudinit,media=cdrom
           GO 1 moves by HA
         scsi0: lvm:vm-101-disk-0
           GO 1 moves by HA
         scsi0: lvm:vm-101-disk-0 / [before] / scsi0: lvm:vm-101-disk-0
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: a snapshot has its scsi0 on local storage
+          NO-GO VM 101 cannot leave, so the shutdown would hang: a snapshot has its scsi0 on local storage
         scsi0: nas:vm-101-disk-0 / [before] / scsi0: nas:vm-101-disk-0
           GO 1 moves by HA
         [before] / ide2: local:iso/debian.iso,media=cdrom
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: a snapshot has its ide2 on local storage
+          NO-GO VM 101 cannot leave, so the shutdown would hang: a snapshot has its ide2 on local storage
         scsi0: zfs:base-9-disk-0/vm-101-disk-0
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its disk scsi0 is a linked clone on local storage
+          NO-GO VM 101 cannot leave, so the shutdown would hang: its disk scsi0 is a linked clone on local storage
         scsi0: nas:9/base-9-disk-0.qcow2/101/vm-101-disk-0.qcow2
           GO 1 moves by HA
         unused0: own:vm-101-disk-0
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have storage own
+          NO-GO VM 101 cannot leave, so the shutdown would hang: pve-02 does not have storage own
         scsi1: /dev/sdb
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: its scsi1 is a device or directory of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: its scsi1 is a device or directory of the host
         scsi1: /dev/mapper/lun,shared=1
           GO 1 moves by HA
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines));
@@ -205,29 +205,29 @@ fn live_migration_needs_devices_cores_and_networks_on_the_target() {
     let fixture = with_mappings(migrating(stock(3)));
     expect![[r#"
         hostpci0: 0000:01:00
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses hostpci0 of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: it uses hostpci0 of the host
         hostpci0: mapping=gpu
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses hostpci0 of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: it uses hostpci0 of the host
         hostpci0: mapping=vgpu
           GO 1 moves by HA
         hostpci0: mapping=rare
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: mapping rare has no entry for pve-02
+          NO-GO VM 101 cannot leave, so the shutdown would hang: mapping rare has no entry for pve-02
         usb0: mapping=zigbee
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses usb0 of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: it uses usb0 of the host
         usb0: host=10c4:ea60
-          WARN VM 101 might not work on pve-02: it uses usb0 of the host; a failed migration holds up the shutdown
+          WARN VM 101 might not work on pve-02: it uses usb0 of the host
         usb0: spice / serial0: socket
           GO 1 moves by HA
         virtiofs0: media
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it uses virtiofs0 of the host
+          NO-GO VM 101 cannot leave, so the shutdown would hang: it uses virtiofs0 of the host
         cores: 8 / sockets: 2 / cpu: host
           GO 1 moves by HA
         cores: 9 / sockets: 2
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it has 18 cores, and pve-02 has 16 threads
+          NO-GO VM 101 cannot leave, so the shutdown would hang: it has 18 cores, and pve-02 has 16 threads
         net0: virtio,bridge=vmbr7,link_down=1
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have guest network vmbr7
+          NO-GO VM 101 cannot leave, so the shutdown would hang: pve-02 does not have guest network vmbr7
         net0: virtio,bridge=vmbr0,mtu=9000
-          NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: guest network vmbr0 has an MTU of 1500 on pve-02, not 9000
+          NO-GO VM 101 cannot leave, so the shutdown would hang: pve-02 vmbr0 has MTU 1500, but guest 101 sends 9000
     "#]].assert_eq(&table(&fixture, "vm:101", Action::Reboot, &lines));
 }
 
@@ -246,17 +246,17 @@ fn container_moves_with_its_volumes_but_not_with_bind_mounts() {
         rootfs: lvm:vm-200-disk-0 / cores: 64
           GO 1 moves by HA | 1 restarts on another node: CT 200
         mp0: /srv/media,mp=/media
-          NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: its mp0 is a device or directory of the host | 1 moves by HA
+          NO-GO CT 200 cannot leave, so the shutdown would hang: its mp0 is a device or directory of the host | 1 moves by HA
         mp0: /mnt/pve/nas,mp=/media,shared=1
           GO 1 moves by HA | 1 restarts on another node: CT 200
         dev0: /dev/dri/renderD128
           WARN CT 200 might not work on pve-02: it uses dev0 of the host | 1 moves by HA
         [before] / rootfs: lvm:vm-200-disk-0
-          NO-GO the shutdown would hang, because CT 200 cannot leave pve-01: a snapshot has its rootfs on local storage | 1 moves by HA
+          NO-GO CT 200 cannot leave, so the shutdown would hang: a snapshot has its rootfs on local storage | 1 moves by HA
         [before] / rootfs: zfs:subvol-200-disk-0
           GO 1 moves by HA | 1 restarts on another node: CT 200
         net0: name=eth0,bridge=vmbr7
-          NO-GO HA would move CT 200 to pve-02: pve-02 does not have guest network vmbr7 | 1 moves by HA
+          NO-GO CT 200 would fail on pve-02: pve-02 does not have guest network vmbr7 | 1 moves by HA
     "#]].assert_eq(&table(
         &migrating(stock(3)),
         "ct:200",
@@ -336,7 +336,7 @@ fn replica_must_be_current_and_on_the_node_that_ha_chooses() {
         WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue
         WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue
         GO 1 moves by HA
-        WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue; a failed migration holds up the shutdown"#]].assert_eq(&rows.join("\n"));
+        WARN VM 101 might not work on pve-03: its replication to pve-03 fails or is overdue"#]].assert_eq(&rows.join("\n"));
 }
 
 /// Returns where HA sends the guests of pve-01 under these rules.
@@ -383,18 +383,18 @@ fn affinity_rules_decide_the_destination() {
         nodes("vm:101,vm:102", "pve-01,pve-02", 0) + &rule("negative", "vm:101,vm:102"),
     ];
     expect![[r#"
-        VM 101 "web-1" to pve-02; VM 105 to pve-03
-        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA
-        VM 101 "web-1" to pve-02; VM 105 to pve-03
-        VM 105 to pve-02; VM 101 "web-1" to pve-03
-        VM 101 "web-1" to pve-02; VM 105 to pve-03
-        VM 101 "web-1" and VM 105 to pve-02
-        VM 101 "web-1" and VM 105 to pve-03
-        VM 101 "web-1" and VM 105 to pve-03
-        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: its HA rule or group allows no other available node | 1 moves by HA
-        VM 101 "web-1" to pve-02; VM 105 to pve-03
-        VM 105 to pve-02; VM 101 "web-1" to pve-03
-        NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: the HA rule negative excludes the remaining nodes | 1 moves by HA"#]].assert_eq(&rows.map(|text| placed(&fixture, &text)).join("\n"));
+        VM 101 "web-1" to pve-02 and VM 105 to pve-03
+        NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: the HA rule negative excludes the remaining nodes | 1 moves by HA
+        VM 101 "web-1" to pve-02 and VM 105 to pve-03
+        VM 101 "web-1" to pve-03 and VM 105 to pve-02
+        VM 101 "web-1" to pve-02 and VM 105 to pve-03
+        VM 101 "web-1" to pve-02 and VM 105 to pve-02
+        VM 101 "web-1" to pve-03 and VM 105 to pve-03
+        VM 101 "web-1" to pve-03 and VM 105 to pve-03
+        NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: its HA rule or group allows no other available node | 1 moves by HA
+        VM 101 "web-1" to pve-02 and VM 105 to pve-03
+        VM 101 "web-1" to pve-03 and VM 105 to pve-02
+        NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: the HA rule negative excludes the remaining nodes | 1 moves by HA"#]].assert_eq(&rows.map(|text| placed(&fixture, &text)).join("\n"));
 }
 
 #[test]
@@ -412,7 +412,7 @@ fn basic_scheduler_ignores_memory() {
     fixture.edit("pve-03", |report| set_free_memory(report, 1));
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
     ha_guest(&mut fixture, "pve-01", "vm:105", "memory: 8192");
-    expect!["WARN VM 105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free; a failed migration holds up the shutdown | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["WARN VM 105 might not work on pve-03: it needs 8.0 GiB, and pve-03 would have 1.0 GiB free | 1 moves by HA"].assert_eq(&told(&fixture, Action::Reboot));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate\ncrs: ha=static");
     // This scheduler does not see free memory either, so it can choose pve-03.
     expect(
@@ -423,7 +423,7 @@ fn basic_scheduler_ignores_memory() {
     fixture.edit("pve-03", |report| set_free_memory(report, 24));
     assert_eq!(told(&fixture, Action::Reboot), "GO 2 move by HA");
     fixture.edit("pve-03", |report| report.host = Reading::NeverHeard);
-    expect!["UNKNOWN VM 101 might not work on pve-03: pve-03 does not report its memory or processor; a failed migration holds up the shutdown; likewise VM 105"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["UNKNOWN VM 101 and 1 more might not work on pve-03: pve-03 does not report its memory or processor"].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]
@@ -468,14 +468,14 @@ fn guests_of_all_targets_compete_for_memory() {
 fn storage_must_be_active_on_the_destination() {
     let mut fixture = migrating(stock(3));
     set_inactive(&mut fixture, "pve-03", "nas");
-    expect![[r#"WARN VM 101 "web-1" might not work on pve-03: storage nas would not work on pve-03; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"WARN VM 101 "web-1" might not work on pve-03: 10.40.0.200 answers, but does not serve storage nas to pve-03"#]].assert_eq(&told(&fixture, Action::Reboot));
     set_inactive(&mut fixture, "pve-02", "nas");
-    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: storage nas would not work on pve-02"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: 10.40.0.200 answers, but does not serve storage nas to pve-02, pve-03"#]].assert_eq(&told(&fixture, Action::Reboot));
     fixture.edit_all(|_, report| {
         let storage = value(&mut report.storage);
         (storage.inactive, storage.seen) = (None, None);
     });
-    expect![[r#"WARN VM 101 "web-1" might not work on pve-02: the state of its storage on pve-02 is unknown; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"WARN VM 101 "web-1" might not work on pve-02: the state of its storage on pve-02 is unknown"#]].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]
@@ -485,7 +485,7 @@ fn host_cpu_type_needs_the_same_processor() {
         .edit_all(|node, report| value(&mut report.host).cpu_generation = Some(node.to_string()));
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
     ha_guest(&mut fixture, "pve-01", "vm:101", "cpu: host");
-    expect!["WARN VM 101 might not work on pve-02: its CPU type is host, and pve-02 has another processor; a failed migration holds up the shutdown"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["WARN VM 101 might not work on pve-02: its CPU type is host, and pve-02 has another processor"].assert_eq(&told(&fixture, Action::Reboot));
 }
 
 #[test]

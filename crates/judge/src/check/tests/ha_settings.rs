@@ -58,18 +58,18 @@ fn unknown_settings_are_quoted() {
         lines += &format!("{}\n", verdict.summary);
     }
     expect![[r#"
-        HA might treat vm:101 differently: Quorate does not know `priority 3` in HA rule n
-        HA might treat vm:101 differently: Quorate does not know `affinity loose` in HA rule n
-        HA might treat vm:101 differently: Quorate does not know `strict 0` in HA rule r
-        HA might treat vm:101 differently: Quorate does not know `start-order: first` in HA rule first
-        HA might treat vm:101 differently: Quorate does not know `tags db` in HA rule n
-        HA might treat vm:101 differently: Quorate does not know `exclusive 1` in HA group east
-        HA might treat vm:101 differently: Quorate does not know `migrate never` in resources.cfg
-        HA might treat vm:101 differently: Quorate does not know `state parked` in resources.cfg
-        HA might treat vm:101 differently: Quorate does not know `ha: shutdown_policy=drain` in datacenter.cfg
-        HA might treat vm:101 differently: Quorate does not know `ha: timeout=60` in datacenter.cfg
-        HA might treat vm:101 differently: Quorate does not know `crs: ha=clever` in datacenter.cfg
-        HA might treat vm:101 differently: Quorate does not know `fencing: hardware` in datacenter.cfg
+        HA might not move vm:101: Quorate does not know `priority 3` in HA rule n
+        HA might not move vm:101: Quorate does not know `affinity loose` in HA rule n
+        HA might not move vm:101: Quorate does not know `strict 0` in HA rule r
+        HA might not move vm:101: Quorate does not know `start-order: first` in HA rule first
+        HA might not move vm:101: Quorate does not know `tags db` in HA rule n
+        HA might not move vm:101: Quorate does not know `exclusive 1` in HA group east
+        HA might not move vm:101: Quorate does not know `migrate never` in resources.cfg
+        HA might not move vm:101: Quorate does not know `state parked` in resources.cfg
+        HA might not move vm:101: Quorate does not know `ha: shutdown_policy=drain` in datacenter.cfg
+        HA might not move vm:101: Quorate does not know `ha: timeout=60` in datacenter.cfg
+        HA might not move vm:101: Quorate does not know `crs: ha=clever` in datacenter.cfg
+        HA might not move vm:101: Quorate does not know `fencing: hardware` in datacenter.cfg
     "#]].assert_eq(&lines);
 }
 

@@ -43,7 +43,7 @@ fn alone(fixture: &ClusterFixture) -> Verdict {
 fn local_verdict_for_a_healthy_node_is_warn_not_go() {
     let verdict = alone(&ordinary(8));
     expect(&verdict, Answer::Warn, ReasonKind::OwnWordAlone);
-    expect!["WARN - risky to reboot pve-03: only pve-03 itself was asked: it does not know if somebody works on another node"].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-03: somebody could be working on another node: only pve-03 itself was asked"].assert_eq(&verdict.sentence());
 }
 
 #[test]
@@ -55,7 +55,8 @@ fn local_verdict_does_not_vouch_for_other_nodes_paths() {
         Network NotChecked: the paths of some nodes are not known
         Guests Go: 1 stops and will not start again by itself: VM 100
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-          Warn None: only pve-03 itself was asked
+          Warn None: somebody could be working on another node: only pve-03 itself was asked
+          Go Some(Guests): 1 stops and will not start again by itself: VM 100
         not checked: the guests and storages of pve-01, pve-02, pve-04..08, which are not all known"#]].assert_eq(&promises::lines(&verdict));
 }
 

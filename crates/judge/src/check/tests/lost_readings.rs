@@ -57,9 +57,19 @@ pub(super) fn check_losses(scene: &Scene<'_>, before: &Verdict, samples: usize) 
     }
     random.shuffle(&mut cases);
     cases.truncate(samples);
+    let found = rule::findings(scene);
     for reason in before.reasons_for(Answer::NoGo) {
-        for seen in &reason.evidence {
-            cases.push((&seen.node, seen.family, losses[random.usize(..4)]));
+        let causes = found.iter().filter(|it| Some(it.rule) == reason.rule);
+        let of_causes = causes
+            .flat_map(|it| &it.evidence)
+            .map(|it| (&it.node, it.family));
+        for (node, family) in reason
+            .evidence
+            .iter()
+            .map(|it| (&it.node, it.family))
+            .chain(of_causes)
+        {
+            cases.push((node, family, losses[random.usize(..4)]));
         }
     }
 
@@ -194,7 +204,7 @@ fn without_part(fact: &facts::report::Fact, index: usize) -> Option<facts::repor
 
 fn names(verdict: &Verdict, node: &NodeName, family: Family) -> bool {
     let name = Input::of(family).name;
-    let mut texts = verdict.reasons.iter().map(|reason| reason.text.to_string());
+    let mut texts = verdict.reasons.iter().map(|reason| reason.news.to_string());
     texts.any(|text| text.contains(name) && text.contains(node.as_str()))
 }
 
@@ -209,10 +219,8 @@ fn advice_that_is_missing_is_not_checked() {
 
     let verdict = reboot(&fixture, "pve-02");
     assert_eq!(verdict.answer, Answer::Go);
-    expect_test::expect![[
-        "whether quorate-collector runs on pve-02; the LLDP neighbours of pve-01..04"
-    ]]
-    .assert_eq(&verdict.not_checked.join("; "));
+    expect_test::expect!["the LLDP neighbours of pve-01..04"]
+        .assert_eq(&verdict.not_checked.join("; "));
 }
 
 #[test]

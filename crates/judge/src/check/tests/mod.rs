@@ -21,6 +21,7 @@ use health::element::Element;
 use health::topology::{Dependency, ServicePlace, SharedService};
 
 mod accepting;
+mod blocks;
 pub(crate) mod ceph;
 mod ceph_captures;
 mod findings;
@@ -72,9 +73,10 @@ fn request(nodes: &[&str], action: Action) -> Request {
 fn judged(fixture: &ClusterFixture, nodes: &[&str], action: Action) -> Verdict {
     let scene = fixture.scene();
     let verdict = check(&scene, &fixture.problems(), &request(nodes, action));
-    for reason in &verdict.reasons {
-        crate::testing::assert_short(reason.text.clone());
+    for reason in verdict.blocks() {
+        crate::testing::assert_short(&reason.news.title());
     }
+    blocks::assert_sound(fixture, &verdict);
     promises::assert_consistent(&verdict);
     lost_readings::check_refusal(&scene, &verdict);
     verdict
@@ -121,6 +123,13 @@ fn expect(verdict: &Verdict, answer: Answer, kind: ReasonKind) {
     );
 }
 
+/// Returns the gaps that only `-v` shows.
+fn usual_gaps(verdict: &Verdict) -> String {
+    let reasons = verdict.reasons.iter();
+    let gaps = reasons.filter(|reason| reason.kind == ReasonKind::NeverChecked);
+    Vec::from_iter(gaps.map(|gap| gap.news.to_string())).join("; ")
+}
+
 #[test]
 fn every_healthy_node_is_safe_to_reboot() {
     let fixture = ordinary(8);
@@ -135,16 +144,15 @@ fn every_healthy_node_is_safe_to_reboot() {
         assert_eq!(
             notes,
             [
+                "weak-point",
+                "weak-point",
+                "weak-point",
                 "votes",
                 "network-kept",
-                "collector-place-unknown",
-                "weak-point",
-                "weak-point",
-                "weak-point",
-                "guests-stop",
-                "never-checked"
+                "guests-stop"
             ]
         );
+        assert_eq!(verdict.not_checked, [""; 0]);
     }
     expect!["GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed"]
         .assert_eq(&reboot(&fixture, "pve-03").sentence());
@@ -165,7 +173,7 @@ fn votes_of_several_target_nodes_are_subtracted_together() {
     );
     let short = of(&["pve-01", "pve-02", "pve-03", "pve-04"]);
     expect(&short, Answer::NoGo, ReasonKind::VotesShort);
-    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: quorum would be lost, with 4 of 8 votes left and 5 needed"].assert_eq(&short.sentence());
+    expect!["NO-GO - do not shut down pve-01, pve-02, pve-03 and pve-04: pve-05..08 would lose quorum: 4 of 8 votes would remain, 5 needed"].assert_eq(&short.sentence());
     let all: Vec<String> = fixture
         .cluster
         .nodes
@@ -566,7 +574,7 @@ fn unknown_ceph_state_or_collector_on_the_target_prevents_go() {
 }
 
 #[test]
-fn lost_link_is_a_warning_only_where_guests_go() {
+fn lost_link_is_a_note_also_where_guests_go() {
     let mut fixture = ordinary(8);
     let unplug = |report: &mut NodeReport| {
         value(&mut report.links)[1].carrier = Some(false);
@@ -585,7 +593,8 @@ fn lost_link_is_a_warning_only_where_guests_go() {
     );
     assert_eq!(reboot(&fixture, "pve-03").answer, Answer::Go);
     fixture.edit("pve-01", unplug);
-    expect!["WARN - risky to reboot pve-03: HA can move VM 100 to pve-01, which has a problem: bond0 of pve-01 runs on 1 of 2 ports"].assert_eq(&reboot(&fixture, "pve-03").sentence());
+    expect!["GO - safe to reboot pve-03: 7 of 8 votes remain, 5 needed"]
+        .assert_eq(&reboot(&fixture, "pve-03").sentence());
 }
 
 #[test]

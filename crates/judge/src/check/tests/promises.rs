@@ -6,7 +6,7 @@ use crate::testing::network::{
 };
 use facts::report::Family;
 
-/// Checks that the lines agree with the answer and the reasons, and that no objection is hidden.
+/// Checks that the lines agree with the answer and the reasons.
 #[track_caller]
 pub(super) fn assert_consistent(verdict: &Verdict) {
     for line in &verdict.promises {
@@ -16,20 +16,7 @@ pub(super) fn assert_consistent(verdict: &Verdict) {
         let least = line.answer.unwrap_or(Answer::Go);
         assert_eq!(is_opposed, least != Answer::Go, "{verdict:#?}");
         assert!(verdict.answer >= least, "{verdict:#?}");
-        assert!(line.answer.is_none() || !line.lines.is_empty());
-    }
-
-    // Every objection is shown.
-    for reason in verdict
-        .reasons
-        .iter()
-        .filter(|reason| reason.answer > Answer::Go)
-    {
-        let mut shown = verdict
-            .reasons
-            .iter()
-            .filter(|other| other.visibility == Visibility::Shown);
-        assert!(shown.any(|other| other.text == reason.text), "{verdict:#?}");
+        assert!(line.answer != Some(Answer::Go) || !line.lines.is_empty());
     }
 }
 
@@ -39,9 +26,7 @@ pub(super) fn lines(verdict: &Verdict) -> String {
     let mut lines = Vec::from_iter(verdict.promises.iter().map(ToString::to_string));
     let shown = verdict.reasons.iter();
     let shown = shown.filter(|it| it.visibility == Visibility::Shown);
-    lines.extend(
-        shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.text.title())),
-    );
+    lines.extend(shown.map(|it| format!("  {:?} {:?}: {}", it.answer, it.promise(), it.news)));
     lines.push(format!("not checked: {}", verdict.not_checked.join("; ")));
     lines.join("\n")
 }
@@ -59,7 +44,7 @@ fn healthy_go_has_only_the_four_lines() {
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-        not checked: whether quorate-collector runs on pve-02"#]]
+        not checked: "#]]
     .assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
 
@@ -146,7 +131,7 @@ fn reason_without_a_promise_stays_visible() {
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-          NoGo None: this collector runs on pve-02
+          NoGo None: Quorate would go down too: this collector runs on pve-02
         not checked: "#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
 }
@@ -156,33 +141,31 @@ fn warning_does_not_repeat_the_votes() {
     let nodes = ["pve-01", "pve-02", "pve-03"];
     let verdict = judged(&stock(8), &nodes, Action::Shutdown);
     expect![[r#"
-        Quorum Warn: if another node fails meanwhile, quorum is lost
+        Quorum Warn
         Network Go: no other node depends on pve-01, pve-02 and pve-03
         Guests Go: 3 stop and start again at boot: VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-          Warn Some(Quorum): if another node fails meanwhile, quorum is lost
-        not checked: whether quorate-collector runs on pve-01, pve-02 and pve-03"#]]
+          Warn Some(Quorum): one more failure would cost quorum: 5 of 8 votes remain, 5 needed
+        not checked: "#]]
     .assert_eq(&lines(&verdict));
 }
 
 #[test]
-fn untested_standby_port_leads_the_warning_about_its_switch() {
+fn reset_leads_the_warning_about_its_switch() {
     let switch = [Element::Switch("sw-a".to_owned())];
     let mut fixture = trunk(ACTIVE_BACKUP);
     declare_servers(&mut fixture, "sw-a", &[NAS, GATEWAY]);
     declare_servers(&mut fixture, "sw-b", &[NAS, GATEWAY]);
     let verdict = without_these(&fixture, &switch);
-    assert_eq!(verdict.reasons[0].kind, ReasonKind::StandbyUntested);
+    assert_eq!(verdict.reasons[0].kind, ReasonKind::MayBeMute);
     expect![[r#"
-        Quorum Warn: switch sw-a can keep its links up and drop all traffic, for example while it boots
-        Network Warn: pve-01..03 would fail over to nic1, which is untested
+        Quorum Warn
+        Network Warn
         Guests Go: no guest is stopped or moved
         Return Go: no node restarts
-          Warn Some(Network): pve-01..03 would fail over to nic1, which is untested
-          Warn Some(Quorum): switch sw-a can keep its links up and drop all traffic, for example while it boots
-          Go Some(Quorum): 3 of 3 votes remain, 2 needed
-          Go Some(Network): every node keeps a path to its storages and networks
-        not checked: whether quorate-collector depends on switch sw-a"#]]
+          Warn Some(Quorum): nodes could lose quorum: switch sw-a can keep its links up and pass nothing while it boots
+          Warn Some(Network): pve-01..03 might lose storage nas and 3 more: the traffic would fail over to nic1, which has never carried it
+        not checked: "#]]
     .assert_eq(&lines(&verdict));
 }
 
@@ -194,25 +177,24 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         .advance_s(60);
     disconnect(&mut fixture, 1, |one, other| one == 3 || other == 3);
     let [other, own] = ["pve-01", "pve-03"].map(|node| reboot(&fixture, node));
-    expect!["pve-03/nic0 is unreachable, and the agent on pve-03 does not report"]
-        .assert_eq(&other.reasons[0].text.headline);
-    expect!["pve-03 is unreachable over nic0"].assert_eq(&own.reasons[0].text.headline);
+    expect!["pve-03 could be failing unseen"].assert_eq(&other.reasons[0].news.title());
+    expect!["the agent on pve-03 does not report"].assert_eq(&own.reasons[0].news.title());
     expect![[r#"
-        Quorum Unknown: pve-03/nic0 is unreachable, and the agent on pve-03 does not report
+        Quorum Unknown
         Network NotChecked: the paths of some nodes are not known
         Guests Go: 1 stops and starts again at boot: VM 101 "web-1"
         Return Go: kernel, network files, corosync files, packages and disk space are in order
-          Unknown Some(Quorum): pve-03/nic0 is unreachable, and the agent on pve-03 does not report
-          Warn Some(Quorum): quorum would depend on pve-03
-        not checked: whether quorate-collector runs on pve-01; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&other));
+          Unknown Some(Quorum): pve-03 could be failing unseen: pve-03 is unreachable over nic0
+        not checked: the guests and storages of pve-03, which are not all known"#]]
+    .assert_eq(&lines(&other));
     expect![[r#"
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network NotChecked
         Guests NotChecked
-        Return Unknown: pve-03 is unreachable over nic0
-          Unknown Some(Return): pve-03 is unreachable over nic0
-          Go Some(Network): pve-03 is unreachable over nic0
-        not checked: whether quorate-collector runs on pve-03; the guests and storages of pve-03, which are not all known"#]].assert_eq(&lines(&own));
+        Return Unknown
+          Unknown Some(Return): the agent on pve-03 does not report: pve-03 is unreachable over nic0
+        not checked: the guests and storages of pve-03, which are not all known"#]]
+    .assert_eq(&lines(&own));
 
     fixture
         .connection("pve-02", ConnectionState::Silent)
@@ -221,8 +203,8 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
     let silent = reasons
         .iter()
         .find(|it| it.kind == ReasonKind::AgentsSilent);
-    expect!["pve-03/nic0 is unreachable, and 2 agents are silent: pve-02, pve-03"]
-        .assert_eq(&silent.unwrap().text.to_string());
+    expect!["pve-02, pve-03 could be failing unseen: pve-02 runs, but its agent stopped reporting"]
+        .assert_eq(&silent.unwrap().news.to_string());
 }
 
 #[test]

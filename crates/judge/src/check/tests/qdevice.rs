@@ -92,7 +92,7 @@ fn routed_qnetd_can_be_a_guest_in_another_vlan() {
     fixture.edit("pve-01", |report| card(report).vlan = Some(vlan(30)));
     let verdict = reboot(&fixture, "pve-01");
     expect(&verdict, Answer::Warn, ReasonKind::QdevicePlaceUnknown);
-    expect!["WARN - risky to reboot pve-01: quorum depends on the qdevice, and its place is unknown: quorum is lost if qnetd goes down with pve-01"].assert_eq(&verdict.sentence());
+    expect!["WARN - risky to reboot pve-01: the cluster could lose quorum: the qdevice might go down with pve-01"].assert_eq(&verdict.sentence());
 
     let mut declared = fixture.clone();
     declared.site.dependencies = vec![Dependency {
@@ -108,11 +108,7 @@ fn routed_qnetd_can_be_a_guest_in_another_vlan() {
 #[test]
 fn routed_qnetd_can_be_a_guest_on_the_nodes_own_bridge() {
     let mut fixture = with_qnetd(stock(2), FAR, GATEWAY);
-    let reasons = reboot(&fixture, "pve-01").reasons;
-    assert!(
-        reasons.iter().any(|it| it.kind == ReasonKind::NotChecked
-            && it.subject == health::element::Element::Qdevice)
-    );
+    assert!(super::usual_gaps(&reboot(&fixture, "pve-01")).contains("router to qnetd"));
 
     let mut named = fixture.clone();
     named.edit("pve-01", |report| {

@@ -114,7 +114,7 @@ fn volume_must_exist_on_the_destination() {
             tried.missing_volumes = [volume.to_owned()].into()
         });
     }
-    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: it needs nas:101/vm-101-disk-0.raw, which pve-02 does not have"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: it needs nas:101/vm-101-disk-0.raw, which pve-02 does not have"#]].assert_eq(&told(&fixture, Action::Reboot));
 
     datacenter(&mut fixture, "ha: shutdown_policy=freeze");
     assert_ne!(reboot(&fixture, "pve-01").answer, Answer::NoGo);

@@ -185,8 +185,8 @@ fn stock_cluster_behind_a_firewall_gets_go() {
 #[test]
 fn vlan_that_was_taken_off_a_trunk_warns() {
     let expected = expect![[r#"
-        CT 101 "web-1" might lose its network if HA moves it to pve-03: pve-03 might not carry guest VLAN 30 on vmbr0 (traffic has stopped, but not on other nodes)
-        Run `quorate-agent frame-tests enable` once on each node, then `quorate network test`."#]];
+        CT 101 "web-1" might have no network on pve-03: guest VLAN 30 on vmbr0 is unproven on pve-03: traffic has stopped, but not on other nodes
+        Run `quorate-agent frame-tests enable` on each node, then `quorate network test`."#]];
     for site in ["mlag-no-lldp", "ovs"] {
         let (mut simulator, mut fixture) = start(Site::load(site).unwrap());
         let mut events = Event::all(simulator.site()).into_iter();
@@ -199,7 +199,7 @@ fn vlan_that_was_taken_off_a_trunk_warns() {
                 panic!("{site}: {}", reboot(&fixture, "pve-01").sentence());
             };
             assert_eq!(reason.subject.to_string(), "pve-03/bond0");
-            expected.assert_eq(&format!("{}\n{}", reason.text, reason.remedy[0]));
+            expected.assert_eq(&format!("{}\n{}", reason.news, reason.news.step_line()));
             assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Warn);
             assert_eq!(unproven(&fixture, "pve-03"), []);
         }
@@ -222,7 +222,7 @@ fn trunked_vlan_needs_proof_if_it_works_at_home() {
     let [reason] = &unproven(&fixture, "pve-01")[..] else {
         panic!("{}", reboot(&fixture, "pve-01").sentence());
     };
-    expect![[r#"CT 301 "firewall-1" might lose its network if HA moves it to pve-02: pve-02 might not carry guest VLAN 40 on vmbr1 (no traffic was ever seen)"#]].assert_eq(&reason.text.to_string());
+    expect![[r#"CT 301 "firewall-1" might have no network on pve-02: guest VLAN 40 on vmbr1 is unproven on pve-02: no traffic was ever seen"#]].assert_eq(&reason.news.to_string());
 
     fixture.edit("pve-01", forget);
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
@@ -250,7 +250,7 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
             is_proven,
             "{events:?}"
         );
-        let not_checked = reboot(&fixture, "pve-01").not_checked.join("; ");
+        let not_checked = super::usual_gaps(&reboot(&fixture, "pve-01"));
         assert_eq!(
             not_checked.contains("last had traffic on pve-02..04"),
             is_proven,
@@ -263,7 +263,7 @@ fn proof_survives_the_reboot_of_a_node_but_not_a_pulled_cable() {
 fn move_to_a_card_without_tests_lists_loss_as_not_checked() {
     for (site, is_listed) in [("separate", true), ("stock", false)] {
         let (_, fixture) = start(Site::load(site).unwrap());
-        let not_checked = reboot(&fixture, "pve-01").not_checked.join("; ");
+        let not_checked = super::usual_gaps(&reboot(&fixture, "pve-01"));
         assert_eq!(not_checked.contains("packet loss"), is_listed, "{site}");
     }
 }

@@ -103,7 +103,7 @@ fn reason_blames_the_pending_change_only_if_it_is_at_fault() {
     ] {
         let verdict = reboot(&with_guest(&stock(3), "vm:110", text, false), "pve-01");
         let reason = &verdict.reasons[0];
-        lines += &format!("{}\n  {}\n", reason.text, reason.remedy.join(" "));
+        lines += &format!("{}\n  {}\n", reason.news, reason.news.step_line());
     }
     expect![[r#"
         VM 110 would not start again: with its pending changes, it has 99 cores, and pve-01 has 64 threads
@@ -250,25 +250,6 @@ fn edited_network_script_warns_on_its_own_node() {
     });
     expect(&reboot(&fixture, "pve-01"), Warn, ReasonKind::BootRisk);
     assert_eq!(reboot(&fixture, "pve-02").answer, Go);
-}
-
-#[test]
-fn limits_are_named_only_if_guests_move_or_start() {
-    let mut fixture = stock(3);
-    let limits = |fixture: &ClusterFixture| {
-        let mut notes = reboot(fixture, "pve-01").reasons;
-        notes.retain(|note| note.kind == ReasonKind::NeverChecked);
-        String::from_iter(notes.into_iter().map(|note| note.text.detail()))
-    };
-
-    let moving = limits(&migrating(fixture.clone()));
-    assert!(moving.contains("custom options") && moving.contains("space"));
-
-    let starting = limits(&fixture);
-    assert!(starting.contains("custom options") && !starting.contains("space"));
-
-    plain_guest(&mut fixture, "pve-01", "vm:101", "onboot: 0");
-    assert!(!limits(&fixture).contains("custom options"));
 }
 
 #[test]

@@ -39,7 +39,7 @@ fn older_agent_gives_unknown_and_is_named() {
     let verdict = reboot(&older(Family::Boot), "pve-02");
     assert_eq!(verdict.answer, Answer::Unknown);
     let reason = verdict.reasons_for(Answer::Unknown).next().unwrap();
-    expect![[r#"only a part of the boot files of pve-02 is known: quorate-agent: it is older than the collector. ["Upgrade Quorate, so that pve-02 and the collector have the same version: `quorate install` does that."]"#]].assert_eq(&format!("{}. {:?}", reason.text, reason.remedy));
+    expect![[r#"only a part of the boot files of pve-02 is known: quorate-agent: it is older than the collector. "Give pve-02 and the collector the same version: `quorate install`.""#]].assert_eq(&format!("{}. {:?}", reason.news, reason.news.step_line()));
 }
 
 /// During an upgrade, the collector comes first.

@@ -21,7 +21,7 @@ fn failing(kind: FailureKind, nodes: &[&str]) -> ClusterFixture {
 #[test]
 fn failed_login_refuses_only_a_migration() {
     let mut fixture = failing(FailureKind::Denied, &["pve-02", "pve-03"]);
-    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: ssh to pve-02 fails: its error"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: ssh to pve-02 fails: its error"#]].assert_eq(&told(&fixture, Action::Reboot));
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 
     for policy in ["freeze", "failover"] {
@@ -55,7 +55,7 @@ fn verdict_says_what_it_has_not_tried() {
         (Login::Works, Answer::Go, false),
         (Login::Worked, Answer::Go, true),
         (Login::Untried, Answer::Go, true),
-        (Login::Unfinished, Answer::Warn, false),
+        (Login::Unfinished, Answer::Unknown, false),
     ] {
         let mut fixture = migrating(stock(3));
         fixture.edit("pve-01", |report| {
@@ -64,7 +64,10 @@ fn verdict_says_what_it_has_not_tried() {
 
         let verdict = reboot(&fixture, "pve-01");
         assert_eq!(verdict.answer, answer);
-        assert_eq!(verdict.not_checked.join("; ").contains("ssh"), is_noted);
+        assert_eq!(
+            (super::usual_gaps(&verdict) + &verdict.not_checked.concat()).contains("ssh"),
+            is_noted
+        );
     }
 }
 

@@ -91,6 +91,7 @@ pub enum Cause {
     /// The ssh login from the guest's node fails.
     Login(LoginFailure),
     LoginUntested,
+    LoginRuns,
     /// The guest's last migrations have failed with this error.
     MigrationFails(String),
     Mtu {
@@ -213,6 +214,7 @@ impl fmt::Display for Obstacle {
             Cause::Unproven(purpose) => write!(f, "{purpose} is not known to work on {node}"),
             Cause::Login(failure) => write!(f, "ssh to {node} fails: {}", failure.error),
             Cause::LoginUntested => write!(f, "ssh to {node} is not known to work"),
+            Cause::LoginRuns => write!(f, "the test login at {node} has not ended yet"),
             Cause::MigrationFails(error) => write!(f, "its last migrations failed: {error}"),
             Cause::Mtu {
                 purpose,

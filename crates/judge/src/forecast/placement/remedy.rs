@@ -57,6 +57,9 @@ impl Obstacle {
             Cause::Replication => {
                 "`pvesr status` shows the job; `pvesr schedule-now JOB` runs it.".to_owned()
             }
+            Cause::Absent(_) | Cause::Broken(_) if *node == guest.node => {
+                "Enable or repair it, or remove the drive or card from the guest.".to_owned()
+            }
             Cause::Unmapped(_)
             | Cause::Absent(_)
             | Cause::Broken(_)
@@ -70,11 +73,8 @@ impl Obstacle {
             }
             Cause::Unproven(_) => "Run `quorate network test`.".to_owned(),
             Cause::Login(failure) => login_remedy(node, failure),
-            Cause::LoginUntested => {
-                format!(
-                    "Ask again in a few seconds. Only a running agent tests it, and not while /etc/pve or sshd hangs on {node}."
-                )
-            }
+            Cause::LoginUntested => format!("Check that sshd and /etc/pve answer on {node}."),
+            Cause::LoginRuns => format!("Find out why root's login at {node} is so slow."),
             Cause::MigrationFails(_) => format!(
                 "Remove the cause, and migrate the guest first: `{}`.",
                 shell!("ha-manager migrate {} NODE", id)

@@ -5,7 +5,7 @@ use super::Impact::{Possible, Refused};
 use super::{Cause, Impact, Placement, Transfer};
 use facts::name::NodeName;
 use facts::proxmox::guests::Guest;
-use facts::proxmox::logins::{FailureKind, Login, LoginFailure, PAUSE_MINUTES, REUSE_MINUTES};
+use facts::proxmox::logins::{FailureKind, Login, LoginFailure, RETRY_MINUTES};
 use facts::report::Facts as _;
 use health::cluster::FreshNode;
 use health::element::purpose::Purpose;
@@ -34,7 +34,8 @@ impl Placement<'_> {
         }
 
         match from.logins().and_then(|logins| logins.get(to)) {
-            None | Some(Login::Unfinished) => Some((Cause::LoginUntested, Possible)),
+            None => Some((Cause::LoginUntested, Possible)),
+            Some(Login::Unfinished) => Some((Cause::LoginRuns, Possible)),
             Some(Login::Fails(failure)) => Some((
                 Cause::Login(failure.clone()),
                 login_impact(failure, transfer),
@@ -98,15 +99,13 @@ pub(super) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
             format!("If {node} has a new host key, run `pvecm updatecerts` there.")
         }
         FailureKind::Denied => format!(
-            "On {node}, set `PermitRootLogin prohibit-password` for the other nodes. `pvecm updatecerts` restores their keys."
+            "On {node}, set `PermitRootLogin prohibit-password`, and run `pvecm updatecerts`."
         ),
         FailureKind::Address => format!("Give {node} exactly one address in that network."),
         FailureKind::Output => {
             format!("On {node}, let /root/.bashrc print only in interactive shells.")
         }
-        FailureKind::Hangs => format!(
-            "Find out why root's login hangs on {node}. Only `quorate maintenance begin` tries it again."
-        ),
+        FailureKind::Hangs => format!("Find out why root's login hangs on {node}."),
         FailureKind::NotRun => "Remove that cause on the guest's node.".to_owned(),
         FailureKind::Inconclusive | FailureKind::Other => {
             format!("Read `journalctl -u ssh` on {node}.")
@@ -114,11 +113,7 @@ pub(super) fn login_remedy(node: &NodeName, failure: &LoginFailure) -> String {
     };
 
     if !failure.kind.needs_pause() {
-        return format!(
-            "{remedy} `quorate maintenance begin` tries again at once, and a check after {REUSE_MINUTES} minutes."
-        );
+        return format!("{remedy} Then check with `--fresh`.");
     }
-    format!(
-        "{remedy} Quorate waits {PAUSE_MINUTES} minutes between attempts, so that no node gets banned or clogged. To test sooner, delete /run/quorate/agent.logins on the guest's node and restart its agent."
-    )
+    format!("{remedy} `check --fresh` tries once more, {RETRY_MINUTES} minutes after the failure.")
 }

@@ -15,7 +15,7 @@ use super::outage::{Case, Fate, LEAD, Outage, was_running};
 use super::report::{Account, Line, sections};
 use super::timeline::{LEAVING, What};
 use super::{Analysis, DATE, words};
-use crate::finding::text::format_duration;
+use health::words::format_duration;
 
 /// The most steps of a timeline. Those in the middle are left out.
 const MAX_STEPS: usize = 30;

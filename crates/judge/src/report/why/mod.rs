@@ -26,10 +26,10 @@ use facts::text::counted;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
-use crate::finding::text::format_duration;
 use account::Writer;
 use ailment::Ailment;
 use clock::{DAY, Ms, timestamp};
+use health::words::format_duration;
 use outage::{LEAD, Outage};
 use timeline::{Moment, Timeline};
 use unusual::Quote;

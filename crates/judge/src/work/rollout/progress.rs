@@ -150,7 +150,7 @@ impl<'a> Progress<'a> {
 const SILENT: &str = "its agent does not report";
 
 /// Whether the answer is UNKNOWN only because nobody has asked Ceph.
-pub(super) fn lacks_only_ceph(verdict: &Verdict) -> bool {
+fn lacks_only_ceph(verdict: &Verdict) -> bool {
     let mut missing = verdict.reasons_for(Answer::Unknown).peekable();
     verdict.answer == Answer::Unknown
         && missing.peek().is_some()

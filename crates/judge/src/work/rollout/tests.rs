@@ -143,7 +143,9 @@ impl Site {
 
     fn news(&self) -> String {
         let news = self.maintenances().rollout().unwrap().news.as_ref();
-        news.unwrap().text.to_string()
+        let news = news.unwrap();
+        let obstacle = news.obstacle.as_ref().map(|it| format!(": {it}"));
+        format!("{}{}", news.progress, obstacle.unwrap_or_default())
     }
 
     fn canary(&self, node: &str) -> Option<Reason> {
@@ -234,7 +236,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
     let mut site = Site::new();
     assert!(site.ask(RolloutChange::Start, &[]).is_done());
     assert!(!site.ask(RolloutChange::Start, &[]).is_done());
-    expect!["0 of 8 done, next pve-01: WARN: no recent backup of one guest on pve-01: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
+    expect!["0 of 8 done, next pve-01: WARN: guests might have no backup to go back to: no vzdump of 100 was seen in 8 days"].assert_eq(&site.news());
     for number in 1..=8 {
         let node = format!("pve-{number:02}");
         site.update(&node, |_| ());
@@ -242,7 +244,7 @@ fn clean_rollout_ends_by_itself_despite_restarts_of_the_collector() {
         site.watch = MaintenanceWatch::default();
         site.wait(30);
         if number == 3 {
-            expect!["3 of 8 done, next pve-04: WARN: no recent backup of one guest on pve-04: no vzdump of 100 was seen in the last 8 days"].assert_eq(&site.news());
+            expect!["3 of 8 done, next pve-04: WARN: guests might have no backup to go back to: no vzdump of 100 was seen in 8 days"].assert_eq(&site.news());
         }
     }
     expect!["finished, 8 of 8 done"].assert_eq(&site.news());
@@ -328,8 +330,8 @@ fn rename_blocks_the_others_even_if_it_was_repaired_unseen() {
     site.update("pve-01", rename);
     site.wait(30);
     assert!(site.maintenances().current().is_none());
-    expect!["pve-01 did not recover after this update: eno2 is now called eno2np1; it got kernel 6.8.12-10-pve"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.to_string());
+    expect!["the same update could break this node: pve-01 did not recover after this update: with kernel 6.8.12-10-pve, eno2 is now called eno2np1"]
+        .assert_eq(&site.canary("pve-02").unwrap().news.to_string());
     assert_eq!(site.canary("pve-01"), None);
     assert!(site.canary("pve-08").is_some());
     site.install("pve-02");
@@ -384,8 +386,8 @@ fn rename_of_a_working_card_does_not_hide_other_damage() {
     site.fixture.edit("pve-02", |report| {
         kernels(report).cards[0].naming = Naming::LinkFile("eno1".to_owned());
     });
-    expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
+    expect!["pve-01 did not recover after this update: with kernel 6.8.12-10-pve, eno2 is down"]
+        .assert_eq(&site.canary("pve-02").unwrap().news.cause.clone());
 }
 
 #[test]
@@ -456,8 +458,10 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
     site.wait(0);
     site.fixture.reboot("pve-01").edit("pve-01", rename);
     site.wait(30);
-    expect!["eno2 is now called eno2np1; it got udev 257.7-1"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
+    expect![
+        "pve-01 did not recover after this update: with udev 257.7-1, eno2 is now called eno2np1"
+    ]
+    .assert_eq(&site.canary("pve-02").unwrap().news.cause.clone());
     assert_eq!(site.canary("pve-01"), None);
     site.fixture.edit("pve-02", |report| {
         value(&mut report.packages)
@@ -469,8 +473,8 @@ fn package_from_an_earlier_maintenance_of_the_same_boot_is_suspected() {
 
 #[test]
 fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
-    let stayed_down = "it did not come back from its reboot; it got kernel 6.8.12-10-pve";
-    let renamed = "eno2 is now called eno2np1; it got kernel 6.8.12-10-pve";
+    let stayed_down = "with kernel 6.8.12-10-pve, it did not come back from its reboot";
+    let renamed = "with kernel 6.8.12-10-pve, eno2 is now called eno2np1";
     for (seconds, has_update, detail) in [
         (599, true, None),
         (600, false, None),
@@ -497,8 +501,11 @@ fn long_absence_blocks_the_others_unless_a_rename_explains_it() {
             });
         }
         site.wait(30);
-        let found = site.canary("pve-02").map(|it| it.text.detail());
-        assert_eq!(found.as_deref(), detail);
+        let found = site.canary("pve-02").map(|it| it.news.cause.clone());
+        let damage = found
+            .as_deref()
+            .and_then(|it| Some(it.split_once("update: ")?.1));
+        assert_eq!(damage, detail);
         assert!(site.maintenances().regressions().count() <= 1);
     }
 }
@@ -587,8 +594,8 @@ fn pinning_a_name_does_not_hide_other_damage() {
         set_eno2(report, false);
     });
     site.wait(30);
-    expect!["eno2 is down; it got kernel 6.8.12-10-pve"]
-        .assert_eq(&site.canary("pve-02").unwrap().text.detail());
+    expect!["pve-01 did not recover after this update: with kernel 6.8.12-10-pve, eno2 is down"]
+        .assert_eq(&site.canary("pve-02").unwrap().news.cause.clone());
 }
 
 #[test]
@@ -624,7 +631,7 @@ fn kernel_does_not_clear_a_package_that_can_break_corosync() {
         kernels(report).pinned = Some(OLD.to_owned())
     });
     let reason = site.canary("pve-02").unwrap();
-    expect!["pve-01 did not recover after this update: corosync link 1 has no path; it got kernel 6.8.12-10-pve, libknet1 1.30"].assert_eq(&reason.text.to_string());
+    expect!["the same update could break this node: pve-01 did not recover after this update: with kernel 6.8.12-10-pve, libknet1 1.30, corosync link 1 has no path"].assert_eq(&reason.news.to_string());
     site.fixture.edit("pve-03", |it| versions(it, "1.30"));
     assert!(site.canary("pve-03").is_some());
     site.fixture.edit("pve-02", |report| {

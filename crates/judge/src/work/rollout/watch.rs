@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use super::progress::{Progress, Status, ending, lacks_only_ceph, why_unfinished};
+use super::progress::{Progress, Status, ending, why_unfinished};
 use crate::check::recovery::has_rebooted;
-use crate::check::{self, Action, Answer, Request};
+use crate::check::{self, Action, ReasonKind, Request};
 use crate::finding::Finding;
-use crate::finding::text::Text;
 use crate::maintenance::Maintenances;
-use crate::maintenance::rollout::{Finish, Rollout, RolloutStep};
+use crate::maintenance::rollout::{Announcement, Finish, Rollout, RolloutStep};
 use crate::scene::Scene;
 use facts::name::NodeName;
+use health::words::News;
 
 /// The time for which a node must be healthy on the new versions. Its facts arrive one by one, so
 /// the updates can be gone before the new kernel shows.
@@ -62,60 +62,53 @@ impl RolloutWatch {
         if rollout.news.is_some() {
             return None;
         }
-        Some(RolloutStep::Announced(progress_message(
-            scene,
-            found,
-            maintenances,
-            rollout,
-        )))
+        let (progress, obstacle) = progress_message(scene, found, maintenances, rollout);
+        Some(RolloutStep::Announced(Box::new(Announcement {
+            progress: progress.into(),
+            obstacle,
+            at_unix_ms: scene.now.unix_ms,
+        })))
     }
 }
 
-/// Builds the chat message about a rollout: its progress, and the verdict for the next node.
+/// Builds the chat message about a rollout: its progress, and what stands in the way of the next node.
 fn progress_message(
     scene: &Scene<'_>,
     found: &[Finding],
     maintenances: &Maintenances,
     rollout: &Rollout,
-) -> Text {
+) -> (String, Option<News>) {
     if !rollout.is_open() {
-        return ending(rollout).into();
+        return (ending(rollout), None);
     }
 
     let progress = Progress::new(scene, found, maintenances);
     let Some(next) = progress.next() else {
-        return Text::new(progress.summary(None), "");
+        return (progress.summary(None), None);
     };
     if next.status != Status::Waiting {
         let damage = latest_damage(maintenances, rollout, &next.name);
-        return Text::new(progress.summary(None), damage.unwrap_or_default());
+        return (progress.summary(None), damage);
     }
 
     let request = Request::of_nodes([next.name.clone()], Action::Upgrade);
     let verdict = check::check(scene, found, &request);
-    let detail = if verdict.answer == Answer::Go {
-        None
-    } else if lacks_only_ceph(&verdict) {
-        // Ceph is asked when the maintenance begins.
-        let warning = verdict.reasons_for(Answer::Warn).next();
-        warning.map(|reason| reason.text.headline.clone())
-    } else {
-        Some(verdict.summary.clone())
-    };
-    Text::new(progress.summary(Some(&verdict)), detail.unwrap_or_default())
+    // Ceph is asked when the maintenance begins.
+    let mut blocks = verdict.blocks();
+    let obstacle = blocks.find(|reason| reason.kind != ReasonKind::CephNotAsked);
+    (
+        progress.summary(Some(&verdict)),
+        obstacle.map(|reason| reason.news.clone()),
+    )
 }
 
-/// Describes  the node's latest regression in this rollout.
-fn latest_damage(
-    maintenances: &Maintenances,
-    rollout: &Rollout,
-    name: &NodeName,
-) -> Option<String> {
+/// Describes the node's latest regression in this rollout.
+fn latest_damage(maintenances: &Maintenances, rollout: &Rollout, name: &NodeName) -> Option<News> {
     let regression = maintenances
         .regressions()
         .filter(|regression| {
             regression.maintenance >= rollout.first_maintenance && regression.node == *name
         })
         .last()?;
-    Some(regression.text().to_string())
+    Some(regression.news())
 }

@@ -177,7 +177,7 @@ impl MaintenanceWatch {
             reason.is_about_others(&request)
                 && !maintenance.grant.known_objections.contains(&reason.key())
         });
-        let Some(why) = objection.map(|reason| reason.text.to_string()) else {
+        let Some(why) = objection.map(|reason| reason.news.to_string()) else {
             self.blocked_since_ms = None;
             return None;
         };

@@ -82,7 +82,7 @@ fn new_blocker_withdraws_an_unused_maintenance() {
     fixture.advance_s(6);
     assert_eq!(look(&mut fixture, &mut watch), ["withdrawn"]);
     let maintenance = fixture.maintenances.as_ref().unwrap().current().unwrap();
-    expect!["pve-04 is already down or cut off: this would be the second node down"]
+    expect!["two nodes would be down at once: pve-04 has no quorum: corosync has lost its peers"]
         .assert_eq(&maintenance.words);
     // If the node leaves anyway, the maintenance waits for it.
     fixture.leave(2);

@@ -125,7 +125,7 @@ fn format_effect(finding: &v1::ProblemFinding) -> String {
     format!(
         "{}  {state}: {}",
         terminal::exact_time(finding.since_unix_ms),
-        finding.text().attributed()
+        finding.one_line()
     )
 }
 
@@ -162,7 +162,7 @@ fn describe_period(problem: &v1::Problem) -> String {
 
 /// The lines below the headline: cause and step, the time, the damage, and the state of a repair or mute.
 fn summary_lines(problem: &v1::Problem) -> Vec<String> {
-    let mut lines = problem.text().body_lines();
+    let mut lines = problem.body_lines();
     lines.extend(Some(problem.step.clone()).filter(|step| !step.is_empty()));
     lines.push(describe_period(problem));
     lines.extend_from_slice(&problem.cost);

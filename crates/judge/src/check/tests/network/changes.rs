@@ -129,17 +129,17 @@ fn changes_that_break_a_need_are_refused() {
         why
     });
     expect![[r#"
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, the traffic is in VLAN 120, unlike on the other nodes
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for corosync link 0, address 10.20.0.2 is missing
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic is in VLAN 41, unlike on the other nodes
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the MTU is 1500 instead of 9000, unlike on the other nodes
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: 10.40.0.3 is the address of pve-03
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and 2 more, LACP is off, although the switch expects it
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 is missing; for the gateway, there is no route; for the management network, address 10.10.0.2 is missing
-        pve-02 would not come back from a reboot as it is: a pending network change names ports that do not exist (nic8, nic9)
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for the gateway, there is no route
-        pve-02 would not come back from a reboot as it is: a pending network change breaks its network: for storage nas, the traffic goes to router 10.10.0.254, unlike on the other nodes"#]].assert_eq(&summaries.join("\n"));
+        pve-02 would lose corosync link 0 by a reboot or reload: its pending change has `iface bond0.120`, so the traffic is in VLAN 120, unlike on the other nodes
+        pve-02 would lose corosync link 0 by a reboot or reload: its pending change has `address 10.20.0.52/24` for bond0.20, so address 10.20.0.2 is missing
+        pve-02 would lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change has `bridge-vids 50` for vmbr0, so bond0 does not carry VLAN 30
+        pve-02 would lose storage nas by a reboot or reload: its pending change has `iface bond0.41`, so the traffic is in VLAN 41, unlike on the other nodes
+        pve-02 would lose storage nas by a reboot or reload: its pending change has `mtu 1500` for bond0, so the MTU is 1500 instead of 9000, unlike on the other nodes
+        pve-02 would lose nothing by a reboot or reload: its pending change has `address 10.40.0.3/24` for bond0.40, but 10.40.0.3 belongs to pve-03
+        pve-02 would lose storage nas and 6 more by a reboot or reload: its pending change has `bond-mode balance-rr` for bond0, so LACP is off, although the switch expects it
+        pve-02 would lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change lacks `auto vmbr0`, so vmbr0 is missing
+        pve-02 would lose storage nas and 6 more by a reboot or reload: its pending change has `bond-slaves nic8 nic9` for bond0, but nic8 does not exist
+        pve-02 would lose the gateway by a reboot or reload: its pending change lacks `gateway 10.10.0.254` for vmbr0, so there is no route
+        pve-02 would lose storage nas by a reboot or reload: its pending change lacks `auto bond0.40`, so the traffic goes to router 10.10.0.254, unlike on the other nodes"#]].assert_eq(&summaries.join("\n"));
 }
 
 #[test]
@@ -172,7 +172,7 @@ fn stopped_guest_needs_its_network_only_if_it_starts_at_boot() {
         judge(fixture, &TRUNK.replace("{mode}", LACP), &[edit])
     };
     let (answer, why) = change(true, ("20 30 31", "20 31"));
-    expect!["WARN: this applies the pending network changes on pve-02: for guest VLAN 30 on vmbr0, bond0 does not carry VLAN 30"].assert_eq(&format!("{answer}: {why}"));
+    expect!["WARN: pve-02 might lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change has `bridge-vids 20 31` for vmbr0, so bond0 does not carry VLAN 30"].assert_eq(&format!("{answer}: {why}"));
     assert_eq!(change(false, ("20 30 31", "20 31")).0, Answer::Go);
     assert_eq!(change(true, ("20 30 31", "20 30")).0, Answer::Go);
 }
@@ -191,9 +191,9 @@ fn regrouped_ports_warn() {
     ];
     let lines = results.map(|(answer, why)| format!("{answer}: {why}"));
     expect![[r#"
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest network vmbr0 and 4 more, a bridge without spanning tree joins nic0 and nic1, which can make a loop
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, the traffic uses nic2 for the first time
-        WARN: this applies the pending network changes on pve-02: for storage nas, storage pbs, guest VLAN 30 on vmbr0 and 4 more, bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
+        WARN: pve-02 might lose storage nas and 6 more by a reboot or reload: its pending change has `bridge-ports nic0 nic1` for vmbr0, so a bridge without spanning tree joins nic0 and nic1, which can make a loop
+        WARN: pve-02 might lose storage nas and 6 more by a reboot or reload: its pending change has `bond-slaves nic0 nic2` for bond0, so the traffic uses nic2 for the first time
+        WARN: pve-02 might lose storage nas and 6 more by a reboot or reload: its pending change has `bond-mode balance-rr` for bond0, so bond0 has another mode, which must suit the switches"#]].assert_eq(&lines.join("\n"));
 }
 
 #[test]
@@ -209,7 +209,7 @@ fn uplink_must_keep_the_untagged_traffic_of_the_node() {
 fn storage_that_was_mounted_by_hand_might_use_any_address() {
     let change = |edit| judge(with_manual_mount(), &format!("{STOCK}{SEPARATE}"), &[edit]);
     let (answer, why) = change(("auto nic2\n", ""));
-    expect!["WARN: this applies the pending network changes on pve-02: for storage nas, nic2 changes, and the traffic might use it"].assert_eq(&format!("{answer}: {why}"));
+    expect!["WARN: pve-02 might lose storage nas by a reboot or reload: its pending change lacks `auto nic2`, so nic2 changes, and the traffic might use it"].assert_eq(&format!("{answer}: {why}"));
     assert_eq!(change(("auto nic2", "# Storage.\nauto nic2")).0, Answer::Go);
 }
 

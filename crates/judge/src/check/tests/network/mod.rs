@@ -64,15 +64,13 @@ fn healthy_layouts_are_quiet_and_safe_to_reboot() {
 #[test]
 fn only_switch_for_storage_or_guests_is_refused() {
     let fixture = separate();
-    expect![[r#"NO-GO - do not take down switch sw-s: 3 guests would lose storage: pve-01..03 would lose storage nas; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; there is no path without switch sw-s"#]].assert_eq(&take_down(&fixture, "sw-s").sentence());
-    expect![[r#"NO-GO - do not take down switch sw-g: 3 guests would lose a network: pve-01..03 would lose guest network vmbr1; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; there is no path without switch sw-g"#]].assert_eq(&take_down(&fixture, "sw-g").sentence());
+    expect!["NO-GO - do not take down switch sw-s: 3 guests would lose storage: storage nas has no path without switch sw-s"].assert_eq(&take_down(&fixture, "sw-s").sentence());
+    expect!["NO-GO - do not take down switch sw-g: 3 guests would lose a network: guest network vmbr1 has no path without switch sw-g"].assert_eq(&take_down(&fixture, "sw-g").sentence());
     assert_eq!(take_down(&fixture, "sw-s").answer, Answer::NoGo);
     assert_eq!(take_down(&fixture, "sw-g").answer, Answer::NoGo);
-    expect(
-        &take_down(&fixture, "sw-c"),
-        Answer::Go,
-        ReasonKind::NeverChecked,
-    );
+    let verdict = take_down(&fixture, "sw-c");
+    assert_eq!(verdict.answer, Answer::Go);
+    assert_eq!(verdict.not_checked, [""; 0]);
 
     let outcome = what_if(&fixture, [Element::Switch("sw-s".to_owned())]);
     assert_eq!(outcome.rank, Rank::NetworkLost);
@@ -170,7 +168,7 @@ fn node_that_runs_router_or_storage_is_part_of_the_path() {
     fixture.edit_all(|_, report| value(&mut report.routes).neighbours = vec![entry.clone()]);
     let verdict = reboot(&fixture, "pve-01");
     expect(&verdict, Answer::NoGo, ReasonKind::NetworkLost);
-    expect![[r#"NO-GO - do not reboot pve-01: 2 guests would lose storage: pve-02, pve-03 would lose storage nas and the gateway; affects VM 102 "web-2" and VM 103 "web-3"; guest 101 on pve-01 provides it"#]].assert_eq(&verdict.sentence());
+    expect!["NO-GO - do not reboot pve-01: 2 guests would lose storage: storage nas is served by guest 101 on pve-01"].assert_eq(&verdict.sentence());
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
     assert!(
         what_if(&fixture, [port("pve-01", "nic0")])
@@ -191,13 +189,13 @@ fn standby_port_warns_until_it_has_carried_the_traffic() {
         Vec::from_iter(
             reasons
                 .iter()
-                .map(|it| format!("{}: {}", it.subject, it.text)),
+                .map(|it| format!("{}: {}", it.subject, it.news)),
         )
     };
     expect![[r#"
-        pve-01/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
-        pve-02/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway
-        pve-03/nic1: pve-01..03 would fail over to nic1, which is untested: it was never seen carrying untagged traffic or VLAN 20, 30 and 40, for storage nas, guest VLAN 30 on vmbr0, corosync link 0 and the gateway"#]].assert_eq(&untested(&fixture).join("\n"));
+        pve-01/nic1: pve-01..03 might lose storage nas and 3 more: the traffic would fail over to nic1, which has never carried it
+        pve-02/nic1: pve-01..03 might lose storage nas and 3 more: the traffic would fail over to nic1, which has never carried it
+        pve-03/nic1: pve-01..03 might lose storage nas and 3 more: the traffic would fail over to nic1, which has never carried it"#]].assert_eq(&untested(&fixture).join("\n"));
     assert_eq!(take_down(&fixture, "sw-b").answer, Answer::Go);
 
     // Each step is a port that is active on pve-01 for some seconds, as the node's agent sees it.
@@ -329,7 +327,7 @@ fn agent_behind_a_dead_card_is_not_to_be_restarted() {
     let reasons = reboot(&fixture, "pve-01").reasons;
     let silent = reasons.iter().find(|it| it.kind == ReasonKind::AgentSilent);
     expect!["Check the cable of pve-03 nic0 (sw-m port Ethernet3)."]
-        .assert_eq(&silent.unwrap().remedy.join(" "));
+        .assert_eq(&silent.unwrap().news.step_line());
 }
 
 #[test]
@@ -511,7 +509,7 @@ fn node_with_the_backup_server_must_stay_during_a_backup() {
     set_backup_server(&mut fixture, "10.10.0.1");
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
     start_backup(&mut fixture, "pve-02");
-    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose storage pbs: a running job writes to it; pve-01 provides it"].assert_eq(&reboot(&fixture, "pve-01").sentence());
+    expect!["NO-GO - do not reboot pve-01: pve-02, pve-03 would lose storage pbs: storage pbs, to which a job is writing, is served by pve-01"].assert_eq(&reboot(&fixture, "pve-01").sentence());
 }
 
 #[test]
@@ -556,7 +554,7 @@ fn ha_needs_the_migration_network() {
     let mut fixture = with_migration_network();
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
     pull(&mut fixture, "pve-02", "nic1");
-    expect!["NO-GO - do not reboot pve-02: HA cannot migrate the guests of pve-02: the migration network is down on pve-02, so the shutdown would wait forever"].assert_eq(&reboot(&fixture, "pve-02").sentence());
+    expect!["NO-GO - do not reboot pve-02: HA could not move the guests off pve-02: pve-02 nic1 lost link"].assert_eq(&reboot(&fixture, "pve-02").sentence());
     pull(&mut fixture, "pve-03", "nic1");
     expect(
         &reboot(&fixture, "pve-01"),
@@ -575,7 +573,8 @@ fn silent_member_might_still_take_the_guests() {
     let reason = verdict.reasons.iter().find(|it| it.subject == subject);
     let reason = reason.unwrap();
     assert_eq!(reason.answer, Answer::Unknown);
-    expect!["HA might fail to migrate the guests of pve-01: the migration network is down on pve-02, and unknown on pve-03"].assert_eq(&reason.text.to_string());
+    expect!["HA could not move the guests off pve-01: pve-02 nic1 lost link"]
+        .assert_eq(&reason.news.to_string());
 }
 
 #[test]
@@ -603,10 +602,10 @@ fn storage_that_was_mounted_by_hand_is_named_as_not_checked() {
             .not_checked
             .contains(&"whether pve-02 provides storage nas".to_owned())
     );
-    expect(
-        &reboot(&with_manual_mount(), "pve-02"),
-        Answer::Go,
-        ReasonKind::NotChecked,
+    let verdict = reboot(&with_manual_mount(), "pve-02");
+    assert_eq!(
+        (verdict.answer, verdict.not_checked),
+        (Answer::Go, outcome.not_checked)
     );
 }
 
@@ -711,7 +710,7 @@ fn last_exit_node_of_a_used_zone_must_stay() {
         assert_eq!(alarms(&fixture), "");
         reboot(&fixture, "pve-01")
     };
-    expect![[r#"NO-GO - do not reboot pve-01: 2 guests would lose a network: pve-02, pve-03 would lose the exit of SDN zone out; affects VM 102 "web-2" and VM 103 "web-3"; pve-01 provides it"#]].assert_eq(&with("vmbr1", &["pve-01"]).sentence());
+    expect!["NO-GO - do not reboot pve-01: 2 guests would lose a network: the exit of SDN zone out is served by pve-01"].assert_eq(&with("vmbr1", &["pve-01"]).sentence());
     assert_eq!(with("vmbr1", &["pve-01", "removed"]).answer, Answer::NoGo);
     assert_eq!(with("vmbr1", &["pve-01", "pve-02"]).answer, Answer::Go);
     assert_eq!(with("vmbr1", &["pve-02"]).answer, Answer::Go);

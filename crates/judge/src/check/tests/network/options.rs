@@ -52,7 +52,11 @@ fn table(fixture: &ClusterFixture, text: &str, options: &[(&str, &str)]) -> Stri
     for (interface, option) in options {
         let verdict = judge(fixture, text, &with_option(text, interface, option));
         assert_ne!(verdict.answer, Answer::Go, "{option}");
-        table += &format!("{}: {}\n", verdict.answer, verdict.reasons[0].text.detail());
+        table += &format!(
+            "{}: {}\n",
+            verdict.answer,
+            verdict.reasons[0].news.cause.clone()
+        );
     }
     table
 }
@@ -82,24 +86,24 @@ fn risky_options_are_quoted() {
     let table = table(&trunk(LACP), &lacp(), &options);
     assert!(!table.contains("hunter2"));
     expect![[r#"
-        NO-GO: a pending network change breaks its network: for storage nas, 10.40.0.200 is in use already
-        NO-GO: a pending network change breaks its network: for the gateway, 10.10.0.254 is in use already
-        NO-GO: a pending network change breaks its network: for storage nas, bond0.40 changes its VLAN protocol
-        NO-GO: a pending network change breaks its network: for guest VLAN 30 on vmbr0, vmbr0 changes its VLAN protocol
-        WARN: `hwaddress ether 02:00:00:00:03:01` on vmbr0 has an unknown effect
-        WARN: `gateway 10.40.0.1` on bond0.40 competes with another route
-        WARN: `bond-miimon 0` on bond0 hides a dead port from the bond
-        WARN: `bridge-stp on` on vmbr0 can block a port or make a loop
-        WARN: `address 10.40.0.77/24` on vmbr0 competes with another route
-        WARN: `bond-miimon 60000` on bond0 has an unknown effect
-        WARN: `bond-min-links 2` on bond0 has an unknown effect
-        WARN: `bond-ad-actor-system 02:00:00:00:00:01` on bond0 has an unknown effect
-        WARN: `bridge-stp perhaps` on vmbr0 has an unknown effect
-        WARN: `never-seen-before 7` on vmbr0 has an unknown effect
-        WARN: `post-up iptables ...` on vmbr0 has an unknown effect
-        WARN: `post-up ip ...` on vmbr0 has an unknown effect
-        WARN: `pre-up ...` on vmbr0 has an unknown effect
-        WARN: `wpa-psk ...` on vmbr0 has an unknown effect
+        NO-GO: its pending change has `address 10.40.0.200/24` for bond0.40, so 10.40.0.200 is in use already
+        NO-GO: its pending change has `address 10.10.0.254/24` for vmbr0, so 10.10.0.254 is in use already
+        NO-GO: its pending change has `vlan-protocol 802.1ad` for bond0.40, so bond0.40 changes its VLAN protocol
+        NO-GO: its pending change has `bridge-vlan-protocol 802.1AD` for vmbr0, so vmbr0 changes its VLAN protocol
+        WARN: in its pending change, `hwaddress ether 02:00:00:00:03:01` on vmbr0 has an unknown effect
+        WARN: in its pending change, `gateway 10.40.0.1` on bond0.40 competes with another route
+        WARN: in its pending change, `bond-miimon 0` on bond0 hides a dead port from the bond
+        WARN: in its pending change, `bridge-stp on` on vmbr0 can block a port or make a loop
+        WARN: in its pending change, `address 10.40.0.77/24` on vmbr0 competes with another route
+        WARN: in its pending change, `bond-miimon 60000` on bond0 has an unknown effect
+        WARN: in its pending change, `bond-min-links 2` on bond0 has an unknown effect
+        WARN: in its pending change, `bond-ad-actor-system 02:00:00:00:00:01` on bond0 has an unknown effect
+        WARN: in its pending change, `bridge-stp perhaps` on vmbr0 has an unknown effect
+        WARN: in its pending change, `never-seen-before 7` on vmbr0 has an unknown effect
+        WARN: in its pending change, `post-up iptables ...` on vmbr0 has an unknown effect
+        WARN: in its pending change, `post-up ip ...` on vmbr0 has an unknown effect
+        WARN: in its pending change, `pre-up ...` on vmbr0 has an unknown effect
+        WARN: in its pending change, `wpa-psk ...` on vmbr0 has an unknown effect
     "#]].assert_eq(&table);
 }
 
@@ -128,12 +132,12 @@ fn other_layouts_warn_too() {
         table(&separate(), &format!("{STOCK}{SEPARATE}"), &guests),
     ];
     expect![[r#"
-        WARN: `bond-primary nic1` on bond0 moves the traffic to a standby port
-        WARN: `bond-mode balance-rr` on bond0 has an unknown effect
-        WARN: `ovs-options vlan_mode=native-tagged` on bond0 has an unknown effect
-        WARN: `ovs-extra ...` on bond0 has an unknown effect
-        WARN: for guest network vmbr1, the MTU is 1400 instead of 1500, unlike on the other nodes
-        WARN: `bridge-pvid 31` on vmbr1 has an unknown effect
+        WARN: in its pending change, `bond-primary nic1` on bond0 moves the traffic to a standby port
+        WARN: in its pending change, `bond-mode balance-rr` on bond0 has an unknown effect
+        WARN: in its pending change, `ovs-options vlan_mode=native-tagged` on bond0 has an unknown effect
+        WARN: in its pending change, `ovs-extra ...` on bond0 has an unknown effect
+        WARN: its pending change has `mtu 1400` for vmbr1, so the MTU is 1400 instead of 1500, unlike on the other nodes
+        WARN: in its pending change, `bridge-pvid 31` on vmbr1 has an unknown effect
     "#]]
     .assert_eq(&tables.concat());
 }
@@ -189,7 +193,7 @@ fn reload_cuts_off_tagged_guests_of_an_unaware_bridge() {
 
     let reload = judged(&fixture, &["pve-02"], Action::Network);
     expect(&reload, Answer::NoGo, ReasonKind::NetworkWaits);
-    expect!["this applies the pending network changes on pve-02: for guest VLAN 30 on vmbr0, vmbr0 loses `bridge-vlan-aware`, and running guests lose their tag"].assert_eq(&reload.summary);
+    expect!["pve-02 might lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change lacks `bridge-vlan-aware yes` for vmbr0, so vmbr0 is no longer VLAN-aware, and running guests lose their tag"].assert_eq(&reload.summary);
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Warn);
 }
 
@@ -211,9 +215,9 @@ fn only_a_change_of_an_unknown_option_counts() {
     }
     expect![[r#"
         GO: 2 of 3 votes remain, 2 needed
-        WARN: this applies the pending network changes on pve-02: `bridge-mcsnoop 1` on vmbr0 has an unknown effect
-        WARN: this applies the pending network changes on pve-02: removing `bridge-mcsnoop 0` from vmbr0 has an unknown effect
-        WARN: this applies the pending network changes on pve-02: `post-up ethtool ...` on vmbr0 has an unknown effect"#]].assert_eq(&lines.join("\n"));
+        WARN: pve-02 might lose nothing: in its pending change, `bridge-mcsnoop 1` on vmbr0 has an unknown effect
+        WARN: pve-02 might lose nothing: in its pending change, removing `bridge-mcsnoop 0` from vmbr0 has an unknown effect
+        WARN: pve-02 might lose nothing: in its pending change, `post-up ethtool ...` on vmbr0 has an unknown effect"#]].assert_eq(&lines.join("\n"));
 }
 
 #[test]

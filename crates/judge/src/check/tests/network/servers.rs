@@ -30,15 +30,15 @@ fn unknown_switch_of_a_server_warns() {
         assert_ne!(reason.kind, ReasonKind::NetworkKept);
         if reason.kind == ReasonKind::PathUnproven {
             assert_eq!(reason.promise(), Some(Promise::Network));
-            lines.push(format!("{}: {}", reason.subject, reason.text));
-            lines.extend(reason.remedy.clone());
+            lines.push(format!("{}: {}", reason.subject, reason.news));
+            lines.push(reason.news.step_line());
         }
     }
     expect![[r#"
-        storage nas: 3 guests might lose storage: pve-01..03 might lose storage nas; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; 10.40.0.200 might be plugged only into switch sw-a
-        In collector.toml, list each server under every switch that it is plugged into, and restart the collector. For sw-a, the lines are `[[switch]]`, `name = "sw-a"` and `servers = ["10.10.0.254", "nas"]`.
+        storage nas: 3 guests might lose storage: 10.40.0.200 might be plugged only into switch sw-a
+        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then restart the collector.
         gateway 10.10.0.254: pve-01..03 might lose the gateway: 10.10.0.254 might be plugged only into switch sw-a
-        In collector.toml, list each server under every switch that it is plugged into, and restart the collector. For sw-a, the lines are `[[switch]]`, `name = "sw-a"` and `servers = ["10.10.0.254", "nas"]`."#]].assert_eq(&lines.join("\n"));
+        List each server under its switches in collector.toml: `[[switch]]`, `name = "sw-a"`, `servers = ["10.10.0.254", "nas"]`. Then restart the collector."#]].assert_eq(&lines.join("\n"));
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 }
 
@@ -64,7 +64,7 @@ fn only_switch_of_a_server_is_refused() {
 
     let verdict = take_down(&fixture, "sw-a");
     expect(&verdict, Answer::NoGo, ReasonKind::NetworkLost);
-    expect![[r#"NO-GO - do not take down switch sw-a: 3 guests would lose storage: pve-01..03 would lose storage nas; affects VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"; the only way to 10.40.0.200 is through switch sw-a"#]].assert_eq(&verdict.sentence());
+    expect!["NO-GO - do not take down switch sw-a: 3 guests would lose storage: 10.40.0.200 is plugged only into switch sw-a"].assert_eq(&verdict.sentence());
     assert_eq!(what_if(&fixture, [switch("sw-a")]).rank, Rank::NetworkLost);
     expect(
         &take_down(&fixture, "sw-b"),

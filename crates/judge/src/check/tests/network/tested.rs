@@ -27,7 +27,7 @@ fn reboot_reasons(fixture: &ClusterFixture, kind: ReasonKind) -> String {
     let mut lines = Vec::new();
     for reason in reboot(fixture, "pve-01").reasons {
         if reason.kind == kind {
-            lines.push(format!("{}: {}", reason.answer, reason.text));
+            lines.push(format!("{}: {}", reason.answer, reason.news));
         }
     }
     lines.join("\n")
@@ -230,7 +230,10 @@ fn guest_on_ceph_does_not_move_to_a_node_that_loses_ceph_packets() {
     assert_eq!(reboot_reasons(&fixture, ReasonKind::GuestStranded), "");
 
     set_echoes(&mut fixture, "10.40.", bad_end(2, Delivery::Lossy));
-    expect![[r#"NO-GO: HA would move VM 101 "web-1" to pve-02: Ceph's public network loses about 30 % of its packets to pve-02"#]].assert_eq(&reboot_reasons(&fixture, ReasonKind::GuestStranded));
+    expect![[
+        r#"NO-GO: VM 101 "web-1" would fail on pve-02: pve-02 nic2 loses about 30 % of its packets"#
+    ]]
+    .assert_eq(&reboot_reasons(&fixture, ReasonKind::GuestStranded));
 }
 
 #[test]
@@ -249,10 +252,10 @@ fn packet_loss_counts_where_a_move_would_meet_it() {
     };
     let (source, destination, second_choice, standby) = ((1, 0), (2, 0), (3, 0), (2, 1));
 
-    expect![[r#"NO-GO: HA would move VM 101 "web-1" to pve-02: storage nas loses about 30 % of its packets on pve-02"#]].assert_eq(&with_loss(&[destination]));
-    expect![[r#"WARN: VM 101 "web-1" might not work on pve-03: storage nas loses about 30 % of its packets on pve-03; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[second_choice]));
-    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: the management network loses about 30 % of its packets to pve-02; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[source]));
-    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: storage nas loses about 30 % of its packets on pve-02; a failed migration holds up the shutdown"#]].assert_eq(&with_loss(&[source, destination]));
+    expect![[r#"NO-GO: VM 101 "web-1" would fail on pve-02: sw-a port Ethernet2 (pve-02 nic0) loses about 30 % of its packets"#]].assert_eq(&with_loss(&[destination]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-03: sw-a port Ethernet3 (pve-03 nic0) loses about 30 % of its packets"#]].assert_eq(&with_loss(&[second_choice]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: the management network loses about 30 % of its packets to pve-02"#]].assert_eq(&with_loss(&[source]));
+    expect![[r#"WARN: VM 101 "web-1" might not work on pve-02: sw-a port Ethernet2 (pve-02 nic0) loses about 30 % of its packets"#]].assert_eq(&with_loss(&[source, destination]));
     assert_eq!(with_loss(&[standby]), "");
 }
 
@@ -263,14 +266,17 @@ fn vote_of_a_node_that_loses_packets_is_not_relied_on() {
         reboot_reasons(&fixture, ReasonKind::NodeUnwell)
     };
 
-    expect!["WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses about 30 % of its packets; storage nas, storage pbs and 4 more are unreliable for 1 guest on pve-02"].assert_eq(&with_loss(stock(3), "", 2));
+    expect![
+        "WARN: pve-02 could drop out of the cluster: pve-02 nic0 loses about 30 % of its packets"
+    ]
+    .assert_eq(&with_loss(stock(3), "", 2));
     assert_eq!(with_loss(stock(3), "", 1), "", "the target");
     assert_ne!(
         with_loss(stock(5), "", 2),
         "",
         "it holds up the token for all"
     );
-    expect!["WARN: quorum would depend on pve-02: sw-c port Ethernet2 (pve-02 nic1) loses about 30 % of its packets; corosync link 0 is unreliable on pve-02"].assert_eq(&with_loss(separate(), "10.20.", 2));
+    expect!["WARN: one more failure would cost quorum: sw-c port Ethernet2 (pve-02 nic1) loses about 30 % of its packets"].assert_eq(&with_loss(separate(), "10.20.", 2));
 }
 
 #[test]
@@ -283,7 +289,7 @@ fn clean_corosync_link_does_not_count_if_the_action_takes_it_down() {
         reasons.retain(|reason| {
             matches!(reason.kind, ReasonKind::NodeUnwell | ReasonKind::Redundancy)
         });
-        Vec::from_iter(reasons.into_iter().map(|reason| reason.text.headline))
+        Vec::from_iter(reasons.into_iter().map(|reason| reason.news.title()))
     };
 
     assert_eq!(warnings("sw-m"), ["pve-02 could lose corosync link 0"]);

@@ -20,7 +20,7 @@ fn check(answer: Answer, words: &str, change: impl FnOnce(&mut NodeReport)) {
     let verdict = reboot(&fixture, TARGET);
     assert_eq!(verdict.answer, answer, "{:#?}", verdict.reasons);
     let mut reasons = verdict.reasons.iter().filter(|it| it.answer > Answer::Go);
-    let is_named = reasons.any(|it| it.text.detail().contains(words));
+    let is_named = reasons.any(|it| it.news.to_string().contains(words));
     assert!(is_named || answer == Answer::Go, "{:#?}", verdict.reasons);
     // The problem concerns only this node's next boot.
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);

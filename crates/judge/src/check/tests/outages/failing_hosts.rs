@@ -16,7 +16,7 @@ fn failing_node_warns_only_if_its_vote_is_needed() {
     assert_eq!(reboot(&fixture, "pve-01").answer, Answer::Go);
 
     disk_errors(&mut fixture, "pve-02", 9);
-    expect![[r#"WARN - risky to reboot pve-01: quorum would depend on pve-02: pve-02 has disk errors; pve-02 logs "I/O error, dev sda, sector 2048 (10 times)""#]].assert_eq(&reboot(&fixture, "pve-01").sentence());
+    expect![[r#"WARN - risky to reboot pve-01: one more failure would cost quorum: pve-02 has disk errors: pve-02 logs "I/O error, dev sda, sector 2048 (10 times)""#]].assert_eq(&reboot(&fixture, "pve-01").sentence());
     assert_eq!(reboot(&fixture, "pve-02").answer, Answer::Go);
 
     let mut fixture = ordinary(5);

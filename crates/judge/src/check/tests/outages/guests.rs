@@ -18,7 +18,7 @@ fn shutdown_hands_containers_with_local_disks_to_another_node() {
         let disk = format!("rootfs: lvm:vm-{id}-disk-0");
         ha_guest(&mut fixture, "pve-01", &format!("ct:{id}"), &disk);
     }
-    expect![[r#"NO-GO CT 200 would not start on pve-02: its disk rootfs is local, and not replicated to pve-02; likewise CT 201 | 1 restarts on another node: VM 101 "web-1""#]].assert_eq(&told(&fixture, Action::Shutdown));
+    expect![[r#"NO-GO CT 200 and 1 more would not start on pve-02: its disk rootfs is local, and not replicated to pve-02 | 1 restarts on another node: VM 101 "web-1""#]].assert_eq(&told(&fixture, Action::Shutdown));
     datacenter(&mut fixture, "ha: shutdown_policy=migrate");
     expect!["GO 1 moves by HA | 2 restart on other nodes: CT 200 and CT 201"]
         .assert_eq(&told(&fixture, Action::Shutdown));
@@ -31,7 +31,7 @@ fn ha_sends_a_vm_to_a_node_with_fewer_threads_than_it_has_cores() {
     fixture.edit("pve-02", |report| {
         value(&mut report.host).cpu_threads = Some(4)
     });
-    expect!["NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: it has 8 cores, and pve-02 has 4 threads"].assert_eq(&told(&fixture, Action::Reboot));
+    expect!["NO-GO VM 101 cannot leave, so the shutdown would hang: it has 8 cores, and pve-02 has 4 threads"].assert_eq(&told(&fixture, Action::Reboot));
     // After a failed start, HA tries pve-03.
     let mut recovering = fixture.clone();
     datacenter(&mut recovering, "");
@@ -71,7 +71,7 @@ fn vms_are_on_a_bridge_that_only_their_node_has() {
         "vm:110",
         "net0: virtio,bridge=vmbr1",
     );
-    expect!["NO-GO the shutdown would hang, because VM 110 cannot leave pve-01: pve-03 does not have guest network vmbr1 | 1 moves by HA"].assert_eq(&told(&fixture, Action::Shutdown));
+    expect!["NO-GO VM 110 cannot leave, so the shutdown would hang: pve-03 does not have guest network vmbr1 | 1 moves by HA"].assert_eq(&told(&fixture, Action::Shutdown));
     add_bridge(&mut fixture, "pve-02");
     add_bridge(&mut fixture, "pve-03");
     assert_eq!(told(&fixture, Action::Shutdown), "GO 2 move by HA");
@@ -106,7 +106,7 @@ fn tagged_vm_cannot_start_where_the_bridge_is_not_vlan_aware() {
         });
         told(&fixture, Action::Reboot)
     };
-    expect!["NO-GO the shutdown would hang, because VM 101 cannot leave pve-01: pve-02 does not have guest VLAN 300 on vmbr1"].assert_eq(&judge(None));
+    expect!["NO-GO VM 101 cannot leave, so the shutdown would hang: VLAN 300 is missing on vmbr1 of pve-02"].assert_eq(&judge(None));
     assert_eq!(judge(Some("enp129s0f0np0")), judge(None));
     // The guest can start there, but such a bridge cannot show that the switch passes its VLAN.
     assert_eq!(judge(Some("nic1")), "WARN 1 moves by HA");
@@ -128,7 +128,13 @@ fn reboot_without_evacuation_freezes_the_ha_guests() {
     let frozen = reasons
         .iter()
         .find(|it| it.kind == ReasonKind::GuestsFrozen);
-    assert!(frozen.unwrap().remedy[0].contains("node-maintenance enable"));
+    assert!(
+        frozen
+            .unwrap()
+            .news
+            .step_line()
+            .contains("node-maintenance enable")
+    );
 }
 
 #[test]
@@ -153,7 +159,7 @@ fn guests_send_1500_bytes_into_a_tunnel_that_passes_1450() {
     };
     let mut fixture = migrating(network::separate());
     narrow(&mut fixture, "pve-02");
-    expect![[r#"NO-GO VM 101 "web-1" might not work on pve-02: guest network vmbr1 has an MTU of 1450 on pve-02, not 1500; a failed migration holds up the shutdown"#]].assert_eq(&told(&fixture, Action::Reboot));
+    expect![[r#"NO-GO VM 101 "web-1" might not work on pve-02: pve-02 vmbr1 has MTU 1450, but guest 102 sends 1500"#]].assert_eq(&told(&fixture, Action::Reboot));
     narrow(&mut fixture, "pve-01");
     narrow(&mut fixture, "pve-03");
     assert_eq!(told(&fixture, Action::Reboot), "GO 1 moves by HA");
@@ -199,7 +205,7 @@ fn updater_leaves_each_node_in_maintenance() {
         told(&fixture, Action::Reboot)
     };
     assert_eq!(leave_in_maintenance("pve-02"), "WARN 1 moves by HA");
-    expect![[r#"NO-GO the shutdown would hang, because VM 101 "web-1" cannot leave pve-01: no other node is available to HA"#]].assert_eq(&leave_in_maintenance("pve-03"));
+    expect![[r#"NO-GO VM 101 "web-1" cannot leave, so the shutdown would hang: no other node is available to HA"#]].assert_eq(&leave_in_maintenance("pve-03"));
 }
 
 #[test]

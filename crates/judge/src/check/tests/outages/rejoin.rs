@@ -73,7 +73,7 @@ fn check_second(fixture: &ClusterFixture, answer: Answer, words: &str) {
     let verdict = reboot(fixture, "pve-02");
     assert_eq!(verdict.answer, answer, "{}", verdict.sentence());
     let is_it =
-        |it: &Reason| it.kind == ReasonKind::WouldNotRejoin && it.text.detail().contains(words);
+        |it: &Reason| it.kind == ReasonKind::WouldNotRejoin && it.news.to_string().contains(words);
     assert!(verdict.reasons.iter().any(is_it), "{:#?}", verdict.reasons);
 }
 
@@ -572,14 +572,15 @@ fn draft_gets_the_checks_of_the_live_file() {
         });
         assert_eq!(answers(&fixture), [Answer::Go; 3]);
 
-        let mut reasons = reboot(&fixture, "pve-02").reasons.into_iter();
-        let advice = reasons.find(|reason| reason.text.headline.contains("conf.new"));
-        advice.map_or("sound".to_owned(), |reason| reason.text.to_string())
+        let mut found = fixture.problems().into_iter();
+        let advice = found.find(|found| found.news.title().contains("conf.new"));
+        advice.map_or("sound".to_owned(), |it| crate::testing::all_words(&it))
     });
     expect_test::expect![[r#"
         sound
         corosync.conf.new is not ready to be applied: its config_version is not raised
         corosync.conf.new is not ready to be applied: on pve-01..03; once it is in place, corosync.conf gives pve-02 the address 10.1.0.99 on link 1, and the cluster runs with 10.1.0.2
         corosync.conf.new is not ready to be applied: on pve-01..03; once it is in place, corosync rejects /etc/pve/corosync.conf: line 3
-        corosync.conf.new is not ready to be applied: it cannot be checked: timeout"#]].assert_eq(&lines.join("\n"));
+        corosync.conf.new is not ready to be applied: it cannot be checked: timeout"#]]
+    .assert_eq(&lines.join("\n"));
 }

@@ -439,8 +439,11 @@ fn node_can_hide_what_only_it_knows() {
         let mut fixture = situation.fixture();
         let truth = verdict(&fixture);
         assert_ne!(truth.answer, Answer::Go, "{fault:?}");
-        let mut steps = truth.reasons.iter().flat_map(|reason| &reason.remedy);
-        assert!(!steps.any(|step| step.contains("revoke")), "{fault:?}");
+        let mut steps = truth.reasons.iter().map(|reason| reason.news.step_line());
+        assert!(
+            !steps.any(|step| step.contains("revoke") || step.contains("contradict")),
+            "{fault:?}"
+        );
         fixture.edit(liar.as_str(), |report| *report = healthy);
         assert_eq!(verdict(&fixture).answer, Answer::Go, "{fault:?}");
     }

@@ -280,7 +280,7 @@ fn healthy_cluster_of_any_size_is_go() {
             assert_eq!(actual, expect, "{situation:?}: {}", verdict.sentence());
             // With three or four votes, a reboot never leaves a spare one.
             let mut kinds = verdict.reasons.iter().map(|reason| reason.kind);
-            let is_reported = kinds.any(|kind| kind == ReasonKind::NoMargin);
+            let is_reported = kinds.any(|kind| kind == ReasonKind::OneMore);
             assert_eq!(
                 is_reported,
                 !by_hand::has_margin(&situation),

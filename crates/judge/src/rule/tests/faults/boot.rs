@@ -87,7 +87,7 @@ fn reports_renamed_port_and_full_disk() {
             ..Boot::default()
         });
     });
-    expect!["warning pve-02: pve-02 would not come back from a reboot as it is: /etc/network/interfaces names ports that do not exist (enp3s0)"].assert_eq(&fixture.sentences(NODE_WOULD_NOT_RETURN));
+    expect!["warning pve-02: pve-02 would lose corosync link 0 and 2 more by a reboot or reload: its network file would be applied, but enp3s0 does not exist"].assert_eq(&fixture.sentences(NODE_WOULD_NOT_RETURN));
 }
 
 #[test]

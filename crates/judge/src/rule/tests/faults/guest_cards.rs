@@ -158,9 +158,8 @@ fn all_that_is_unproven_is_one_warning_that_can_be_accepted() {
         panic!("{}", verdict.sentence());
     };
     expect![[r#"
-        CT 101 "web-1" might lose its network if HA moves it to pve-03: pve-03, pve-04 might not carry guest network vmbr1 (no guest has got an answer through it as it is now)
-        Migrate a guest that you can do without to pve-03, and let it ping its gateway in guest network vmbr1.
-        Or accept #1: `quorate mute 1 --accept --for 30d`."#]].assert_eq(&format!("{}\n{}", warning.text, warning.remedy.join("\n")));
+        CT 101 "web-1" might have no network on pve-03: guest network vmbr1 is unproven on pve-03, pve-04: no guest has got an answer through it as it is now
+        Move a spare guest to pve-03 first, and let it ping its gateway."#]].assert_eq(&format!("{}\n{}", warning.news, warning.news.step_line()));
 
     fixture.accepted.push((NETWORK_UNPROVEN, Element::Cluster));
     assert_eq!(answer(&fixture), Answer::Go);

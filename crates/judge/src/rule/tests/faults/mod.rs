@@ -38,7 +38,9 @@ fn named_faults(fixture: &ClusterFixture) -> Vec<Finding> {
     let mut found = crate::rule::findings(&fixture.scene());
     found.retain(|found| crate::advice::all().all(|rule| rule != found.rule));
     found.sort_by_key(|found| super::all().position(|rule| rule == found.rule));
-    found.iter().for_each(|found| assert_short(found));
+    found
+        .iter()
+        .for_each(|found| assert_short(found.news.headline()));
     found
 }
 

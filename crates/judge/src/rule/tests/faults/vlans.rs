@@ -270,3 +270,23 @@ fn ignores_tie_and_switch_port_that_announces_no_vlans() {
     );
     assert!(with_announcement(3, &[]).found(VLAN_MISSING).is_empty());
 }
+
+#[test]
+fn dead_switch_claims_neither_the_guests_nor_the_changes_of_other_faults() {
+    let mut fixture = trunk(LACP);
+    fixture.edit("pve-03", |report| card(report).vlan = Some(vlan(99)));
+    fixture.advance_s(300).edit_all(|_, report| {
+        for link in value(&mut report.links) {
+            match link.name.as_str() {
+                "nic1" => link.carrier = Some(false),
+                "vmbr0" => link.mtu_bytes = Some(1_400),
+                _ => {}
+            }
+        }
+    });
+
+    let found = crate::rule::findings_of(SWITCH_DOWN, &fixture.scene());
+    assert_eq!((found[0].news.hurt.len(), found[0].changes.len()), (0, 0));
+    let found = crate::rule::findings_of(VLAN_MISSING, &fixture.scene());
+    assert_eq!(found[0].news.hurt.len(), 1);
+}
