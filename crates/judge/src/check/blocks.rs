@@ -47,7 +47,8 @@ pub enum Visibility {
 pub(super) fn name_problems(case: &Case<'_>, reasons: &mut [Reason]) {
     // Neither the holder's own work, nor the failure of the switch that is to go down, stands in the way.
     let causes = Causes::among(case.problems().filter(|found| {
-        !(found.is_plan() && case.is_holder) && !case.request.elements.contains(&found.subject)
+        let is_own_work = found.is_plan() && case.is_holder;
+        !is_own_work && !case.request.elements.contains(&found.subject)
     }));
     let root_of = |found| causes.cause_of(found).unwrap_or(found);
     let roots = Vec::from_iter(case.problems().map(|found| (found, root_of(found))));
@@ -129,7 +130,7 @@ fn tell(reason: &Reason, problem: News, cause: News) -> News {
 
     // A reset that is counting down outweighs what might happen, and a lost quorum what is milder.
     let is_worse = match problem.loss {
-        Loss::Reset => true,
+        Loss::Reset => own.loss > Loss::Reset,
         Loss::Quorum => own.loss > Loss::Node,
         _ => false,
     };
@@ -140,8 +141,10 @@ fn tell(reason: &Reason, problem: News, cause: News) -> News {
         harm: own.title(),
         loss: own.loss,
         hurt: Vec::new(),
-        // The harm has said that quorum is lost.
         cause: match (own.loss, cause.loss) {
+            // The deadline must not get lost.
+            _ if problem.loss == Loss::Reset => problem.as_cause(),
+            // The harm has said that quorum is lost.
             (Loss::Quorum, Loss::Quorum) => cause.cause,
             _ => cause.as_cause(),
         },

@@ -245,7 +245,9 @@ impl<'a> Case<'a> {
             matches!(stake, Stake::Cluster | Stake::Regrouping(_))
                 && !self.node(name).is_some_and(is_quorate)
         };
-        self.cause(is_out)
+        // A dead switch has the vote of a dead node at stake too, without being its cause.
+        self.cause(|found, stake| is_out(found, stake) && found.subject.node() == Some(name))
+            .or_else(|| self.cause(is_out))
             .or_else(|| self.problems().find(silences))
             .or_else(|| self.cause(unsettles))
     }

@@ -288,11 +288,10 @@ fn remaining_partition<'a>(
                 Some(name) if are_all_there => OnVotes::QdeviceOn(name, Some(outcome)),
                 _ => OnVotes::TooFew(case.request, outcome, largest, are_all_there),
             };
-            let cause = case.cause(|_, stake| match are_all_there {
-                true => is_spare_link(case, stake),
-                false => is_vote(stake),
-            });
-            let cause = cause.or_else(|| broken_mesh_cable(case, outcome));
+            let cause = case.cause(|_, stake| is_spare_link(case, stake));
+            let cause = cause
+                .or_else(|| case.cause(|_, stake| !are_all_there && is_vote(stake)))
+                .or_else(|| broken_mesh_cable(case, outcome));
             let reason = Reason::blocker(ReasonKind::VotesShort, Element::Cluster, words);
             reasons.push(reason.sharing(ReasonKind::VotesShort).caused_by(cause));
             return None;
@@ -352,7 +351,7 @@ fn is_spare_link(case: &Case<'_>, stake: &Stake) -> bool {
     };
     let has_lost_path = need.ports().any(|port| port.state == PathState::Down)
         || case.health.state(&need.on(name)) == State::Broken;
-    has_lost_path && !case.request.elements.is_empty()
+    has_lost_path && !case.is_out(name) && !case.request.elements.is_empty()
 }
 
 /// Returns a note if quorum would not survive the failure of one more node.

@@ -1,6 +1,6 @@
 //! The objections about a target's return, about missing readings, and about other people's work.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 
 use facts::name::list::listed;
 use facts::name::{NodeName, first_few};
