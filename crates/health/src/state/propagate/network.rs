@@ -10,7 +10,7 @@ use crate::element::Element;
 use crate::element::purpose::Purpose;
 use crate::fault::*;
 use crate::state::{Health, State};
-use crate::topology::{Graph, Need};
+use crate::topology::{Graph, Need, PathState};
 use crate::world::{PortSignal, World, configured};
 
 /// Returns the further elements whose state is lowered by a fault that leaves `at` in this `state`.
@@ -177,6 +177,9 @@ impl Health<'_> {
                 continue;
             }
 
+            if self.has_outlived(name, &ports) {
+                continue;
+            }
             spread.found.effects.insert(Element::Node(name.clone()));
             // Losing nodes goes beyond losing a switch, so its maintenance must not hide that.
             if switch.symptom == SwitchSymptom::AllLinksLost {
@@ -202,6 +205,19 @@ impl Health<'_> {
             }
             spread.found.ends_with = Some(Element::Cluster);
         }
+    }
+
+    /// Whether a silent node last reported these ports as down, and a corosync link that needs none
+    /// of them. Something else has happened to it since.
+    fn has_outlived(&self, name: &NodeName, ports: &[&IfaceName]) -> bool {
+        let Some(node) = self.world.graph.nodes.get(name) else {
+            return false;
+        };
+        let mut lost = ports.iter().map(|port| node.ports.get(*port));
+        let links = node.needs.iter().filter(|need| need.is_corosync());
+        let mut link_ports = links.flat_map(Need::ports);
+        lost.all(|port| port.is_some_and(|port| port.state == PathState::Down))
+            && link_ports.any(|port| port.state == PathState::Up)
     }
 
     /// Returns the storages and gateways that fell silent for a node when one of these ports lost its link.
