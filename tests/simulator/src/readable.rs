@@ -24,7 +24,7 @@ pub struct PrintedVerdict<'a> {
     pub text: &'a str,
     /// The harm of each reason that speaks against the action, and whether it decides the answer.
     pub harms: Vec<(&'a str, bool)>,
-    /// Names the parts that are really at fault.
+    /// Names the parts that are at fault, suspected or changed, besides those that the text blames.
     pub faults: &'a str,
 }
 
@@ -55,6 +55,8 @@ impl PrintedVerdict<'_> {
             }
         }
 
+        // That sentence names a second suspect.
+        let text = text.replace(" It can also be ", "\n");
         let (steps, others): (Vec<_>, Vec<_>) =
             text.lines().partition(|it| it.starts_with("  do  "));
         let others = others.concat() + self.faults;
@@ -62,12 +64,12 @@ impl PrintedVerdict<'_> {
         let unbracketed = steps.iter().flat_map(|it| it.split(['(', ')']).step_by(2));
         let mut named = unbracketed.flat_map(|text| text.split([' ', ',', '.', '/', '`']));
         let is_part = |word: &str| {
-            ["sw-", "nic", "bond", "vmbr"]
-                .iter()
-                .any(|it| word.starts_with(it))
+            let kind = word.trim_end_matches(|it: char| it.is_ascii_digit());
+            word.starts_with("sw-")
+                || (kind != word && ["nic", "eno", "bond", "vmbr"].contains(&kind))
         };
         named
-            .any(|word| is_part(word) && word != "bond" && !others.contains(word))
+            .any(|word| is_part(word) && !others.contains(word))
             .then_some("has a step about a part that it does not suspect")
     }
 }

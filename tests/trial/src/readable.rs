@@ -3,8 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
+use site::Event;
 use site::readable::{PrintedVerdict, repeats_a_clause};
 
+use crate::action::Action;
 use crate::plan::FailureKind;
 use crate::record::{Answer, MessageKind, Need, Phase, Record};
 use crate::replay::{Replay, SentMessage};
@@ -58,16 +60,36 @@ pub(crate) fn flaws(record: &Record, replay: &Replay) -> Vec<String> {
 }
 
 fn verdict_flaw(record: &Record) -> Option<&'static str> {
-    let (verdict, trial) = (&record.verdict, &record.trial);
+    let verdict = &record.verdict;
     let objections = verdict.reasons.iter().filter(|it| it.answer != Answer::Go);
     let printed = PrintedVerdict {
         text: &verdict.text,
         harms: objections
             .map(|it| (&*it.headline, it.answer == verdict.answer))
             .collect(),
-        faults: &String::from_iter(trial.events.iter().map(ToString::to_string)),
+        faults: &parts_in_question(record),
     };
     printed.flaw()
+}
+
+/// Names the parts that are faulty, that a reason suspects, or that the action changes.
+fn parts_in_question(record: &Record) -> String {
+    let (site, events) = (&record.trial.site, &record.trial.events);
+    let mut parts = Vec::from_iter(events.iter().map(ToString::to_string));
+    for event in events {
+        if let Event::Switch(_, name) = event {
+            parts.extend(site.ports_of(name).into_iter().map(|port| port.card));
+        }
+    }
+
+    let reasons = record.verdict.reasons.iter();
+    let objections = reasons.filter(|it| it.answer != Answer::Go);
+    parts.extend(objections.filter_map(|it| Some(it.subject.as_ref()?.label.clone())));
+    if let Action::Apply(_, change) | Action::RebootInto(_, change) = &record.trial.action {
+        let edits = site.changes.get(change).into_iter().flatten();
+        parts.extend(edits.map(|(old, new)| format!("{old} {new}")));
+    }
+    parts.join(" ")
 }
 
 /// Returns the section of the scoreboard about the verdicts of the saved trials.

@@ -272,7 +272,10 @@ async fn query_falls_back_to_another_node_if_the_first_is_silent() {
 async fn third_node_is_asked_if_two_disagree() {
     let cluster = FakeCephCluster::of(Reply::No, Reply::Yes).await;
     let verdict = begin(&cluster, cluster.ask().await).await.verdict.unwrap();
-    expect!["Ceph says that monitor pve-01 cannot stop now: it does not say why; the other nodes contradict pve-02"].assert_eq(&verdict.summary);
+    expect![
+        "Ceph would block its clients: Ceph refuses to stop monitor pve-01: it does not say why"
+    ]
+    .assert_eq(&verdict.summary);
 }
 
 #[tokio::test(start_paused = true)]

@@ -55,6 +55,13 @@ fn lossy_port_beside_a_loose_cable_is_a_warning() {
 }
 
 #[test]
+fn node_that_dies_after_a_switch_is_a_problem_of_its_own() {
+    let events = ["switch sw-b loses power", "node pve-05 loses power"];
+    let text = printed(&lab(&demo(), &events), &Work::Reboot(Node(1)));
+    assert!(text.contains("pve-05 is down or cut off (#3)"), "{text}");
+}
+
+#[test]
 fn each_pair_of_the_demos_faults_gets_short_answers() {
     let faults = [
         ("switch sw-b loses power", 2),

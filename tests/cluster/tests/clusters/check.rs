@@ -42,7 +42,8 @@ fn check_command_explains_unknown_and_no_go_verdicts() {
         (Some(3), &"UNKNOWN".into())
     );
     let headline = verdict["headline"].as_str().unwrap();
-    assert_eq!(first, format!("UNKNOWN - {headline}"));
+    let harm = verdict["reasons"][0]["headline"].as_str().unwrap();
+    assert_eq!(first, format!("UNKNOWN - {headline}: {harm}"));
     let promise = &verdict["promises"][3];
     assert_eq!(
         (&promise["promise"], &promise["answer"]),

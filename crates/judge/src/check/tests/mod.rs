@@ -149,7 +149,8 @@ fn every_healthy_node_is_safe_to_reboot() {
                 "weak-point",
                 "votes",
                 "network-kept",
-                "guests-stop"
+                "guests-stop",
+                "never-checked"
             ]
         );
         assert_eq!(verdict.not_checked, [""; 0]);

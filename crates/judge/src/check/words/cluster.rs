@@ -82,7 +82,7 @@ impl From<OnVotes<'_>> for Words {
                     "{names} can keep its links up and pass nothing while it boots"
                 ))
                 .harm(outcome.quorum_loss(), harm)
-                .look("Pull its cables, or shut its ports down, before it starts again.")
+                .look("Once it is off, keep its cables out or its ports down until it has booted.")
             }
             OnVotes::QdeviceOn(node, outcome) => {
                 let words = Self::new(format!("qnetd seems to run on {node}"))

@@ -49,9 +49,12 @@ impl From<OnNetwork<'_>> for Words {
             }
             OnNetwork::ServerUnplaced(request, what_if, group, unplaced) => {
                 let (servers, names) = (enumerated(&group.first.servers), request.names());
-                Self::new(format!("{servers} might be plugged only into {names}"))
-                    .harm(rank(group), what_if.describe_loss(group, &unplaced.losses))
-                    .look(unplaced.remedy())
+                let purpose = &group.first.purpose;
+                Self::new(format!(
+                    "{purpose} ({servers}) might be plugged only into {names}"
+                ))
+                .harm(rank(group), what_if.describe_loss(group, &unplaced.losses))
+                .look(unplaced.remedy())
             }
             OnNetwork::NeedsUnknown(nodes) => {
                 let nodes = listed(nodes);
@@ -176,8 +179,11 @@ fn step_to_prove(world: &World<'_>, node: &FreshNode<'_>, path: &Unproven) -> St
     let frames = node.tests().and_then(|tests| tests.frames.as_ref());
     let mut tested = frames.into_iter().flat_map(|frames| &frames.ports);
     Step::Look(match (path.proof, path.stack.ports.as_slice()) {
-        (Proof::GuestsUnanswered, _) => format!("Let a guest there on {name} ping its gateway."),
-        (Proof::FailedMove, _) => format!("Check the switch port and the packet filter of {name}."),
+        (Proof::GuestsUnanswered | Proof::FailedMove, _) => {
+            format!(
+                "Check the switch port and the packet filter of {name}, and the guests' gateway."
+            )
+        }
         (Proof::SizeUntested(_), _) => "Allow UDP port 9 to the storage server, or 7460 to 7468 \
             between the nodes. Then run `quorate network test`."
             .to_owned(),

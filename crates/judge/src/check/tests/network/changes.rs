@@ -134,7 +134,7 @@ fn changes_that_break_a_need_are_refused() {
         pve-02 would lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change has `bridge-vids 50` for vmbr0, so bond0 does not carry VLAN 30
         pve-02 would lose storage nas by a reboot or reload: its pending change has `iface bond0.41`, so the traffic is in VLAN 41, unlike on the other nodes
         pve-02 would lose storage nas by a reboot or reload: its pending change has `mtu 1500` for bond0, so the MTU is 1500 instead of 9000, unlike on the other nodes
-        pve-02 would lose nothing by a reboot or reload: its pending change has `address 10.40.0.3/24` for bond0.40, but 10.40.0.3 belongs to pve-03
+        pve-02 would lose a network by a reboot or reload: its pending change has `address 10.40.0.3/24` for bond0.40, but 10.40.0.3 belongs to pve-03
         pve-02 would lose storage nas and 6 more by a reboot or reload: its pending change has `bond-mode balance-rr` for bond0, so LACP is off, although the switch expects it
         pve-02 would lose guest VLAN 30 on vmbr0 by a reboot or reload: its pending change lacks `auto vmbr0`, so vmbr0 is missing
         pve-02 would lose storage nas and 6 more by a reboot or reload: its pending change has `bond-slaves nic8 nic9` for bond0, but nic8 does not exist

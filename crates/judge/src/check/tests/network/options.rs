@@ -215,9 +215,9 @@ fn only_a_change_of_an_unknown_option_counts() {
     }
     expect![[r#"
         GO: 2 of 3 votes remain, 2 needed
-        WARN: pve-02 might lose nothing: in its pending change, `bridge-mcsnoop 1` on vmbr0 has an unknown effect
-        WARN: pve-02 might lose nothing: in its pending change, removing `bridge-mcsnoop 0` from vmbr0 has an unknown effect
-        WARN: pve-02 might lose nothing: in its pending change, `post-up ethtool ...` on vmbr0 has an unknown effect"#]].assert_eq(&lines.join("\n"));
+        WARN: pve-02 might lose a network by a reboot or reload: in its pending change, `bridge-mcsnoop 1` on vmbr0 has an unknown effect
+        WARN: pve-02 might lose a network by a reboot or reload: in its pending change, removing `bridge-mcsnoop 0` from vmbr0 has an unknown effect
+        WARN: pve-02 might lose a network by a reboot or reload: in its pending change, `post-up ethtool ...` on vmbr0 has an unknown effect"#]].assert_eq(&lines.join("\n"));
 }
 
 #[test]
