@@ -1,5 +1,6 @@
 //! The simulated sites of the fleet: clusters that only report, and the demo's, which also plays events.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -83,8 +84,14 @@ pub(crate) fn demo_site(nodes: usize, min_guests: usize) -> Result<Site> {
     let mut site = Site::parse(DEMO)?;
     site.nodes = nodes;
     // As in a real cluster, the agents see that guests get answers.
+    let mut gateways = BTreeSet::new();
     for group in site.guests.values_mut() {
-        group.busy = true;
+        let vlan = group.tag.unwrap_or_default();
+        (group.busy, group.gateway) = (true, Some(format!("10.{vlan}.0.1")));
+        gateways.insert((vlan, format!("10.{vlan}.0.1/24")));
+    }
+    if let Some(router) = site.hosts.get_mut("router") {
+        router.addresses.extend(gateways);
     }
 
     let mut missing = min_guests.saturating_sub(site.guests().len());
