@@ -177,10 +177,9 @@ impl Health<'_> {
                 continue;
             }
 
-            if self.has_outlived(name, &ports) {
-                continue;
+            if !self.has_outlived(name, &ports) {
+                spread.found.effects.insert(Element::Node(name.clone()));
             }
-            spread.found.effects.insert(Element::Node(name.clone()));
             // Losing nodes goes beyond losing a switch, so its maintenance must not hide that.
             if switch.symptom == SwitchSymptom::AllLinksLost {
                 spread.found.shows_at.insert(Element::Node(name.clone()));
