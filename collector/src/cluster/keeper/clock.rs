@@ -7,8 +7,14 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::HEARTBEAT_MS;
+
 /// The length of one measuring interval. A clock offset stays in use for one to two intervals.
 const BUCKET_MS: u64 = 300_000;
+/// After so many heartbeats that look late but were answered at once, the node had been paused. The
+/// first one that is really held up does not know that yet.
+const BEATS_AFTER_PAUSE: u8 = 3;
+const SHORTEST_PAUSE_MS: i64 = 1_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BootClock {
@@ -20,6 +26,9 @@ pub(super) struct BootClock {
     /// When the last `Welcome` message was sent to the agent. Cleared when its next message
     /// arrives.
     welcomed_ms: Option<u64>,
+    /// Counts towards [`BEATS_AFTER_PAUSE`].
+    #[serde(default)]
+    late_beats: u8,
 }
 
 impl BootClock {
@@ -31,6 +40,7 @@ impl BootClock {
             smallest_before_ms: difference,
             max_transit_ms: None,
             welcomed_ms: None,
+            late_beats: 0,
         }
     }
 
@@ -59,6 +69,25 @@ impl BootClock {
     pub(super) fn record_round_trip(&mut self, round_trip_us: u32) {
         if round_trip_us > 0 {
             self.max_transit_ms = Some(i64::from(round_trip_us.div_ceil(1000)));
+        }
+    }
+
+    /// Starts anew if the node's uptime has stood still, as in a paused virtual machine (machine `pause`).
+    /// Its messages then look late, but unlike late ones they are answered at once.
+    pub(super) fn notice_pause(&mut self, mono_ms: u64, boottime_ms: u64, unanswered_ms: u32) {
+        let delay_ms = self.extra_delay_ms(mono_ms, boottime_ms);
+        let looks_late = delay_ms > self.max_transit_ms.unwrap_or_default() + SHORTEST_PAUSE_MS;
+        if !looks_late || unanswered_ms > HEARTBEAT_MS * 3 / 2 {
+            self.late_beats = 0;
+            return;
+        }
+
+        self.late_beats += 1;
+        if self.late_beats >= BEATS_AFTER_PAUSE {
+            *self = Self {
+                max_transit_ms: self.max_transit_ms,
+                ..Self::new(mono_ms, boottime_ms)
+            };
         }
     }
 
@@ -97,6 +126,24 @@ mod tests {
         clock.record_welcome_sent(6_500);
         clock.record_arrival(7_500, 6_000);
         assert!(clock.to_collector_ms(6_000) <= 7_000);
+    }
+
+    #[test]
+    fn pause_is_told_from_a_slow_network() {
+        // Five heartbeats arrive 200 s later than their uptime suggests.
+        let delay_after = |round_trip_us, unanswered_ms: fn(u32) -> u32| {
+            let mut clock = BootClock::new(1_000, 1_000);
+            for beat in 1..=5 {
+                let uptime = u64::from(1_000 + beat * 2_000);
+                clock.record_arrival(uptime + 200_000, uptime);
+                clock.record_round_trip(round_trip_us);
+                clock.notice_pause(uptime + 200_000, uptime, unanswered_ms(beat));
+            }
+            clock.extra_delay_ms(211_000, 11_000)
+        };
+        assert_eq!(delay_after(900, |_| 2_000), 0);
+        assert_eq!(delay_after(900, |beat| beat * 2_000), 200_000);
+        assert_eq!(delay_after(200_000_000, |_| 2_000), 200_000);
     }
 
     #[test]

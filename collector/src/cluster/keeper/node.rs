@@ -268,6 +268,7 @@ impl NodeState {
     ) {
         if let Some((_, clock)) = &mut self.boot {
             clock.record_round_trip(heartbeat.round_trip_us);
+            clock.notice_pause(now.mono_ms, sent_boottime_ms, heartbeat.unanswered_ms);
         }
 
         for (family, age_s) in &heartbeat.ages_s {
