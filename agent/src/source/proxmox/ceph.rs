@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use facts::name::NodeName;
 use facts::parse::ceph;
-use facts::proxmox::ceph::{Ceph, DaemonKind, LocalCeph};
+use facts::proxmox::ceph::{Ceph, CephNetworks, DaemonKind, LocalCeph};
 use facts::report::read_error::ReadError;
 use facts::report::reading::Reading;
 use facts::text::Parsed;
@@ -173,10 +173,15 @@ fn is_cephadm_slice(name: &str) -> bool {
 /// Returns [`local_daemons`] with their networks. [`collect`] reports an unreadable ceph.conf.
 pub(crate) fn local_daemons_with_networks(host: &Host) -> Option<Box<LocalCeph>> {
     let mut local = local_daemons(host)?;
-    if let Some(text) = read_ceph_conf(host, &mut ReadingBuilder::default()) {
-        local.networks = ceph::conf::parse(&text.text).value;
-    }
+    local.networks = networks(host);
     Some(Box::new(local))
+}
+
+pub(crate) fn networks(host: &Host) -> CephNetworks {
+    let text = read_ceph_conf(host, &mut ReadingBuilder::default());
+    text.map_or_else(CephNetworks::default, |it| {
+        ceph::conf::parse(&it.text).value
+    })
 }
 
 fn read_ceph_conf(host: &Host, builder: &mut ReadingBuilder) -> Option<RawText> {

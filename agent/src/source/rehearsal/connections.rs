@@ -12,11 +12,13 @@ use std::time::{Duration, Instant};
 use facts::parse::proc::{TcpConnection, tcp_connections};
 use facts::proxmox::storage::{StorageConfig, StorageKind};
 use facts::system::rehearsal::{BlockedConnection, Service};
+use ipnet::IpNet;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use socket2::{Domain, Socket, Type};
 
 use crate::host::Host;
 use crate::source::corosync::conf;
+use crate::source::network::routes;
 use crate::source::proxmox::{ceph, storage};
 use crate::source::reading_builder::ReadingBuilder;
 
@@ -35,7 +37,10 @@ const TIMEOUT: Duration = Duration::from_millis(2_500);
 /// The services that the node is configured to use.
 #[derive(Default)]
 struct Services {
-    has_ceph: bool,
+    /// Ceph's networks, and the monitors of a Ceph outside the cluster.
+    ceph: Vec<IpNet>,
+    /// By default it is among those of Ceph, and the collector can run on one of Ceph's nodes.
+    collector_port: Option<u16>,
     has_qdevice: bool,
     /// The storage on each server.
     servers: BTreeMap<IpAddr, String>,
@@ -44,8 +49,10 @@ struct Services {
 impl Services {
     fn read(host: &Host, storages: &[StorageConfig], builder: &mut ReadingBuilder) -> Self {
         let conf = conf::parse_any_copy(host);
+        let networks = ceph::networks(host);
         let mut services = Self {
-            has_ceph: ceph::is_set_up(host),
+            ceph: [networks.public, networks.cluster].concat(),
+            collector_port: routes::collector_port(),
             has_qdevice: conf.is_some_and(|conf| conf.quorum.device.is_some()),
             servers: BTreeMap::new(),
         };
@@ -53,14 +60,13 @@ impl Services {
         let mut storages = storages.to_vec();
         storage::add_mounted_servers(host, &mut storages);
         for storage in storages.iter().filter(|storage| !storage.disabled) {
-            if matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs) {
-                services.has_ceph = true;
-                continue;
-            }
-
             let names = Vec::from_iter(storage.hosts().map(str::to_owned));
             let addresses = builder.or_record_error(&storage.id, host.resolve(names));
             for address in addresses.into_iter().flatten() {
+                if matches!(storage.kind, StorageKind::Rbd | StorageKind::Cephfs) {
+                    services.ceph.push(address.into());
+                    continue;
+                }
                 services
                     .servers
                     .entry(address)
@@ -71,10 +77,12 @@ impl Services {
     }
 
     fn at(&self, server: SocketAddr) -> Option<Service> {
+        let is_of_ceph = self.ceph.iter().any(|it| it.contains(&server.ip()));
         match server.port() {
             SSH_PORT => None,
+            port if Some(port) == self.collector_port => None,
             QNETD_PORT if self.has_qdevice => Some(Service::Qdevice),
-            port if self.has_ceph
+            port if is_of_ceph
                 && (MONITOR_PORTS.contains(&port) || DAEMON_PORTS.contains(&port)) =>
             {
                 Some(Service::Ceph)
@@ -225,8 +233,20 @@ mod tests {
         let all = all.map(|end| to(&format!("10.0.0.{end}")));
         assert_eq!(choose(&all, &services), [all[6]]);
 
-        (services.has_ceph, services.has_qdevice) = (true, true);
+        services.ceph.push("10.0.0.0/29".parse().unwrap());
+        services.has_qdevice = true;
         assert_eq!(choose(&all, &services), [all[1], all[0], all[4], all[6]]);
+    }
+
+    #[test]
+    fn neither_the_collector_nor_a_stranger_is_ceph() {
+        let services = Services {
+            ceph: vec!["10.0.0.0/24".parse().unwrap()],
+            collector_port: Some(7_460),
+            ..Services::default()
+        };
+        let all = ["10.0.0.2:7460", "10.0.0.2:6800", "10.9.0.1:7000"].map(to);
+        assert_eq!(choose(&all, &services), [all[1]]);
     }
 
     #[test]
