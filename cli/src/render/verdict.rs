@@ -68,8 +68,7 @@ mod tests {
                         if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back: VM 100 "guest100"
-              return    not checked: too little is known about the kernel and corosync files
-                        nothing is wrong with the network files, packages and disk space
+              return    not checked: too little is known about the kernel, changes since the boot and corosync files
               note  the clock is not synchronised on pve-01..03
               this answer is valid for 30 s
         "#]]
@@ -84,8 +83,7 @@ mod tests {
                         if another node fails meanwhile, quorum is lost
               network   no other node depends on pve-02
               guests    1 stays down until its node is back: VM 100 "guest100"
-              return    not checked: too little is known about the kernel and corosync files
-                        nothing is wrong with the network files, packages and disk space
+              return    not checked: too little is known about the kernel, changes since the boot and corosync files
               note  the clock is not synchronised on pve-01..03
               note  some guests have no recent backup
                     Add them to a backup job. Quorate does not see backups made by other tools.

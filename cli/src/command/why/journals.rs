@@ -47,6 +47,7 @@ const SURVEY: &str = r#"journalctl -q --no-pager --list-boots -o json | sed 's/^
     grep -aE '^[^ ]+ [^ ]+ (install|upgrade|remove) ' | tail -n 5000 | sed 's/^/dpkg /'
   cat /var/log/pve/tasks/index.1 /var/log/pve/tasks/index | tail -n 5000 | sed 's/^/index /'
   head -n 1000 /var/log/pve/tasks/active | sed 's/^/active /'
+  find /var/lib/systemd/pstore -name dmesg.txt -printf '\npanic %Ts ' -exec grep -aom1 'Kernel panic - .*' {} ';'; echo
 } 2>/dev/null
 "#;
 

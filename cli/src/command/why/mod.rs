@@ -43,8 +43,8 @@ const NAMES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Show what happened: outages, restarts, past problems, events
 ///
-/// Finds the outages and explains each: the probable cause, what became of each node, what had changed, and what to
-/// do. Root on a node needs no collector: it reads all nodes' journals over the cluster's own ssh, even for the time
+/// Finds the outages and says of each what became of the nodes, the probable cause, and what to do.
+/// Root on a node needs no collector: it reads all nodes' journals over the cluster's own ssh, even for the time
 /// before Quorate was installed.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
@@ -82,6 +82,9 @@ pub(crate) struct Args {
     pub(super) follow: bool,
     #[command(flatten)]
     pub(super) cluster: ClusterArg,
+    /// Also show each outage's timeline, the unusual lines, what had changed, and what was not read
+    #[arg(short, long, conflicts_with_all = ["events", "problems"])]
+    verbose: bool,
     /// Read only this node's journal, and ask no collector
     #[arg(long, conflicts_with_all = ["events", "lines", "follow"])]
     local: bool,
@@ -135,7 +138,7 @@ pub(crate) fn run(args: &Args) -> ExitCode {
     let report = build_post_mortem(args);
     let text = report.map(|report| {
         args.output
-            .format(&report, || render_post_mortem(&report, width))
+            .format(&report, || render_post_mortem(&report, args.verbose, width))
     });
     answer::print(text, args.output.json)
 }
@@ -315,20 +318,33 @@ fn add_private_names(records: &mut Records) {
     }
 }
 
-fn render_post_mortem(report: &PostMortem, width: usize) -> String {
+fn render_post_mortem(report: &PostMortem, is_verbose: bool, width: usize) -> String {
     let mut text = terminal::styled(HEAD, &report.summary, 2, Some(width));
     for outage in &report.outages {
         let style = if outage.is_planned { HEAD } else { BAD };
-        let title = format!("{}  {}", outage.label, outage.headline);
+        let title = format!("{}  {}; {}", outage.label, outage.headline, outage.outcome);
         text.push('\n');
         text += &terminal::styled(style, &title, 2, Some(width));
-        for section in &outage.sections {
+
+        for (label, lines) in [("why", &outage.why[..]), ("do", outage.step.as_slice())] {
+            for (index, line) in lines.iter().enumerate() {
+                let label = if index == 0 { label } else { "" };
+                let mark = if line.is_quote { "> " } else { "" };
+                let row = format!("  {label:5}{mark}{}", line.text);
+                text += &terminal::styled(PLAIN, &row, 7 + mark.len(), Some(width));
+            }
+        }
+        for section in outage.details.iter().filter(|_| is_verbose) {
             text += &render_section(section, 2, width);
         }
     }
 
-    for section in &report.sections {
+    let details = report.details.iter().filter(|_| is_verbose);
+    for section in report.sections.iter().chain(details) {
         text += &render_section(section, 0, width);
+    }
+    if !is_verbose {
+        text += "\nThe timelines, and what was read: -v\n";
     }
     text
 }

@@ -21,6 +21,8 @@ pub struct NodePast {
     pub boots: Vec<Boot>,
     pub packages: Vec<PackageChange>,
     pub tasks: Vec<PastTask>,
+    /// The reasons in the kernel's crash dumps, each with the time at which the next boot saved it.
+    pub panics: Vec<(Timestamp, String)>,
     /// The lines that stand for several, by their cursor.
     pub folds: BTreeMap<String, Fold>,
     /// How far the node's clock is ahead of ours now.

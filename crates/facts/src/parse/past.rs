@@ -8,6 +8,7 @@
 //! | `zone` | the name of the node's time zone |
 //! | `dpkg` | a line of `/var/log/dpkg.log` |
 //! | `index`, `active` | a line of that file in `/var/log/pve/tasks` |
+//! | `panic` | the time in seconds at which a crash dump was saved, and its line with the panic's reason |
 //! | `fold` | the cursor of an entry, how many lines it stands for, and their span in milliseconds |
 //! | `cut` | the time in seconds before which lines are missing |
 
@@ -48,6 +49,7 @@ pub fn parse(text: &str, zone: &TimeZone) -> Option<NodePast> {
         boots: parse_boots(tagged(text, "boots").next()?)?,
         packages: packages.collect(),
         tasks: parse_past_tasks(text),
+        panics: tagged(text, "panic").filter_map(parse_panic).collect(),
         is_read: true,
         folds: tagged(text, "fold").filter_map(parse_fold).collect(),
         volatile_since: tagged(text, "volatile").find_map(parse_seconds),
@@ -58,6 +60,11 @@ pub fn parse(text: &str, zone: &TimeZone) -> Option<NodePast> {
 
 fn parse_seconds(text: &str) -> Option<Timestamp> {
     Timestamp::from_second(text.parse().ok()?).ok()
+}
+
+fn parse_panic(line: &str) -> Option<(Timestamp, String)> {
+    let (seconds, reason) = line.split_once(' ').filter(|(_, it)| !it.is_empty())?;
+    Some((parse_seconds(seconds)?, reason.to_owned()))
 }
 
 fn parse_fold(line: &str) -> Option<(String, Fold)> {

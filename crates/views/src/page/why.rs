@@ -131,6 +131,7 @@ mod tests {
             ..Line::new("</code><script>\x1b[2J\u{202e}")
         };
         let html = render(&PostMortem {
+            details: Vec::new(),
             summary: "<link>".to_owned(),
             outages: Vec::new(),
             sections: vec![Section {

@@ -84,7 +84,7 @@ fn why_reads_all_journals_over_ssh() {
     let printed = text(&quorate(
         &rack,
         "pve-01",
-        &["why", "--html", "/run/why.html"],
+        &["why", "-v", "--html", "/run/why.html"],
     ));
     let html = shell(&rack, "pve-01", "cat /run/why.html");
     assert!(printed.lines().all(|line| line.chars().count() <= 80));
@@ -96,8 +96,11 @@ fn why_reads_all_journals_over_ssh() {
         );
     }
     assert!(!html.contains("<script"));
+    let brief = text(&quorate(&rack, "pve-01", &["why"]));
+    assert!(brief.lines().count() <= 30, "{brief}");
+    assert_eq!(brief.matches("\n  do   ").count(), 3, "{brief}");
 
-    let args = ["why", "--anonymize", "--html", "/run/why.html"];
+    let args = ["why", "-v", "--anonymize", "--html", "/run/why.html"];
     let public =
         text(&quorate(&rack, "pve-01", &args)) + &shell(&rack, "pve-01", "cat /run/why.html");
     assert!(public.contains("node-3 was fenced"), "{public}");

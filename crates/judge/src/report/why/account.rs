@@ -1,20 +1,20 @@
-//! Writes the account of one outage. What the journals show, what is inferred and what is unknown
-//! each have their own section.
+//! Writes the account of one outage: its cause and one step, and then the details.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use facts::journal::Ending;
+use facts::journal::{Ending, JournalEvent};
 use facts::name::NodeName;
 use facts::name::list::listed;
+use facts::shell;
 
 use super::ailment::Ailment;
-use super::cause;
+use super::cause::{self, Kind, Onset};
 use super::changes::{self, RECENT_DAYS};
-use super::clock::{DAY, MINUTE, Ms, timestamp};
-use super::outage::{Case, Fate, LEAD, Outage, was_running};
+use super::clock::{DAY, MINUTE, Ms, SECOND, timestamp};
+use super::outage::{Case, Fate, LEAD, Outage, PAUSE, was_running};
 use super::report::{Account, Line, sections};
-use super::timeline::{LEAVING, What};
-use super::{Analysis, DATE, words};
+use super::timeline::{BOOTING, LEAVING, What};
+use super::{Analysis, DATE, unusual, words};
 use health::words::format_duration;
 
 /// The most steps of a timeline. Those in the middle are left out.
@@ -28,29 +28,38 @@ pub(super) struct Writer<'a> {
 impl Writer<'_> {
     pub(super) fn account(&self) -> Account {
         let (analysis, outage) = (self.analysis, self.outage);
-        let parts = if outage.is_planned() {
-            sections([
-                ("What became of the nodes", self.fate_lines()),
-                ("What had changed", self.recent_change_lines()),
-            ])
-        } else {
-            sections([
-                ("Why (inferred)", self.inference_lines()),
-                ("What the journals show", self.timeline_lines()),
-                ("What became of the nodes", self.fate_lines()),
-                ("Unusual lines", self.unusual_lines()),
-                ("Unknown", self.open_question_lines()),
-                ("What had changed", self.recent_change_lines()),
-                ("What to do", self.remedy()),
-            ])
+        let cases = outage.fates();
+        let outcome = match outage.end_of(&cases) {
+            Some(until) => format!("back after {}", format_duration(until - outage.at)),
+            None => "no journal shows a return".to_owned(),
         };
-        Account {
+        let mut account = Account {
             at: timestamp(outage.at),
             label: analysis.format_local_time(outage.at, DATE),
             headline: words::headline(outage),
+            outcome,
             is_planned: outage.is_planned(),
-            sections: parts,
+            why: Vec::new(),
+            step: None,
+            details: Vec::new(),
+        };
+
+        let fates = ("What became of the nodes", self.fate_lines());
+        let changes = ("What had changed", self.recent_change_lines());
+        if outage.is_planned() {
+            account.details = sections([fates, changes]);
+            return account;
         }
+
+        let (why, step) = self.cause_and_step();
+        (account.why, account.step) = (why, Some(step));
+        account.details = sections([
+            ("What the journals show", self.timeline_lines()),
+            fates,
+            ("Unusual lines", self.unusual_lines()),
+            changes,
+        ]);
+        account
     }
 
     fn format_time(&self, at: Ms) -> String {
@@ -142,6 +151,17 @@ impl Writer<'_> {
             }
         }
 
+        let fenced = self.outage.cases.iter();
+        let fenced = fenced.filter(|it| matches!(it.fate, Fate::Ended(Ending::ProbablyFenced(_))));
+        let fenced = BTreeSet::from_iter(fenced.map(|case| &case.node));
+        if !fenced.is_empty() {
+            lines.push(Line::new(format!(
+                "The fence of {}: HA was armed and cut off, and the journal ends by the time that \
+                 the watchdog was due. The watchdog's own lines often do not reach the disk.",
+                listed(fenced)
+            )));
+        }
+
         let unaffected = self.unaffected_nodes();
         if !unaffected.is_empty() {
             let nodes = listed(unaffected);
@@ -187,6 +207,10 @@ impl Writer<'_> {
         };
 
         let mut lines = vec![Line::new(format!("{text}. {outcome}."))];
+        if first.is_unseen_end() {
+            let when = "The exact time lies between the last line and the boot.";
+            lines.push(Line::new(when));
+        }
         if let Some(end) = &first.end
             && let Some(line) = &end.evidence
         {
@@ -220,91 +244,142 @@ impl Writer<'_> {
             })
     }
 
-    /// Lists the conclusions that no journal line states, such as the probable cause or a probable
-    /// fence.
-    fn inference_lines(&self) -> Vec<Line> {
-        let hit = self.outage.first_wave();
-        let mut found = vec![match &self.outage.cause {
-            Some(cause) => words::describe_cause(cause),
-            None => format!(
-                "Unknown. No line explains what happened to {}.",
-                listed(hit.keys())
-            ),
-        }];
+    /// Returns the cause with the line that shows it, and the one thing to do first.
+    fn cause_and_step(&self) -> (Vec<Line>, Line) {
+        let (outage, hit) = (self.outage, self.outage.first_wave());
+        let (sentence, mut step) = match &outage.cause {
+            Some(cause) => (words::describe_cause(cause), words::cause_remedy(cause)),
+            None => self.without_cause(),
+        };
+        let mut why = vec![Line::new(sentence)];
 
-        let (mut later, mut fenced) = (BTreeSet::new(), BTreeSet::new());
-        for case in &self.outage.cases {
-            if !case.fate.is_planned() && !hit.contains_key(&case.node) {
-                later.insert(&case.node);
+        let kind = outage.cause.as_ref().map(|cause| &cause.kind);
+        let quote = |node, line| Line::new(words::quote(node, line, "")).quoted();
+        match (self.panic(), kind, self.clue()) {
+            (Some((node, reason)), ..) => {
+                why.push(Line::new(format!("{node} kernel: {reason}")).quoted());
             }
-            if matches!(case.fate, Fate::Ended(Ending::ProbablyFenced(_))) {
-                fenced.insert(&case.node);
+            (_, Some(Kind::Ailment(_)), Some((node, line))) if line.is_fault() => {
+                why.push(quote(node, line));
             }
+            // These name no part, so a line that does is the better lead.
+            (
+                _,
+                None | Some(Kind::HaStuck | Kind::Stalled | Kind::DiedTogether { .. }),
+                Some((node, line)),
+            ) => {
+                if kind.is_none() {
+                    why = vec![Line::new("No line names a cause, but this one is unusual.")];
+                }
+                why.push(quote(node, line));
+                step = self.follow_up(node, line);
+            }
+            _ => {}
         }
 
+        let mut later = outage.nodes();
+        later.retain(|node| {
+            let mut own = outage.cases.iter().filter(|case| case.node == **node);
+            !hit.contains_key(node) && own.any(|case| !case.fate.is_planned())
+        });
         if !later.is_empty() {
-            found.push(format!(
+            let text = format!(
                 "{} failed later, and can have another cause.",
                 listed(later)
-            ));
+            );
+            why.push(Line::new(text));
         }
-        if !fenced.is_empty() {
-            found.push(format!(
-                "The fence of {}: HA was armed and cut off, and the journal ends by the time that \
-                 the watchdog was due. The watchdog's own lines often do not reach the disk.",
-                listed(fenced)
-            ));
-        }
-        found.into_iter().map(Line::new).collect()
+        (why, Line::new(step).foreign())
     }
 
-    fn open_question_lines(&self) -> Vec<Line> {
+    /// Says what stays unknown, and where to look next.
+    fn without_cause(&self) -> (String, String) {
         let outage = self.outage;
-        let mut found = self.open_questions_of_traceless_ends();
+        let silent = outage.with_fate(Fate::Ended(Ending::NoTrace));
+        if !silent.is_empty() {
+            let mut cases = outage.cases.iter().filter(|it| silent.contains(&it.node));
+            let was_armed = cases.any(|case| case.end.as_ref().is_some_and(|end| end.was_armed));
+            let fence = match was_armed {
+                true => " HA was armed, so it can also be a fence whose last lines were lost.",
+                false => "",
+            };
+            return (
+                format!(
+                    "Unknown. A power cut, a reset, a frozen kernel and a dead system disk all \
+                     leave no line.{fence}"
+                ),
+                format!("Read the BMC's event log of {}.", listed(silent)),
+            );
+        }
 
-        let mut unseen = outage.with_fate(Fate::Unknown);
-        unseen.extend(outage.with_fate(Fate::Restarted));
+        let unread = |nodes| format!("Unknown. The lines of {nodes} from that time were not read.");
+        let unseen = outage.with_fate(Fate::Unknown);
         if !unseen.is_empty() {
             let nodes = listed(unseen);
-            found.push(format!(
-                "What happened on {nodes}: the lines of that time were not read."
-            ));
+            let step = format!(
+                "If {nodes} is still down, photograph its console before you reset it. Then ask again."
+            );
+            return (unread(nodes), step);
         }
-        found.into_iter().map(Line::new).collect()
+
+        let restarted = outage.with_fate(Fate::Restarted);
+        let sentence = match restarted.is_empty() {
+            true => "Unknown. No line explains it.".to_owned(),
+            false => unread(listed(restarted)),
+        };
+        let step = "Run `quorate doctor` to see what is still wrong.";
+        (sentence, step.to_owned())
     }
 
-    /// Says what stays unknown about the nodes that ended without a trace.
-    fn open_questions_of_traceless_ends(&self) -> Vec<String> {
-        let silent = self.outage.with_fate(Fate::Ended(Ending::NoTrace));
-        if silent.is_empty() {
-            return Vec::new();
-        }
-
-        let (mut was_armed, mut was_missed) = (false, false);
-        for case in &self.outage.cases {
-            if silent.contains(&case.node)
-                && let Some(end) = &case.end
-            {
-                was_armed |= end.was_armed;
-                was_missed |= end.missed_at.is_some();
+    /// Returns the reason in the crash dump that a node saved at its next boot.
+    fn panic(&self) -> Option<(&NodeName, &str)> {
+        for (name, case) in self.outage.first_wave() {
+            let (Some(node), Some(booted)) = (self.analysis.past.nodes.get(name), case.until)
+            else {
+                continue;
+            };
+            let is_next = |at: Ms| (booted..booted + BOOTING).contains(&(at + SECOND));
+            let saved = node
+                .panics
+                .iter()
+                .find(|(at, _)| is_next(at.as_millisecond()));
+            if let Some((_, reason)) = saved.filter(|_| case.fate == Fate::Ended(Ending::Crashed)) {
+                return Some((name, reason));
             }
         }
+        None
+    }
 
-        let mut why = format!(
-            "Why {} went down. A power cut, a reset, a frozen kernel and a dead system disk all \
-             leave no line.",
-            listed(silent)
-        );
-        if was_armed {
-            why += " HA was armed, so it can also be a fence whose last lines were lost.";
-        }
+    /// Returns the most telling error that a failed node logged in the minutes before its first sign of
+    /// failure.
+    fn clue(&self) -> Option<(&NodeName, &JournalEvent)> {
+        let (analysis, outage) = (self.analysis, self.outage);
+        let onset = Onset::new(&analysis.past, &analysis.timeline, outage);
+        for name in outage.first_wave().into_keys() {
+            let is_blamed = (outage.cause.as_ref()).is_none_or(|it| it.nodes.contains(name));
+            let Some(node) = analysis.past.nodes.get(name).filter(|_| is_blamed) else {
+                continue;
+            };
 
-        let mut unknowns = vec![why];
-        if !was_missed {
-            let when = "The exact time: it lies between the last line and the boot.";
-            unknowns.push(when.to_owned());
+            let sign = onset.first_sign(name);
+            let quotes = unusual::quotes(node, &analysis.outages, outage.at - LEAD, |quote| {
+                // A line with another meaning is a part of the failure, and is in the timeline.
+                let line = quote.line;
+                let is_lead = line.is_fault() || (line.is_error() && line.meaning.is_none());
+                is_lead && quote.at <= sign && quote.until >= sign - PAUSE
+            });
+            if let Some(quote) = quotes.first() {
+                return Some((name, quote.line));
+            }
         }
-        unknowns
+        None
+    }
+
+    fn follow_up(&self, node: &NodeName, line: &JournalEvent) -> String {
+        let at = line.time.map_or(self.outage.at, |it| it.as_millisecond());
+        let since = self.analysis.format_local_time(at - MINUTE, "%F %H:%M");
+        let command = shell!("journalctl --since {}", since);
+        format!("On {node}, read the lines around it: `{command}`.")
     }
 
     fn recent_change_lines(&self) -> Vec<Line> {
@@ -349,32 +424,5 @@ impl Writer<'_> {
             }
         }
         lines
-    }
-
-    fn remedy(&self) -> Vec<Line> {
-        let (outage, cause) = (self.outage, self.outage.cause.as_ref());
-        let mut steps = Vec::from_iter(cause.map(words::cause_remedy));
-
-        let silent = outage.with_fate(Fate::Ended(Ending::NoTrace));
-        if !silent.is_empty() {
-            steps.push(format!(
-                "Read the BMC's event log of {} (`ipmitool sel elist`). To catch a kernel's last \
-                 lines next time, set up netconsole.",
-                listed(silent)
-            ));
-        }
-
-        let unseen = outage.with_fate(Fate::Unknown);
-        if !unseen.is_empty() {
-            steps.push(format!(
-                "If {} is still down, photograph its console before you reset it. Then ask again.",
-                listed(unseen)
-            ));
-        }
-
-        if steps.is_empty() {
-            steps.push("Run `quorate doctor` to see what is still wrong.".to_owned());
-        }
-        steps.into_iter().map(Line::new).collect()
     }
 }

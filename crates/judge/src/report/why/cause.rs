@@ -16,6 +16,10 @@ use super::timeline::{LEAVING, Moment, Timeline, What};
 const TOGETHER: Ms = 15 * SECOND;
 /// One cause hits all its nodes within this time. Corosync notices a failure in less.
 pub(super) const FIRST_WAVE: Ms = MINUTE;
+/// watchdog-mux warns 50 s after HA last fed it, and gives up after 60 s (`watchdog-mux.c` in
+/// pve-ha-manager 5.0). HA feeds it every 10 s.
+const UNTIL_WARNING: Ms = 40 * SECOND;
+const UNTIL_RUN_OUT: Ms = 50 * SECOND;
 
 type Nodes = BTreeSet<NodeName>;
 
@@ -131,6 +135,23 @@ impl<'a> Onset<'a> {
         found
     }
 
+    /// Returns the latest time at which the node's failure can have begun. A cause is not later: what
+    /// happens while the watchdog runs out has not caused that.
+    pub(super) fn first_sign(&self, node: &NodeName) -> Ms {
+        let mut sign = self.at;
+        for moment in self.moments() {
+            let lead = match moment.what {
+                _ if moment.node != *node => continue,
+                What::Ailment(Ailment::WatchdogNear) => UNTIL_WARNING,
+                What::WatchdogRanOut => UNTIL_RUN_OUT,
+                _ => continue,
+            };
+            sign = sign.min(moment.at - lead);
+        }
+        // Two lines of one event can come in either order.
+        sign + 2 * SECOND
+    }
+
     /// Returns the cause that a moment stands for, if that fits the way in which its node failed.
     fn cause_shown_by(&self, moment: &Moment) -> Option<Kind> {
         let case = self.hit.get(&moment.node)?;
@@ -148,9 +169,10 @@ impl<'a> Onset<'a> {
             Ailment::CardHung(_) => age <= PAUSE,
             // A node that sees its peers go is working. Its trouble is in the network.
             _ if self.has_noticed(&moment.node) => false,
-            Ailment::Host(
-                SymptomKind::MachineCheck | SymptomKind::StorageFailure | SymptomKind::KernelFault,
-            ) => age <= LEAD,
+            // The kernel reports these after a timeout too.
+            Ailment::Host(SymptomKind::StorageFailure | SymptomKind::KernelFault) => age <= LEAD,
+            _ if moment.at > self.first_sign(&moment.node) => false,
+            Ailment::Host(SymptomKind::MachineCheck) => age <= LEAD,
             Ailment::Host(SymptomKind::OutOfMemory)
             | Ailment::PmxcfsFailed
             | Ailment::DaemonFailed(

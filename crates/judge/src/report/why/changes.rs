@@ -150,7 +150,7 @@ fn running_tasks(node: &NodePast, outage: &Outage) -> Vec<(Ms, String)> {
             (None, None) => started + DAY,
         };
 
-        if started <= outage.at && ended >= outage.at - MINUTE {
+        if started <= outage.at && ended >= outage.at {
             let guest = entry.task.guest().map(|id| format!(" of guest {id}"));
             let guest = guest.unwrap_or_default();
             found.push((

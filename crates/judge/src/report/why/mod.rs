@@ -40,7 +40,7 @@ pub use words::ending;
 /// How far back earlier outages are searched.
 const MEMORY: Ms = 30 * DAY;
 /// The most outages that are explained. The others get one line each.
-const MAX_ACCOUNTS: usize = 5;
+const MAX_ACCOUNTS: usize = 20;
 /// The most outages that get one line.
 const MAX_BRIEFS: usize = 12;
 /// The most quotes in a section. Each node gets its share, but at least [`MIN_QUOTES`].
@@ -108,7 +108,7 @@ impl<'a> Analysis<'a> {
         }
     }
 
-    /// Builds the post-mortem. `notes` are added to those about the sources.
+    /// Builds the post-mortem. `notes` are the caller's, about what it could not read or do.
     pub fn report(&self, notes: Vec<Line>) -> PostMortem {
         let explained = self.outages_to_explain();
         let mut accounts = Vec::new();
@@ -131,17 +131,29 @@ impl<'a> Analysis<'a> {
             recorded.push(self.dated_line(at.as_millisecond(), text.clone()).foreign());
         }
 
+        let summary = self.summary(&explained, faults.len(), !unusual.is_empty());
+        let mut sections = report::sections([
+            ("What the collector recorded", recorded),
+            ("Other problems of this period", self.fault_lines(&faults)),
+            ("Notes", notes),
+        ]);
+        let mut details = report::sections([
+            ("Other outages and restarts", self.other_outages(&explained)),
+            ("Earlier problems", self.fault_lines(&earlier)),
+            ("About this report", self.notes()),
+        ]);
+
+        // Without a failure, these lines are all that there is to see.
+        let unusual = report::sections([("Unusual lines of this period", unusual)]);
+        match explained.iter().all(|outage| outage.is_planned()) {
+            true => sections.extend(unusual),
+            false => details = [unusual, details].concat(),
+        }
         PostMortem {
-            summary: self.summary(&explained, faults.len(), !unusual.is_empty()),
+            summary,
             outages: accounts,
-            sections: report::sections([
-                ("What the collector recorded", recorded),
-                ("Other problems of this period", self.fault_lines(&faults)),
-                ("Unusual lines of this period", unusual),
-                ("Other outages and restarts", self.other_outages(&explained)),
-                ("Earlier problems", self.fault_lines(&earlier)),
-                ("About this report", [self.notes(), notes].concat()),
-            ]),
+            sections,
+            details,
         }
     }
 

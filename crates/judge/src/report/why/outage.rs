@@ -117,7 +117,7 @@ impl Case {
     }
 
     /// Whether a boot ended without a trace, and no other node saw it go.
-    fn is_unseen_end(&self) -> bool {
+    pub(super) fn is_unseen_end(&self) -> bool {
         self.fate == Fate::Ended(Ending::NoTrace)
             && self.end.as_ref().is_some_and(|end| end.missed_at.is_none())
     }

@@ -10,6 +10,8 @@ pub struct PostMortem {
     pub outages: Vec<Account>,
     /// What concerns no single outage.
     pub sections: Vec<Section>,
+    /// The same, for those who ask for more.
+    pub details: Vec<Section>,
 }
 
 /// The account of one outage.
@@ -19,8 +21,13 @@ pub struct Account {
     /// The time, for people.
     pub label: String,
     pub headline: String,
+    /// Whether and when the nodes were back.
+    pub outcome: String,
     pub is_planned: bool,
-    pub sections: Vec<Section>,
+    /// The cause, and the lines that show it. Planned work has none.
+    pub why: Vec<Line>,
+    pub step: Option<Line>,
+    pub details: Vec<Section>,
 }
 
 #[derive(Debug, Clone, Serialize)]
@@ -85,18 +92,17 @@ impl PostMortem {
     /// Replaces every text that can contain a name. `replace` also gets [`Line::is_foreign`].
     pub fn rewrite(&mut self, replace: &mut dyn FnMut(&str, bool) -> String) {
         self.summary = replace(&self.summary, false);
+        let mut lines = Vec::new();
+        let mut sections = Vec::from_iter(self.sections.iter_mut().chain(&mut self.details));
         for outage in &mut self.outages {
             outage.headline = replace(&outage.headline, false);
+            lines.extend(outage.why.iter_mut().chain(&mut outage.step));
+            sections.extend(&mut outage.details);
         }
 
-        let of_outages = self
-            .outages
-            .iter_mut()
-            .flat_map(|outage| &mut outage.sections);
-        for section in of_outages.chain(&mut self.sections) {
-            for line in &mut section.lines {
-                line.text = replace(&line.text, line.is_foreign);
-            }
+        lines.extend(sections.into_iter().flat_map(|section| &mut section.lines));
+        for line in lines {
+            line.text = replace(&line.text, line.is_foreign);
         }
     }
 }

@@ -115,9 +115,17 @@ fn text(report: &PostMortem) -> String {
         }
     };
     for outage in &report.outages {
-        write(&outage.headline, &outage.sections);
+        let first = [
+            ("Why", outage.why.clone()),
+            ("Do", Vec::from_iter(outage.step.clone())),
+        ];
+        let title = format!("{}; {}", outage.headline, outage.outcome);
+        write(
+            &title,
+            &[report::sections(first), outage.details.clone()].concat(),
+        );
     }
-    write("Also", &report.sections);
+    write("Also", &[&report.sections[..], &report.details].concat());
     text
 }
 
@@ -209,7 +217,7 @@ fn node_that_is_still_down_is_unknown() {
 
     let phrases = [
         "No journal shows a return",
-        "What happened on pve-03: the lines",
+        "The lines of pve-03 from that time were not read",
         "Cannot read pve-03: No route to host",
         "pve-01, pve-02 kept running, with quorum",
         "!fenced",
@@ -341,7 +349,7 @@ fn split_of_all_nodes_names_the_network_and_the_backup() {
     ];
     check(backup(2_000), &["pve-01..03 lost quorum"], &phrases);
     check(
-        backup(700),
+        backup(950),
         &["pve-01..03 lost quorum"],
         &["!a backup", "No task log of pve-01, pve-03 reaches"],
     );
@@ -400,8 +408,9 @@ fn single_host_gets_unusual_lines_changes_and_its_record() {
         "zfsutils-linux 2.2 -> 2.3",
         "booted kernel 6.14.8-2-pve instead of 6.8.12-9-pve",
         "Other outages and restarts\n    Sun 10 Jan 16:53 pve ended without a trace",
-        "Why pve went down",
-        "No line explains what happened to pve",
+        "No line names a cause, but this one is unusual.\n    > pve apcupsd",
+        "On pve, read the lines around it: `journalctl --since '2027-01-15 08:15'`",
+        "!BMC",
     ];
     check(past, &["pve ended without a trace"], &phrases);
 }
@@ -593,6 +602,31 @@ fn hang_is_the_cause_though_corosync_noticed_first() {
 }
 
 #[test]
+fn cause_comes_before_the_watchdog_begins_to_run_out() {
+    let story = |oom_at: u32| {
+        let more = format!(
+            "pve-03 0 boot
+            pve-03 {oom_at} kernel/3 Out of memory: Killed process 7 (kvm)
+            pve-03 975 watchdog-mux client (PID 197) watchdog is about to expire
+            pve-03 985 watchdog-mux client watchdog expired - disable watchdog updates
+            pve-03 1100 boot"
+        );
+        with(PEERS, &more)
+    };
+    let headline = ["pve-03 was fenced with no sign of lost quorum"];
+    let blamed = [
+        "because pve-03 ran out of memory",
+        "> pve-03 kernel: Out of",
+    ];
+    check(story(930), &headline, &blamed);
+    check(
+        story(983),
+        &headline,
+        &["HA on pve-03 stood still", "!because"],
+    );
+}
+
+#[test]
 fn silent_end_of_armed_nodes_can_be_the_switch() {
     let mut past = past(&switch_restarts());
     lose_last_lines(&mut past, 60);
@@ -658,7 +692,7 @@ fn outage_ends_when_all_nodes_are_back() {
     check(
         past,
         &headlines,
-        &["No line explains what happened to pve-02"],
+        &["Unknown. A power cut", "BMC's event log of pve-02"],
     );
 }
 

@@ -210,22 +210,16 @@ pub(super) fn fault_remedy(fault: &Ailment, nodes: &str) -> String {
             &format!("read `{}`", shell!("journalctl -u {}", daemon.unit()))
         }
         Ailment::PmxcfsFailed => "check that the system disk works and has free space",
-        Ailment::HaLoopSlow | Ailment::WatchdogNear => {
-            "check the system disk's health and load. If it happens again, `ls /etc/pve` shows \
-             whether pmxcfs hangs"
-        }
+        Ailment::HaLoopSlow | Ailment::WatchdogNear => "check the system disk's health and load",
         Ailment::Host(SymptomKind::MachineCheck | SymptomKind::CorrectedErrors) => {
             "read the BMC's event log, and test the memory"
         }
         Ailment::Host(SymptomKind::StorageFailure | SymptomKind::StorageErrors) => {
-            "check the quoted disk and its cable (`smartctl -x`, `zpool status`)"
+            "check the disk that the kernel names (`journalctl -p err -t kernel`), and its cable"
         }
         Ailment::Host(SymptomKind::HungTasks) => "look for a disk or a file server that was slow",
         Ailment::Host(SymptomKind::OutOfMemory) => "give the guests or ZFS's cache less memory",
-        Ailment::Host(_) => {
-            "look for a crash dump in /var/lib/systemd/pstore. Try another kernel \
-             (`proxmox-boot-tool kernel list`), and test the memory"
-        }
+        Ailment::Host(_) => "read the kernel's trace, in the journal or in /var/lib/systemd/pstore",
     };
     format!("On {nodes}, {remedy}.")
 }
