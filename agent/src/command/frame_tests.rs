@@ -8,8 +8,9 @@ use clap::Subcommand;
 use facts::name::{IfaceName, enumerated};
 use ring::rand::{SecureRandom as _, SystemRandom};
 
+use crate::host::state_file::StateFile as _;
 use crate::identity::node_paths::{NodePaths, PathArgs};
-use crate::probe::network_test::setting::{Record, Setting, StateFile as _};
+use crate::probe::network_test::setting::{Record, Setting};
 use crate::process::exit::print_result;
 
 const DROP_IN_DIR: &str = "etc/systemd/system/quorate-agent.service.d";

@@ -37,9 +37,13 @@ pub(crate) fn run(args: &Args) -> ExitCode {
         },
     };
 
+    let config = Config::read(None);
+    if let Ok(config) = &config {
+        source::boot::open_baseline(&host, &config.state_dir, false);
+    }
     let mut report = with_slow_notice(|| source::report(&host));
     if let Reading::Known { value, .. } = &mut report.agent
-        && let Ok(config) = Config::read(None)
+        && let Ok(config) = &config
     {
         last_working::load_into(value, &host, &config.state_dir);
     }

@@ -39,6 +39,8 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/boot", Wake::Boot),
     ("/boot/grub", Wake::Boot),
     ("/etc/modprobe.d", Wake::Boot),
+    ("/etc/ssh", Wake::Boot),
+    ("/etc/ssh/sshd_config.d", Wake::Boot),
     ("/etc/udev/rules.d", Wake::Boot),
     (UNITS, Wake::Boot),
     ("/run/systemd/generator", Wake::Boot),

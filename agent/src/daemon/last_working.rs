@@ -15,8 +15,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinHandle;
 
+use crate::host::state_file::StateFile;
 use crate::host::{Host, Timeouts};
-use crate::probe::network_test::setting::StateFile;
 
 /// The interval at which the file is written if only its times have changed. An old time can only
 /// cause a warning.

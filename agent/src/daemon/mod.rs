@@ -104,6 +104,7 @@ fn run_daemon(args: &Args) -> anyhow::Result<()> {
         tracing::warn!("{blind_spot}");
     }
 
+    source::boot::open_baseline(&Host::live(&timeouts), &config.state_dir, true);
     let state = AgentState {
         spool: open_spool(&config)?,
         limits: Limits::default(),

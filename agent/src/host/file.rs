@@ -143,6 +143,11 @@ pub(super) fn stat(path: &Path) -> Result<Option<FileStatus>, HostError> {
     }))
 }
 
+pub(super) fn link_changed_at(path: &Path) -> Option<Timestamp> {
+    let metadata = fs::symlink_metadata(path).ok()?;
+    timestamp(metadata.ctime(), metadata.ctime_nsec())
+}
+
 fn timestamp(seconds: i64, nanoseconds: i64) -> Option<Timestamp> {
     Timestamp::new(seconds, nanoseconds.try_into().ok()?).ok()
 }

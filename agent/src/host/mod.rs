@@ -15,11 +15,13 @@ mod pmxcfs;
 pub(crate) mod reader;
 pub(crate) mod secret;
 mod socket;
+pub(crate) mod state_file;
 pub(crate) mod stream;
 mod timeouts;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Cursor};
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
@@ -193,7 +195,7 @@ impl Host {
         }))
     }
 
-    /// Replaces one of the agent's own files atomically. Sources never call this.
+    /// Replaces one of the agent's own files atomically.
     pub(crate) fn write(&self, path: &str, text: String) -> Result<(), HostError> {
         self.run_file_operation::<bool>(&self.locate(path)?, Operation::Write(text))?;
         Ok(())
@@ -238,6 +240,24 @@ impl Host {
             lines: BufReader::with_capacity(64 << 10, file),
             at: self.read_at(&full),
         }))
+    }
+
+    /// Opens a binary file, unless it is on a mount that can hang.
+    pub(crate) fn open_local(&self, path: &str) -> Option<File> {
+        let full = self.locate(path).ok()?;
+        match self.hanging_target(&full) {
+            Some(_) => None,
+            None => file::open(&full).ok()?,
+        }
+    }
+
+    /// Returns the change time of a path itself, also of a symbolic link that leads nowhere.
+    pub(crate) fn link_changed_at(&self, path: &str) -> Option<Timestamp> {
+        let full = self.root.join(path);
+        match self.hanging_target(full.parent()?) {
+            Some(_) => None,
+            None => file::link_changed_at(&full),
+        }
     }
 
     /// Returns the sorted names in a directory, or `None` if it does not exist.
@@ -387,17 +407,33 @@ impl Host {
         }
     }
 
+    /// Like [`Self::run_tool`], with a file as the standard input.
+    pub(crate) fn run_tool_on(
+        &self,
+        program: &str,
+        args: &[&str],
+        input: File,
+    ) -> Result<Option<ToolOutput>, HostError> {
+        let Some(timeouts) = &self.timeouts else {
+            return Ok(None);
+        };
+        command::run_with_input(
+            program,
+            args,
+            Some(input),
+            &Resource::named(program),
+            timeouts,
+        )
+    }
+
     /// Runs `corosync -t` on this text, on a live node. Returns the output if the test fails.
     pub(crate) fn test_corosync_conf(&self, text: &str) -> Result<Option<String>, HostError> {
         const PROGRAM: &str = "/usr/sbin/corosync";
         let missing = || command::run_error(PROGRAM, io::ErrorKind::NotFound.into());
-        let timeouts = self.timeouts.as_ref().ok_or_else(missing)?;
-
         let input =
             file::create_memory_file(text).map_err(|error| command::run_error(PROGRAM, error))?;
         let args = ["-t", "-c", facts::parse::corosync_test::INPUT];
-        let lane = Resource::named(PROGRAM);
-        let output = command::run_with_input(PROGRAM, &args, Some(input), &lane, timeouts)?;
+        let output = self.run_tool_on(PROGRAM, &args, input)?;
         let output = output.ok_or_else(missing)?;
         Ok((!output.is_success).then(|| file::into_text(output.bytes)))
     }

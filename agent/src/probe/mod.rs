@@ -238,7 +238,7 @@ impl Prober {
 
         let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
         // Nothing announces that a disk has filled up. A verdict gives the age of a reading that is late.
-        let boot = self.read_again(Family::Boot, Wake::Boot);
+        let boot = self.read_again(Family::Boot, Wake::NextBoot);
         let (has_logins, _) =
             tokio::join!(self.test_logins(logins, until), timeout_at(until, boot));
 

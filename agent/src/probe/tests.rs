@@ -164,6 +164,37 @@ async fn ceph_state_must_be_read_again() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn verdict_waits_for_a_new_reading_of_the_disks() {
+    let (latest_facts, wakes) = (LatestFacts::default(), Wakes::default());
+    let mut source = wakes.listen(&[Wake::NextBoot]);
+    let prober = Prober::new(
+        Timeouts::new(Timeouts::FOR_DAEMON),
+        latest_facts.clone(),
+        CounterChecks::default(),
+        wakes,
+        TesterHandle::default(),
+        LoginHandle::default(),
+    );
+    let post = |read_at_boottime_ms| {
+        let fact = Family::Boot.known("{}", jiff::Timestamp::UNIX_EPOCH, Vec::new());
+        latest_facts.post(ReadFact {
+            fact: Arc::new(fact.unwrap()),
+            read_at_boottime_ms,
+        });
+    };
+
+    for (read_at_ms, is_new) in [(u64::MAX, true), (2, false)] {
+        post(1);
+        let read = async {
+            timeout(LONG, source.woken()).await.unwrap();
+            post(read_at_ms);
+        };
+        let (result, ()) = tokio::join!(prober.read_again(Family::Boot, Wake::NextBoot), read);
+        assert_eq!(result, is_new);
+    }
+}
+
 const CONF: &str = "etc/ceph/ceph.conf";
 const LONG: Duration = Duration::from_secs(60);
 const YES: &str = "{\"ok_to_stop\":true,\"osds\":[3],\"num_ok_pgs\":15,\"num_not_ok_pgs\":0}\n";

@@ -3,7 +3,7 @@
 //! A source gets texts from the host, passes them to a parser and combines the results into one
 //! reading. A source that fails or panics never stops the others.
 
-mod boot;
+pub(crate) mod boot;
 pub(crate) mod corosync;
 pub(crate) mod journal;
 pub(crate) mod latest_facts;
@@ -80,6 +80,8 @@ pub(crate) enum Wake {
     Rehearsal,
     /// A verdict waits for the packet filters, or a guest has lost its answers.
     Filters,
+    /// A verdict waits for the free disk space, and for the files that no watch covers.
+    NextBoot,
     /// A verdict waits for the free memory.
     Load,
 }
@@ -108,7 +110,7 @@ pub(crate) const SOURCES: &[Source] = &[
     source(Family::Ceph, |host| Fact::Ceph(proxmox::ceph::collect(host))).woken_by(&[Wake::Ceph]),
     source(Family::Journal, |host| Fact::Journal(journal::collect(host))).woken_by(&[Wake::Journal]),
     source(Family::Power, |host| Fact::Power(system::power::collect(host))).woken_by(&[Wake::Power]),
-    source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot]).once_settled_for(Duration::from_millis(200)),
+    source(Family::Boot, |host| Fact::Boot(boot::collect(host))).woken_by(&[Wake::Boot, Wake::NextBoot]).once_settled_for(Duration::from_millis(200)),
     source(Family::Time, |host| Fact::Time(system::clock::collect(host))),
     source(Family::Host, |host| Fact::Host(system::load::collect(host))).woken_by(&[Wake::Load]),
     source(Family::Agent, |host| Fact::Agent(system::agent::collect(host))),

@@ -142,6 +142,15 @@ const PARSERS: &[(&str, Parser)] = &[
     ("pkgupdates", |text| {
         let _ = parse::pkgupdates::parse(text);
     }),
+    ("boot_settings", |text| {
+        use parse::boot_settings::Format::{Fstab, GrubMenu, Lvm, Modprobe, UdevRules};
+        for format in [Fstab, GrubMenu, Lvm, Modprobe, UdevRules] {
+            for setting in format.settings(text) {
+                let _ = format.risk(&setting, &|_| true);
+            }
+        }
+        let _ = parse::boot_settings::changed_arguments(text, text);
+    }),
     ("grub", |text| {
         let _ = parse::grub::default_entry(text, text);
         let _ = parse::grub::updates_fallback(text);

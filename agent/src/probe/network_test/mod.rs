@@ -36,13 +36,14 @@ use jiff::Timestamp;
 use proto::fact::ReadFact;
 use tokio::sync::oneshot;
 
+use crate::host::state_file::StateFile as _;
 use crate::host::{Host, HostError, Timeouts};
 use crate::source::SOURCES;
 use crate::source::latest_facts::LatestFacts;
 use echo::{Echoes, Own, Plan};
 use profile::{FrameProfile, Profile, Profiles};
 use session::Session;
-use setting::{Record, Setting, StateFile as _};
+use setting::{Record, Setting};
 
 /// The interval of echo tests. A firewall forgets an idle connection after 30 s. Neither interval
 /// divides a minute, or the tests could keep missing a fault that returns every minute.

@@ -1,14 +1,12 @@
 //! The files of frame tests in the state directory: root's setting, and the agent's own record.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use facts::name::IfaceName;
 use facts::network::active_tests::{Arrival, Stop};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::host::{Host, HostError};
+use crate::host::state_file::StateFile;
 
 pub(crate) type Key = [u8; 32];
 
@@ -32,28 +30,6 @@ pub(crate) struct Record {
     pub(crate) arrivals: Vec<Arrival>,
     /// The ports at which a test frame has ever arrived.
     pub(crate) received: BTreeSet<IfaceName>,
-}
-
-/// A JSON file in the state directory.
-pub(crate) trait StateFile: Serialize + DeserializeOwned {
-    const NAME: &'static str;
-
-    fn path(state_dir: &Path) -> String {
-        state_dir.join(Self::NAME).display().to_string()
-    }
-
-    fn load(host: &Host, state_dir: &Path) -> Option<Self> {
-        let file = host.read(&Self::path(state_dir)).ok()??;
-        serde_json::from_str(&file.text).ok()
-    }
-
-    fn save(&self, host: &Host, state_dir: &Path) -> Result<(), HostError> {
-        host.write_json(&Self::path(state_dir), self)
-    }
-
-    fn remove(host: &Host, state_dir: &Path) -> Result<(), HostError> {
-        host.remove(&Self::path(state_dir))
-    }
 }
 
 impl StateFile for Setting {

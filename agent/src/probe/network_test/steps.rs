@@ -12,8 +12,8 @@ use facts::text::error_chain;
 use super::frames::{self, BURSTS, Frame, FrameMaker, SMALL_BYTES};
 use super::profile::{self, FrameProfile};
 use super::session::{Session, carrier_changes, has_carrier};
-use super::setting::StateFile as _;
 use super::{Cluster, TestError, TestedPort, Tester};
+use crate::host::state_file::StateFile as _;
 
 /// How often each frame is sent, and the pause before it is sent again.
 const REPEATS: usize = 4;

@@ -26,8 +26,11 @@ const MAX_VARIABLE_BYTES: u64 = 4 << 10;
 const MAX_KERNELS: usize = 100;
 
 /// Reads the running, the installed and the next kernel, with the boot loader and the cards'
-/// drivers. Returns `None` on a machine that does not boot from `/boot`.
-pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernels>, NotRead> {
+/// drivers, and the next command line. Returns `None` on a machine that does not boot from `/boot`.
+pub(super) fn read(
+    files: &mut Files<'_>,
+    has_esp: bool,
+) -> Result<Option<(Kernels, String)>, NotRead> {
     let Some(running) = files.first_line("proc/sys/kernel/osrelease")? else {
         return Ok(None);
     };
@@ -73,7 +76,7 @@ pub(super) fn read(files: &mut Files<'_>, has_esp: bool) -> Result<Option<Kernel
         .map(|kernel| format!("{MODULES}/{}", kernel.version));
     kernels.cards = cards::read(files, modules.zip(dir.as_deref()), &arguments)?;
     kernels.next = next;
-    Ok(Some(kernels))
+    Ok(Some((kernels, arguments)))
 }
 
 /// Returns the versions of the kernels in `/boot`, newest first.

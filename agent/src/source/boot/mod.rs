@@ -1,33 +1,30 @@
 //! Reads what affects the next boot: pending network changes, whether the file systems are
-//! writable and have free space, the kernels, and systemd's units.
+//! writable and have free space, the kernels, systemd's units, and what has changed since the last one.
 
 mod cards;
+mod changes;
 mod files;
 pub(super) mod firewall;
+mod initrd;
+mod inputs;
 mod kernels;
 mod units;
 
-use facts::parse::mounts;
+use facts::parse::{boot_settings, mounts};
 use facts::report::reading::Reading;
-use facts::system::boot::{Boot, FileSystem, RequiredMount};
+use facts::system::boot::{Boot, FileSystem, RequiredMount, SinceBoot};
+use facts::system::kernel::LoaderKind;
 use facts::text::Parsed;
 use jiff::Timestamp;
 
 use crate::host::{Host, RawText};
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use crate::source::system::power;
+pub(crate) use changes::open_baseline;
 use files::Files;
 
 const ETC_NETWORK: &str = "etc/network";
 const PENDING: &str = "interfaces.new";
-/// What ifupdown2 runs and reads at the boot, besides the interfaces.
-const NETWORK_SCRIPTS: &[&str] = &[
-    "etc/default/networking",
-    "etc/network/if-pre-up.d/",
-    "etc/network/if-up.d/",
-    "etc/network/ifupdown2/*.conf",
-    "etc/network/ifupdown2/policy.d/",
-];
 pub(super) const MOUNTS: &str = "proc/mounts";
 /// The system's mount table. Under its systemd unit the agent has its own, in which `/` is
 /// read-only.
@@ -57,13 +54,6 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         ..Boot::default()
     };
 
-    // The files of a capture have the time at which they were copied.
-    if !host.is_captured()
-        && let Some(booted_at) = power::booted_at(host, &mut builder)
-    {
-        boot.edited_network_scripts = edited_network_scripts(host, booted_at, &mut builder);
-    }
-
     if host.is_captured() || host.exists(SYSTEMD) {
         // Looking into an automounted directory would mount it.
         let table = table.map(|table| table.text).unwrap_or_default();
@@ -74,14 +64,32 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
             host,
             builder: &mut builder,
         };
-        if !host.exists(CONTAINER) && !is_automatic("/boot") {
-            let kernels = kernels::read(files, has_esp || host.is_captured());
-            boot.kernels = kernels.ok().flatten().map(Box::new);
+        let mut arguments = Vec::new();
+        if !host.exists(CONTAINER)
+            && !is_automatic("/boot")
+            && let Ok(Some((kernels, next))) = kernels::read(files, has_esp || host.is_captured())
+        {
+            // Nothing says what another loader would pass.
+            if kernels.loader.kind != LoaderKind::Other
+                && kernels.next.is_some()
+                && let Ok(Some(running)) = files.text("proc/cmdline")
+            {
+                arguments = boot_settings::changed_arguments(&running, &next);
+            }
+            boot.kernels = Some(Box::new(kernels));
         }
         if !host.exists(CONTAINER) {
             boot.deviceless_mounts = deviceless_mounts(files).unwrap_or_default();
         }
         boot.units = units::read(files, &table).ok().flatten();
+
+        // The files of a capture have the time at which they were copied.
+        if !host.is_captured()
+            && let Some(booted_at) = power::booted_at(host, &mut builder)
+        {
+            let found = changes::read(host, booted_at, boot.kernels.as_deref(), has_esp);
+            boot.since_boot = found.map(|found| SinceBoot { arguments, ..found });
+        }
     }
 
     if boot.kernels.is_some() || boot.units.is_some() {
@@ -103,23 +111,12 @@ fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRea
     Ok(found)
 }
 
-fn edited_network_scripts(
-    host: &Host,
-    booted_at: Timestamp,
-    builder: &mut ReadingBuilder,
-) -> Vec<String> {
-    let mut edited = Vec::new();
-    for pattern in NETWORK_SCRIPTS {
-        let paths = builder.or_record_error(pattern, host.expand_pattern(pattern).map(Some));
-        for path in paths.unwrap_or_default() {
-            // A package gives its files the whole second of its build, and an upgrade is no edit.
-            let is_edit = |at: Timestamp| at > booted_at && at.subsec_nanosecond() != 0;
-            if host.written_at(&path).is_some_and(is_edit) {
-                edited.push(format!("/{path}"));
-            }
-        }
-    }
-    edited
+/// Whether a file system that fills up by itself is full. Nothing announces that, so it is polled.
+pub(crate) fn has_full_disk(host: &Host) -> bool {
+    ["", "var", "var/log"].iter().any(|place| {
+        let used = host.used_percent(place);
+        used.is_ok_and(|used| used >= Some(FileSystem::FULL_PERCENT))
+    })
 }
 
 fn has_pending_network_config(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {
@@ -153,6 +150,7 @@ fn file_systems(
 
 #[cfg(test)]
 mod tests {
+    mod changes;
     mod kernels;
     mod units;
 
@@ -169,23 +167,6 @@ mod tests {
             fs::write(path, text).unwrap();
         }
         known(collect(&Host::captured(dir.path()).unwrap()))
-    }
-
-    #[test]
-    fn only_edits_since_the_boot_count() {
-        let dir = tempfile::tempdir().unwrap();
-        let hooks = dir.path().join("etc/network/if-up.d");
-        fs::create_dir_all(&hooks).unwrap();
-        for (name, written_ms) in [("old", 1_500), ("packaged", 9_000), ("new", 9_500)] {
-            let at = Timestamp::from_millisecond(written_ms).unwrap();
-            let file = fs::File::create(hooks.join(name)).unwrap();
-            file.set_modified(at.into()).unwrap();
-        }
-
-        let host = Host::captured(dir.path()).unwrap();
-        let booted_at = Timestamp::from_second(5).unwrap();
-        let edited = edited_network_scripts(&host, booted_at, &mut ReadingBuilder::default());
-        assert_eq!(edited, ["/etc/network/if-up.d/new"]);
     }
 
     #[track_caller]

@@ -89,7 +89,15 @@ pub(crate) async fn check_guests(
     // sshd reads root's keys from /etc/pve, so a login would hang with it.
     let etc_pve = check_etc_pve(keeper).await;
 
-    let leaving = BTreeSet::from_iter(nodes_with_pmxcfs(keeper).into_iter().filter(is_wanted));
+    let mut leaving = BTreeSet::from_iter(nodes_with_pmxcfs(keeper));
+    // A plain Debian has no guests, but its next boot is read with them.
+    for node in keeper.view().seen.fresh(keeper.now()) {
+        if node.is_absent(Family::Members) && node.boot().is_some_and(|it| it.kernels.is_some()) {
+            leaving.insert(node.name().clone());
+        }
+    }
+    leaving.retain(is_wanted);
+
     let mut asked = JoinSet::new();
     for node in leaving.clone() {
         let (keeper, peers) = (keeper.clone(), etc_pve.working.clone());

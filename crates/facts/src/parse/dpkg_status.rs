@@ -95,6 +95,18 @@ struct Paragraph {
     version: Option<String>,
 }
 
+/// Returns the MD5 sum that each configuration file has in its package. The paths lack their first slash.
+pub fn conffiles(text: &str) -> BTreeMap<String, String> {
+    let mut sums = BTreeMap::new();
+    for line in text.lines() {
+        let mut words = line.strip_prefix(" /").unwrap_or_default().split(' ');
+        if let (Some(path), Some(sum)) = (words.next(), words.next()) {
+            sums.insert(path.to_owned(), sum.to_owned());
+        }
+    }
+    sums
+}
+
 /// Parses a complete text.
 pub fn parse(text: &str) -> Result<Parsed<Packages>, Unreadable> {
     let mut reader = DpkgParser::default();

@@ -4,6 +4,7 @@
 
 mod assignments;
 pub mod bonding;
+pub mod boot_settings;
 pub mod bridge_vlan;
 pub mod ceph;
 pub mod chronyc;

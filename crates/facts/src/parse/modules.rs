@@ -22,7 +22,7 @@ pub fn normal_name(name: &str) -> String {
 }
 
 /// Finds a module's file in the text of `modules.dep` or `modules.builtin`.
-fn find_module_path<'a>(index: &'a str, module: &str) -> Option<&'a str> {
+pub fn find_module_path<'a>(index: &'a str, module: &str) -> Option<&'a str> {
     let mut paths = index.lines().filter_map(|line| line.split(':').next());
     paths.find(|path| {
         let file = path.rsplit('/').next().unwrap_or_default();

@@ -5,6 +5,7 @@ use core::net::IpAddr;
 use std::path::Path;
 
 use crate::system::boot::{FileSystem, RequiredMount};
+use crate::system::units::NETWORK_FILE_SYSTEMS;
 use crate::text::{Parsed, Unreadable, lines};
 
 /// A line of the mount table, or of `/etc/fstab`.
@@ -25,6 +26,13 @@ impl Mount<'_> {
     /// Whether this entry of `/etc/fstab` is mounted without anybody's asking.
     pub fn is_automatic(&self) -> bool {
         !self.has_option("noauto") || self.has_option("x-systemd.automount")
+    }
+
+    /// Whether a failure of this entry of `/etc/fstab` ends in emergency mode. The boot goes on
+    /// without swap or a file server, after a delay.
+    pub fn stops_boot(&self) -> bool {
+        let is_remote = NETWORK_FILE_SYSTEMS.contains(&self.kind.trim_start_matches("fuse."));
+        self.kind != "swap" && !is_remote && !self.options.split(',').any(makes_optional)
     }
 
     /// Returns the path of its block device below `/dev`, if it has one.
@@ -67,9 +75,7 @@ pub fn holder<'a>(table: &'a str, path: &str) -> Option<Mount<'a>> {
 pub fn required(fstab: &str) -> Vec<RequiredMount> {
     let mut all = Vec::new();
     for mount in entries(fstab) {
-        // The boot goes on without swap, after a delay.
-        if mount.kind != "swap"
-            && !mount.options.split(',').any(makes_optional)
+        if mount.stops_boot()
             && let Some(device) = mount.device()
         {
             all.push(RequiredMount {

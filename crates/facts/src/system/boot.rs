@@ -1,8 +1,10 @@
 //! State that affects a node's next boot: pending network changes, free disk space, kernels and
 //! systemd units.
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::name::IfaceName;
 use crate::system::kernel::Kernels;
 use crate::system::units::Units;
 
@@ -26,9 +28,53 @@ pub struct Boot {
     /// The unit of a firewall that is enabled, and does not run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stopped_firewall: Option<String>,
-    /// The scripts and settings of ifupdown2 that were edited since the boot.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub edited_network_scripts: Vec<String>,
+    /// `None` without systemd, in a capture, and from an agent of 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since_boot: Option<SinceBoot>,
+}
+
+/// The changes since the node's last boot that can spoil its next one.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SinceBoot {
+    pub files: Vec<ChangedFile>,
+    /// The names of the arguments in which the kernel's next command line differs.
+    pub arguments: Vec<String>,
+    pub initrd: Initrd,
+    /// The cards that the node booted with. `None` if the agent came later.
+    pub cards: Option<Vec<IfaceName>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChangedFile {
+    pub path: String,
+    pub change: FileChange,
+    /// `None` if that is not known.
+    pub at: Option<Timestamp>,
+    /// A short hash of its settings, which tells the next change from this one.
+    pub fingerprint: u32,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum FileChange {
+    Edited,
+    Removed,
+    /// It was edited before the last boot, but after the initrd of that boot was built.
+    NewInInitrd,
+}
+
+/// What is known about the initrd of the next boot.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Initrd {
+    /// It is that of the last boot, or there is none.
+    #[default]
+    Booted,
+    /// It is new, and can be read to its end.
+    Complete,
+    Damaged,
+    /// It is new, and its compression is unknown or the test took too long.
+    Untested,
 }
 
 /// An entry of `/etc/fstab` that the boot cannot do without.
@@ -54,7 +100,7 @@ pub struct FileSystem {
 }
 
 impl FileSystem {
-    const FULL_PERCENT: u8 = 98;
+    pub const FULL_PERCENT: u8 = 98;
 
     pub fn is_full(&self) -> bool {
         self.used_percent >= Some(Self::FULL_PERCENT)

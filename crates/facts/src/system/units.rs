@@ -16,6 +16,8 @@ pub const WATCHED: &[&str] = &[
     "openvswitch-switch.service",
     "frr.service",
     "bird.service",
+    "ssh.service",
+    "ssh.socket",
     "corosync.service",
     "corosync-qdevice.service",
     "pve-cluster.service",
@@ -31,7 +33,7 @@ pub const WATCHED: &[&str] = &[
     "quorate-agent.service",
 ];
 const MAX_CYCLES: usize = 16;
-const NETWORK_FILE_SYSTEMS: &[&str] = &[
+pub(crate) const NETWORK_FILE_SYSTEMS: &[&str] = &[
     "afs",
     "ceph",
     "cifs",

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use facts::name::{IfaceName, NodeName};
 use facts::network::bridge::fnv1a;
 use facts::report::Family;
+use facts::system::boot::{ChangedFile, FileSystem};
 
 use super::Step;
 use crate::element::guest::Guest;
@@ -17,10 +18,12 @@ crate::rules! {
     NODE_WOULD_NOT_RETURN: "node-would-not-return", NextBoot, IfItLasts, Expected, BINDING, "the boot problem is fixed";
     BOOT_WOULD_FAIL: "boot-would-fail", NextBoot, IfItLasts, Expected, BINDING, "the next boot is repaired";
     BOOT_AT_RISK: "boot-at-risk", NextBoot, IfItLasts, Expected, ACCEPTABLE, "the risk at the next boot is gone";
+    BOOT_CHANGED: "boot-changed", NextBoot, WeakPoint, Expected, ACCEPTABLE, "the change has been booted or undone";
+    DISK_UNWRITABLE: "disk-unwritable", NextBoot, AtOnce, NeverExpected, BINDING, "the disk can be written again";
     GUEST_NOT_STARTED: "guest-not-started", NextBoot, AtOnce, NeverExpected, BINDING, "no guest waits for its start any more";
     MOUNT_NOT_AT_BOOT: "mount-not-at-boot", NextBoot, IfItLasts, Expected, ACCEPTABLE, "no guest depends on a mount that a boot would lose";
     CONNECTION_BLOCKED: "connection-blocked", Storage, IfItLasts, Expected, ACCEPTABLE, "no new connection is blocked any more";
-    BOOT_WEAK_POINT: "boot-weak-point", NextBoot, WeakPoint, Expected, BINDING, "the boot setup is in order";
+    BOOT_WEAK_POINT: "boot-weak-point", NextBoot, WeakPoint, Expected, BINDING, "the weak point of the boot is gone";
 }
 
 /// Half-installed packages are normal during an upgrade, which can take this long.
@@ -28,7 +31,7 @@ const UPGRADE: Delay = Delay::timer(1_800_000);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum BootFault {
-    /// Its network files, packages or file systems would not bring the node back as it is.
+    /// Its network files or packages would not bring the node back as it is.
     Files {
         reasons: Vec<(Family, String)>,
         /// The bonds and bridges that lack a port now, if that is the only reason.
@@ -40,6 +43,10 @@ pub enum BootFault {
         problems: Vec<BootProblem>,
         is_upgrading: bool,
     },
+    /// These have changed since its last boot, which therefore proves nothing about them.
+    Changed(Vec<BootChange>),
+    /// The first of its own file systems that is full or read-only.
+    Disk(FileSystem),
     /// Nothing would mount these file systems, which guests use.
     Mounts {
         mount_points: BTreeSet<String>,
@@ -48,6 +55,31 @@ pub enum BootFault {
     },
     /// Old connections work, and new ones fail.
     Connections(Vec<Blockage>),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BootChange {
+    File(ChangedFile),
+    /// The name of an argument of the kernel.
+    Argument(String),
+    /// A bond or bridge names this card, which is gone.
+    Card {
+        owner: String,
+        name: String,
+    },
+    /// The new initrd could not be tested.
+    Initrd,
+}
+
+impl BootChange {
+    /// Returns a number that differs after the next change, which ends an acceptance.
+    pub(super) fn id(&self) -> u32 {
+        match self {
+            Self::File(file) => fnv1a(file.path.as_bytes()) ^ file.fingerprint,
+            Self::Argument(name) | Self::Card { name, .. } => fnv1a(name.as_bytes()),
+            Self::Initrd => 0,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -113,6 +145,8 @@ impl BootFault {
     pub(super) fn rule(&self) -> RuleId {
         match self {
             Self::Files { .. } => NODE_WOULD_NOT_RETURN,
+            Self::Changed(_) => BOOT_CHANGED,
+            Self::Disk(_) => DISK_UNWRITABLE,
             Self::Mounts { .. } => MOUNT_NOT_AT_BOOT,
             Self::Connections(_) => CONNECTION_BLOCKED,
             Self::Setup { outlook, .. } => match outlook {
@@ -132,9 +166,9 @@ impl BootFault {
             {
                 UPGRADE
             }
-            Self::Files { .. } => Delay::CONFIRM,
+            Self::Files { .. } | Self::Disk(_) => Delay::CONFIRM,
             Self::Setup { is_upgrading, .. } if *is_upgrading => UPGRADE,
-            Self::Setup { .. } | Self::Mounts { .. } => Delay::SPREAD,
+            Self::Setup { .. } | Self::Changed(_) | Self::Mounts { .. } => Delay::SPREAD,
             // The old connections to a server that has just died look well for some seconds.
             Self::Connections(_) => Delay::LASTING,
         }

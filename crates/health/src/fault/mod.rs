@@ -262,6 +262,7 @@ impl Fault {
                     .and_then(|last| u32::try_from(last.at.as_second() / 60).ok()),
             ),
             Kind::Boot(BootFault::Mounts { mount_points, .. }) => count(mount_points.len()),
+            Kind::Boot(BootFault::Changed(all)) => all.iter().map(BootChange::id).collect(),
             Kind::Boot(BootFault::Setup { problems, .. }) => {
                 problems.iter().map(|it| it.id).collect()
             }

@@ -5,17 +5,22 @@ use std::collections::BTreeSet;
 use facts::name::enumerated;
 use facts::name::list::listed;
 use facts::report::Family;
+use facts::shell;
+use facts::system::boot::{ChangedFile, FileChange, FileSystem};
+use facts::text::counted;
 
-use super::{Loss, Words};
+use super::{Loss, Words, day_and_time};
 use crate::element::Element;
 use crate::element::guest::Guest;
 use crate::element::purpose;
 use crate::fault::NETWORK_FILE;
-use crate::fault::{Blockage, BootFault, BootProblem, Outlook, StartFault};
+use crate::fault::{Blockage, BootChange, BootFault, BootProblem, Outlook, StartFault};
 use crate::world::World;
 
 /// The number of problems that are spelt out.
 const MAX_NAMED: usize = 4;
+/// The further changes are counted, and listed in the evidence.
+const MAX_CHANGES: usize = 2;
 
 pub(super) fn describe(world: &World<'_>, node: &Element, kind: &BootFault) -> Words {
     match kind {
@@ -23,6 +28,8 @@ pub(super) fn describe(world: &World<'_>, node: &Element, kind: &BootFault) -> W
         BootFault::Setup {
             outlook, problems, ..
         } => describe_setup(node, *outlook, problems),
+        BootFault::Changed(changes) => describe_changes(node, changes),
+        BootFault::Disk(disk) => describe_disk(node, disk),
         BootFault::Mounts {
             mount_points,
             stranded,
@@ -37,8 +44,7 @@ fn describe_files(world: &World<'_>, node: &Element, reasons: &[(Family, String)
     };
     let step = match family {
         Family::Packages => format!("Finish the upgrade on {node} before you reboot it."),
-        Family::Interfaces => format!("Correct {NETWORK_FILE} or its pending change on {node}."),
-        _ => format!("Repair that on {node} before you reboot it."),
+        _ => format!("Correct {NETWORK_FILE} or its pending change on {node}."),
     };
 
     let change = world.owner(node).and_then(|owner| {
@@ -56,6 +62,67 @@ fn describe_files(world: &World<'_>, node: &Element, reasons: &[(Family, String)
         }
     }
     words
+}
+
+fn describe_changes(node: &Element, changes: &[BootChange]) -> Words {
+    let mut all = Vec::new();
+    for change in changes {
+        all.push(match change {
+            BootChange::File(file) => describe_file(file),
+            BootChange::Argument(name) => format!("`{name}` changes on the kernel's command line"),
+            BootChange::Card { owner, name } => format!("{owner} names {name}, which is gone"),
+            BootChange::Initrd => "its new initrd could not be tested".to_owned(),
+        });
+    }
+
+    let mut cause = enumerated(all.iter().take(MAX_CHANGES));
+    if all.len() > MAX_CHANGES {
+        cause += &format!(", and {}", counted(all.len() - MAX_CHANGES, "more change"));
+    }
+    let step = match changes.first() {
+        Some(BootChange::Card { name, .. }) => {
+            format!("Put the card back, or remove {name} from {NETWORK_FILE}.")
+        }
+        _ => "Check that, and have the console at hand. A good boot settles it.".to_owned(),
+    };
+    let harm = format!("{node} might not come back from a reboot");
+    let words = Words::new(cause).harm(Loss::Later, harm).look(step);
+    all.into_iter().fold(words, Words::seen)
+}
+
+fn describe_file(file: &ChangedFile) -> String {
+    let path = &file.path;
+    let when = file
+        .at
+        .map(|at| format!(" on {}", day_and_time(at.as_millisecond())));
+    let when = when.unwrap_or_default();
+    match file.change {
+        FileChange::Edited => format!("{path} changed{when}"),
+        FileChange::Removed => format!("{path} is gone since its boot"),
+        FileChange::NewInInitrd => {
+            format!("its new initrd is the first with the edit of {path}{when}")
+        }
+    }
+}
+
+fn describe_disk(node: &Element, disk: &FileSystem) -> Words {
+    let place = &disk.mount_point;
+    if !disk.is_full() {
+        return Words::new(format!(
+            "{place} is mounted read-only, as after an error of the disk"
+        ))
+        .harm(Loss::Part, format!("{node} cannot write to its root disk"))
+        .read(node, "dmesg --level=err,crit");
+    }
+
+    let name = match place.as_str() {
+        "/" => "the root disk",
+        other => other,
+    };
+    let used = disk.used_percent.unwrap_or_default();
+    Words::new(format!("{used} % of its space or inodes are used"))
+        .harm(Loss::Part, format!("{name} of {node} is full"))
+        .read(node, shell!("du -xh --threshold=1G {}", place))
 }
 
 fn describe_mounts(

@@ -49,7 +49,8 @@ pub use host::symptom;
 pub use news::{Attribution, Loss, News, PersonAction, describe_guests, same_on};
 pub use own::unmatched_route;
 pub use time::{
-    clock, exact_time, format_duration, hour_and_minute, period, set_time_zone, time_of_day,
+    clock, day, day_and_time, exact_time, format_duration, hour_and_minute, period, set_time_zone,
+    time_of_day,
 };
 pub(crate) use watchdog::announce_resets;
 pub use watchdog::describe as describe_stall;

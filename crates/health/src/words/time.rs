@@ -30,6 +30,16 @@ pub fn exact_time(unix_ms: i64) -> String {
     format(unix_ms, "%F %T %Z")
 }
 
+/// Formats a Unix time in milliseconds as `21 Nov`.
+pub fn day(unix_ms: i64) -> String {
+    format(unix_ms, "%-d %b")
+}
+
+/// Formats a Unix time in milliseconds as `21 Nov at 14:02 CET`.
+pub fn day_and_time(unix_ms: i64) -> String {
+    format(unix_ms, "%-d %b at %R %Z")
+}
+
 /// Formats a Unix time in milliseconds as `03:13:05 CET`.
 pub fn time_of_day(unix_ms: i64) -> String {
     format(unix_ms, "%T %Z")

@@ -12,9 +12,13 @@ use crate::request::answer::Answer;
 use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::enumerated;
+use facts::network::interfaces::Configuration;
 use facts::report::{Facts as _, Family};
+use facts::system::boot::Initrd;
 use facts::text::counted;
-use health::words::format_duration;
+use health::cluster::FreshNode;
+use health::state::Stake;
+use health::words::{day, format_duration};
 
 /// A reading that a check has asked for is younger than this.
 const CURRENT_MS: u64 = 30_000;
@@ -150,8 +154,7 @@ fn guests_claim(case: &Case<'_>, reasons: &[Reason]) -> Claim {
     })
 }
 
-/// Decides whether the verdict can claim that the targets will come back, and names the parts that
-/// were checked.
+/// Decides whether the verdict can claim that the targets will come back.
 fn next_boot_claim(case: &Case<'_>) -> Claim {
     if case.request.nodes.is_empty() {
         return Claim::Checked(Some("no node restarts".to_owned()));
@@ -163,38 +166,70 @@ fn next_boot_claim(case: &Case<'_>) -> Claim {
         ]);
     }
 
-    let (mut read, mut unread) = (Vec::new(), Vec::new());
+    let mut unread = Vec::new();
     for node in case.targets() {
         for (part, is_read) in inputs::next_boot_inputs(case, node) {
-            let list = if is_read { &mut read } else { &mut unread };
-            if !list.contains(&part) {
-                list.push(part);
+            if !is_read && !unread.contains(&part) {
+                unread.push(part);
             }
         }
     }
-    read.retain(|part| !unread.contains(part));
+    if !unread.is_empty() {
+        let line = format!("too little is known about the {}", enumerated(unread));
+        return Claim::Unchecked(vec![line]);
+    }
 
-    if unread.is_empty() {
-        let readings = case.targets().filter_map(|it| it.node.held(Family::Boot));
-        let age_ms = readings.map(|held| held.age_ms(case.scene.now)).max();
-        let state = match age_ms.filter(|_| case.request.action.stops_guests()) {
-            // A disk fills up unnoticed. Previews and agents of 0.1.0 do not look again.
-            Some(age_ms @ CURRENT_MS..) => {
-                format!(
-                    "were in order {} ago",
-                    format_duration(age_ms.cast_signed())
-                )
+    if !case.request.action.stops_guests() {
+        let line = "a simulation of the network files keeps every path";
+        return Claim::Checked(Some(line.to_owned()));
+    }
+    let mut lines = Vec::new();
+    for node in case.targets() {
+        let line = describe_return(case, node);
+        lines.push(match case.request.nodes.len() {
+            1 => line,
+            _ => format!("{} is {line}", node.name()),
+        });
+    }
+    Claim::Checked(Some(lines.join("; ")))
+}
+
+/// Says what the promise rests on: the node's last boot, and the tests of what has changed since.
+fn describe_return(case: &Case<'_>, node: &FreshNode<'_>) -> String {
+    let mut exceptions = Vec::new();
+    if let Some(boot) = node.boot()
+        && let (Some(kernels), Some(since_boot)) = (&boot.kernels, &boot.since_boot)
+        && since_boot.initrd == Initrd::Complete
+    {
+        exceptions.push(match &kernels.next {
+            Some(next) if next.version != kernels.running => {
+                format!("kernel {}, whose files are complete", next.version)
             }
-            _ => "are in order".to_owned(),
-        };
-        return Claim::Checked(Some(format!("{} {state}", enumerated(read))));
+            _ => "a new initrd, which is complete".to_owned(),
+        });
     }
-    let mut lines = vec![format!(
-        "too little is known about the {}",
-        enumerated(unread)
-    )];
-    if !read.is_empty() {
-        lines.push(format!("nothing is wrong with the {}", enumerated(read)));
+    if let Some(files) = node.interfaces()
+        && (files.pending.is_some() || files.current.as_ref().is_some_and(Configuration::is_edited))
+    {
+        exceptions.push("the simulated network files".to_owned());
     }
-    Claim::Unchecked(lines)
+    let at_stake = Stake::Boot(node.name().clone());
+    if case.cause(|_, stake| *stake == at_stake).is_some() {
+        exceptions.push("what was accepted".to_owned());
+    }
+
+    let mut line = "unchanged since its boot".to_owned();
+    if let Some(at) = node.power().and_then(|power| power.booted_at) {
+        line += &format!(" on {}", day(at.as_millisecond()));
+    }
+    if !exceptions.is_empty() {
+        line += &format!(", except {}", exceptions.join(", and "));
+    }
+
+    // A disk fills up unnoticed. Previews and agents of 0.1.0 do not look again.
+    let held = node.node.held(Family::Boot);
+    if let Some(age_ms @ CURRENT_MS..) = held.map(|held| held.age_ms(case.scene.now)) {
+        line += &format!(" (read {} ago)", format_duration(age_ms.cast_signed()));
+    }
+    line
 }

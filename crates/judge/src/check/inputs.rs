@@ -152,7 +152,7 @@ pub(super) fn next_boot_inputs(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'
     let graph = case.scene.cluster.graph(case.scene.now);
     let own = graph.nodes.get(node.name());
     let network = ("network files", own.is_some_and(|own| own.change.is_some()));
-    // Without a boot, a fault in the other parts is only a note, so they may not be in order.
+    // Without a boot, a fault in the other parts is only a note, so nothing is claimed about them.
     if !case.request.action.stops_guests() {
         return vec![network];
     }
@@ -162,6 +162,10 @@ pub(super) fn next_boot_inputs(case: &Case<'_>, node: &FreshNode<'_>) -> Vec<(&'
         || node.is_absent(Family::Packages);
     vec![
         ("kernel", boot.is_some_and(|boot| boot.kernels.is_some())),
+        (
+            "changes since the boot",
+            boot.is_some_and(|boot| boot.since_boot.is_some()),
+        ),
         network,
         (
             "corosync files",

@@ -35,7 +35,6 @@ pub(super) fn evaluate(case: &Case<'_>, reasons: &mut Vec<Reason>) -> Option<Com
             premature_reload_reason(case, node).or_else(|| network_change_reason(case, node)),
         );
         reasons.extend(unchecked_edits_note(node));
-        reasons.extend(edited_scripts_warning(case, node));
         reasons.extend(stopped_firewall_warning(case, node));
     }
     super::reload::evaluate(case, reasons);
@@ -162,20 +161,6 @@ fn undo_note(case: &Case<'_>) -> Option<Reason> {
         case.subject(),
         Note::CanUndo,
     ))
-}
-
-/// Warns of scripts that have never run at a boot. Nobody can predict what they do.
-fn edited_scripts_warning(case: &Case<'_>, node: &FreshNode<'_>) -> Option<Reason> {
-    let scripts = &node.boot()?.edited_network_scripts;
-    if scripts.is_empty() || !case.request.action.stops_guests() {
-        return None;
-    }
-
-    let (subject, words) = (
-        Element::Node(node.name().clone()),
-        OnReturn::EditedScripts(node.name(), scripts),
-    );
-    Some(Reason::warning(ReasonKind::BootRisk, subject, words))
 }
 
 /// Notes that an edit may have changed options that are not judged, and nobody knows which.

@@ -3,6 +3,7 @@
 use crate::testing::{ClusterFixture, iface, known, value};
 use facts::proxmox::packages::Packages;
 use facts::report::NodeReport;
+use facts::system::boot::{Initrd, SinceBoot};
 use facts::system::kernel::{Card, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
 use facts::system::units::{UnitStart, Units};
 
@@ -46,6 +47,10 @@ pub(crate) fn updated(change: impl FnOnce(&mut NodeReport)) -> ClusterFixture {
     let mut fixture = crate::check::tests::ordinary(5);
     fixture.edit(TARGET, |report| {
         value(&mut report.boot).kernels = Some(Box::new(healthy_kernels()));
+        value(&mut report.boot).since_boot = Some(SinceBoot {
+            initrd: Initrd::Complete,
+            ..SinceBoot::default()
+        });
         report.packages = known(Packages::default());
         install(report, "grub-efi-amd64", "2.06-13+pmx7");
         change(report);

@@ -82,7 +82,13 @@ pub(crate) fn listen(wake: impl Fn() + Send + Sync + 'static) -> io::Result<()> 
 
 /// Records the collector's `HOST:PORT`, which counts until a connection succeeds.
 pub(crate) fn note_collector(address: &str) {
-    locked(&STATE.collector).0 = Some(without_port(address).to_owned());
+    locked(&STATE.collector).0 = Some(address.to_owned());
+}
+
+/// Returns the port at which the agent reaches its collector.
+pub(crate) fn collector_port() -> Option<u16> {
+    let address = locked(&STATE.collector).0.clone()?;
+    address.rsplit_once(':')?.1.parse().ok()
 }
 
 /// Records the address at which the collector accepted a connection.
@@ -205,6 +211,7 @@ impl RouteSource {
         files.refresh(host, builder);
 
         let (configured, connected) = locked(&self.collector).clone();
+        let configured = configured.map(|address| without_port(&address).to_owned());
         let collector = connected.map(|address| address.to_string()).or(configured);
         let names = files.names(collector.as_deref());
         let answers = self

@@ -1,5 +1,5 @@
 //! Finds files that would break or change a node at its next boot: a pending network change, a
-//! configured port that does not exist, half-installed packages, or a full or read-only disk.
+//! configured port that does not exist, half-installed packages, or a disk that takes no writes.
 
 use facts::name::IfaceName;
 use facts::name::list::listed;
@@ -21,7 +21,6 @@ pub(super) fn fault(world: &World<'_>, node: &FreshNode<'_>) -> Option<Fault> {
 
     let mut reasons = Vec::from_iter(network_problem(node, change, missing));
     reasons.extend(package_problem(node));
-    reasons.extend(file_system_problems(node));
     if reasons.is_empty() {
         return None;
     }
@@ -125,21 +124,10 @@ fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
     ))
 }
 
-fn file_system_problems(node: &FreshNode<'_>) -> Vec<Reason> {
-    let Some(boot) = node.boot() else {
-        return Vec::new();
-    };
-
-    let mut reasons = Vec::new();
-    for file_system in boot.file_systems.iter().flatten() {
-        let path = &file_system.mount_point;
-        if file_system.read_only && path == "/" {
-            reasons.push((Family::Boot, "/ is read-only".to_owned()));
-        } else if file_system.is_full()
-            && let Some(used) = file_system.used_percent
-        {
-            reasons.push((Family::Boot, format!("{path} is {used} % full")));
-        }
-    }
-    reasons
+pub(super) fn unwritable_disk(node: &FreshNode<'_>) -> Option<Fault> {
+    // Some mount /boot read-only on purpose.
+    let mut all = node.boot()?.file_systems.iter().flatten();
+    let disk = all.find(|it| it.is_full() || (it.read_only && it.mount_point == "/"))?;
+    let kind = Kind::Boot(BootFault::Disk(disk.clone()));
+    Some(Fault::on_node(node.name(), kind, Family::Boot))
 }

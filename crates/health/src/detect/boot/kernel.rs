@@ -1,14 +1,11 @@
 //! Checks that the next kernel is complete.
 
 use facts::shell;
-use facts::system::boot::{Boot, FileSystem};
+use facts::system::boot::{Boot, FileSystem, Initrd};
 use facts::system::kernel::{Kernels, Loader, LoaderKind, NextKernel};
 
 use crate::fault::BootProblem;
 use crate::fault::Outlook::{self, Fails, MightFail};
-
-/// An initrd is suspect if that of the running kernel is this many times larger.
-const MAX_SHRINKAGE: u64 = 3;
 
 pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<BootProblem> {
     let Some(next) = &kernels.next else {
@@ -38,7 +35,7 @@ pub(super) fn kernel_problems(boot: &Boot, kernels: &Kernels) -> Vec<BootProblem
             format!("the next kernel, {version}, {lack}"),
             "Install that kernel again, or choose another with `proxmox-boot-tool kernel pin`.",
         )),
-        None => problems.extend(initrd_problem(kernels, next, root)),
+        None => problems.extend(initrd_problem(boot, kernels, next, root)),
     }
     problems
 }
@@ -75,11 +72,13 @@ fn describe_missing_part(next: &NextKernel, root: Option<&FileSystem>) -> Option
 }
 
 fn initrd_problem(
+    boot: &Boot,
     kernels: &Kernels,
     next: &NextKernel,
     root: Option<&FileSystem>,
 ) -> Option<BootProblem> {
     let running = kernels.running_initrd_bytes;
+    let is_damaged = (boot.since_boot.as_ref()).is_some_and(|it| it.initrd == Initrd::Damaged);
     let is_root_plain =
         root.is_some_and(|root| root.kind != "zfs" && !root.device.contains("/mapper/"));
 
@@ -93,9 +92,7 @@ fn initrd_problem(
             "has no initrd",
         ),
         Some(0) => (Fails, "has an empty initrd"),
-        Some(bytes) if running.is_some_and(|running| bytes < running / MAX_SHRINKAGE) => {
-            (MightFail, "has a far smaller initrd than the running one")
-        }
+        Some(_) if is_damaged => (Fails, "has a damaged initrd"),
         Some(_) => return None,
     };
 

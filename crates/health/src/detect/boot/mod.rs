@@ -3,6 +3,7 @@
 
 mod cards;
 mod ceph;
+mod changes;
 mod files;
 mod kernel;
 mod loader;
@@ -18,11 +19,21 @@ use crate::world::World;
 pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     faults.extend(rehearsal::blocked_connections(world));
     for node in &world.nodes {
-        faults.extend(files::fault(world, node));
+        let in_files = files::fault(world, node);
+        let mut is_certain = in_files.is_some();
+        faults.extend(in_files);
+        faults.extend(files::unwritable_disk(node));
         faults.extend(rehearsal::lost_mounts(world, node));
 
         let rejected = rehearsal::rejected_configurations(node);
         let all = [all_boot_problems(node), rejected.clone()].concat();
+
+        // A boot that is known to fail has to be repaired first, and the change is usually its cause.
+        is_certain |= all.iter().any(|problem| problem.outlook == Outlook::Fails);
+        if !is_certain {
+            faults.extend(changes::fault(world, node));
+        }
+
         for outlook in [Outlook::Fails, Outlook::MightFail, Outlook::WeakPoint] {
             let mut problems = all.clone();
             problems.retain(|problem| problem.outlook == outlook);

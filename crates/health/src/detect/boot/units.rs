@@ -153,6 +153,7 @@ fn outlook_without_unit(node: &FreshNode<'_>, units: &Units, name: &str) -> Opti
                 .iter()
                 .any(|route| route.origin == RouteOrigin::Daemon)
         }
+        "ssh" => !starts_at_boot(units, "ssh.socket"),
         "pve-guests" => {
             let guests = &node.guests()?.here;
             guests.iter().any(|guest| guest.running != Some(false))

@@ -240,12 +240,15 @@ fn is_crash(entry: &RecordEntry) -> bool {
 fn boot_stakes(fault: &BootFault, spread: &Spread<'_>) -> Stakes {
     let of_boot = |is_certain| stakes_of_nodes(spread, Stake::Boot, broken_if(is_certain));
     match fault {
-        BootFault::Files { .. } => stakes_of_nodes(spread, Stake::Files, State::Broken),
+        BootFault::Files { .. } | BootFault::Disk(_) => {
+            stakes_of_nodes(spread, Stake::Files, State::Broken)
+        }
         BootFault::Setup {
             outlook: Outlook::WeakPoint,
             ..
         } => Stakes::new(),
         BootFault::Setup { outlook, .. } => of_boot(*outlook == Outlook::Fails),
+        BootFault::Changed(_) => of_boot(false),
         BootFault::Mounts { stranded, .. } => of_boot(!stranded.is_empty()),
         BootFault::Connections(all) => {
             let mut stakes = of_boot(true);

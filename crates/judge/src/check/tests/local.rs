@@ -54,7 +54,7 @@ fn local_verdict_does_not_vouch_for_other_nodes_paths() {
         Quorum Go: 7 of 8 votes remain, 5 needed
         Network NotChecked: the paths of some nodes are not known
         Guests Go: 1 stops and will not start again by itself: VM 100
-        Return Go: kernel, network files, corosync files, packages and disk space are in order
+        Return Go: unchanged since its boot on 16 Dec
           Warn None: somebody could be working on another node: only pve-03 itself was asked
           Go Some(Guests): 1 stops and will not start again by itself: VM 100
         not checked: the guests and storages of pve-01, pve-02, pve-04..08, which are not all known"#]].assert_eq(&promises::lines(&verdict));

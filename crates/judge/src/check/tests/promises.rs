@@ -43,7 +43,7 @@ fn healthy_go_has_only_the_four_lines() {
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
-        Return Go: kernel, network files, corosync files, packages and disk space are in order
+        Return Go: unchanged since its boot on 16 Dec
         not checked: "#]]
     .assert_eq(&lines(&reboot(&stock(3), "pve-02")));
 }
@@ -91,9 +91,10 @@ fn return_line_claims_only_what_was_tested() {
         assert_eq!(verdict.answer, Answer::Go);
         verdict.promises[3].to_string()
     };
-    expect!["Return NotChecked: too little is known about the kernel and corosync files; nothing is wrong with the network files, packages and disk space"]
+    expect!["Return NotChecked: too little is known about the kernel and corosync files"]
         .assert_eq(&line(Action::Reboot));
-    expect!["Return Go: network files are in order"].assert_eq(&line(Action::Network));
+    expect!["Return Go: a simulation of the network files keeps every path"]
+        .assert_eq(&line(Action::Network));
 }
 
 #[test]
@@ -130,7 +131,7 @@ fn reason_without_a_promise_stays_visible() {
         Quorum Go: 2 of 3 votes remain, 2 needed; if another node fails meanwhile, quorum is lost
         Network Go: no other node depends on pve-02
         Guests Go: 1 stops and starts again at boot: VM 102 "web-2"
-        Return Go: kernel, network files, corosync files, packages and disk space are in order
+        Return Go: unchanged since its boot on 16 Dec
           NoGo None: Quorate would go down too: this collector runs on pve-02
         not checked: "#]]
     .assert_eq(&lines(&reboot(&fixture, "pve-02")));
@@ -144,7 +145,7 @@ fn warning_does_not_repeat_the_votes() {
         Quorum Warn
         Network Go: no other node depends on pve-01, pve-02 and pve-03
         Guests Go: 3 stop and start again at boot: VM 101 "web-1", VM 102 "web-2" and VM 103 "web-3"
-        Return Go: kernel, network files, corosync files, packages and disk space are in order
+        Return Go: pve-01 is unchanged since its boot on 16 Dec; pve-02 is unchanged since its boot on 16 Dec; pve-03 is unchanged since its boot on 16 Dec
           Warn Some(Quorum): one more failure would cost quorum: 5 of 8 votes remain, 5 needed
         not checked: "#]]
     .assert_eq(&lines(&verdict));
@@ -183,7 +184,7 @@ fn dead_port_leads_when_it_explains_a_silent_agent() {
         Quorum Unknown
         Network NotChecked: the paths of some nodes are not known
         Guests Go: 1 stops and starts again at boot: VM 101 "web-1"
-        Return Go: kernel, network files, corosync files, packages and disk space are in order
+        Return Go: unchanged since its boot on 16 Dec
           Unknown Some(Quorum): pve-03 could be failing unseen: pve-03 is unreachable over nic0
         not checked: the guests and storages of pve-03, which are not all known"#]]
     .assert_eq(&lines(&other));

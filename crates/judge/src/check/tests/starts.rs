@@ -7,6 +7,7 @@ use crate::testing::network::{
     ACTIVE_BACKUP, STOCK, TRUNK, card, configuration, stock, storage_config, trunk, vlan,
 };
 use Answer::{Go, NoGo, Warn};
+use facts::system::boot::{ChangedFile, FileChange};
 use facts::system::units::UnitStart;
 
 /// Adds the guest, and marks each of its files with "gone" in the name as missing.
@@ -246,7 +247,13 @@ fn stopped_firewall_warns_if_the_boot_starts_it() {
 fn edited_network_script_warns_on_its_own_node() {
     let mut fixture = stock(3);
     fixture.edit("pve-01", |report| {
-        value(&mut report.boot).edited_network_scripts = vec!["/etc/default/networking".to_owned()];
+        let since_boot = value(&mut report.boot).since_boot.get_or_insert_default();
+        since_boot.files.push(ChangedFile {
+            path: "/etc/default/networking".to_owned(),
+            change: FileChange::Edited,
+            at: None,
+            fingerprint: 1,
+        });
     });
     expect(&reboot(&fixture, "pve-01"), Warn, ReasonKind::BootRisk);
     assert_eq!(reboot(&fixture, "pve-02").answer, Go);

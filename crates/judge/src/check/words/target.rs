@@ -21,7 +21,6 @@ pub(in crate::check) enum OnReturn<'a> {
     FirewallStarts(&'a NodeName, &'a str),
     CardsRenamedAtBoot(&'a NodeName),
     UnpredictableEdits(&'a NodeName),
-    EditedScripts(&'a NodeName, &'a [String]),
     NothingPrepared(&'a [&'a NodeName]),
     SameAddress([&'a NodeName; 2], IpAddr),
     UpdateFailed(&'a Regression),
@@ -60,11 +59,6 @@ impl From<OnReturn<'_>> for Words {
                 let cause = "its network files are edited, and Quorate cannot predict the effect";
                 might_be_cut_off(node, cause.to_owned())
                     .look(format!("Have the console of {node} at hand."))
-            }
-            OnReturn::EditedScripts(node, scripts) => {
-                might_be_cut_off(node, format!("{} changed since its boot", listed(scripts))).look(
-                    format!("Read the change, and have the console of {node} at hand."),
-                )
             }
             OnReturn::NothingPrepared(nodes) => Self::new(format!(
                 "no change is prepared on {}, so only a reload is judged",

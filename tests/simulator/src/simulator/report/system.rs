@@ -7,7 +7,7 @@ use facts::journal::{Journal, LastEntries};
 use facts::name::IfaceName;
 use facts::proxmox::packages::Packages;
 use facts::system::agent::Agent;
-use facts::system::boot::{Boot, FileSystem};
+use facts::system::boot::{Boot, FileSystem, SinceBoot};
 use facts::system::clock::{Chrony, Clock};
 use facts::system::host::{HostLoad, Memory, PortTraffic, Pressure};
 use facts::system::kernel::{self, Kernels, Loader, LoaderKind, Naming, NextDriver, NextKernel};
@@ -66,6 +66,7 @@ impl Sources<'_> {
             file_systems: Some(vec![root]),
             kernels: Some(Box::new(self.kernels()?)),
             units: Some(self.units()),
+            since_boot: Some(SinceBoot::default()),
             ..Boot::default()
         })
     }

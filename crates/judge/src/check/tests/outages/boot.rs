@@ -169,8 +169,9 @@ fn next_kernel_was_incomplete() {
     check(no, "no modules", |it| next(it).has_modules = false);
     check(no, "no initrd", |it| next(it).initrd_bytes = None);
     check(no, "empty initrd", |it| next(it).initrd_bytes = Some(0));
-    check(Answer::Warn, "smaller", |it| {
-        next(it).initrd_bytes = Some(9)
+    check(no, "damaged", |it| {
+        value(&mut it.boot).since_boot.as_mut().unwrap().initrd =
+            facts::system::boot::Initrd::Damaged;
     });
     for (kind, answer) in [("zfs", no), ("ext4", Answer::Go)] {
         check(answer, "no ZFS", |report| {
