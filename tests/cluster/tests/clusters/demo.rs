@@ -173,3 +173,47 @@ fn smallest_and_largest_site_start() {
         SimulatedCluster::start_with(SiteSize { nodes, min_guests }).unwrap();
     }
 }
+
+#[test]
+#[ignore = "long: needs Chromium"]
+fn page_and_terminal_give_the_same_answers_for_each_pair_of_faults() {
+    for (index, first) in DemoFault::ALL.into_iter().enumerate() {
+        for second in DemoFault::ALL.into_iter().skip(index + 1) {
+            // A repair takes minutes to count, so each pair gets a new cluster.
+            let mut cluster = SimulatedCluster::start().unwrap();
+            let browser = cluster.browser().unwrap();
+            cluster.set(first, true).unwrap();
+            cluster.set(second, true).unwrap();
+            let quorate = |words: &[&str]| cluster.cli_command(words).unwrap().output().unwrap();
+            let found = wait_until("both problems", TIMEOUT, || {
+                let status = text(&quorate(&["status", "--json"]));
+                let is_open = |fault: DemoFault| status.contains(&format!("\"{}\"", fault.rule));
+                Ok((is_open(first) && is_open(second)).then_some(()))
+            });
+            found.unwrap();
+
+            for node in [first.nodes[0], second.nodes[0]] {
+                let mut seen = String::new();
+                let same = wait_until("the terminal's answer on the page", TIMEOUT, || {
+                    let printed = text(&quorate(&["check", node]));
+                    browser.go_to(&cluster.url(&format!("/node/{node}")))?;
+                    browser.wait_for_text("answer", printed.split(' ').next().unwrap())?;
+                    let shown = browser.value("document.getElementById('answer').innerText")?;
+                    let shown = shown.as_str().unwrap_or_default();
+                    seen = format!("{printed}--- page\n{shown}");
+                    Ok((problem_numbers(&printed) == problem_numbers(shown)).then_some(()))
+                });
+                println!("== {}, {}\n{seen}\n", first.subject, second.subject);
+                same.unwrap();
+                is_whole(&browser, node);
+            }
+        }
+    }
+}
+
+/// Returns the numbers of the problems that an answer names, in their order.
+fn problem_numbers(answer: &str) -> Vec<&str> {
+    let rests = answer.split('#').skip(1);
+    let numbers = rests.filter_map(|rest| rest.split(|it: char| !it.is_ascii_digit()).next());
+    numbers.collect()
+}

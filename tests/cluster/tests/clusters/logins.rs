@@ -7,7 +7,7 @@ use std::time::Duration;
 use quorate_tests::{Plan, TIMEOUT, TestCluster, wait_until};
 use xtask::shell;
 
-use super::ask;
+use super::{ask, text};
 
 const NODES: [&str; 3] = ["pve-01", "pve-02", "pve-03"];
 const ADD_GUEST_AND_SSH: &str = r#"mkdir -p /etc/pve/qemu-server
@@ -19,25 +19,27 @@ echo "$*" | sed -E 's/.*HostKeyAlias=([^ ]*).*/\1/' >> /run/logins
 END
 chmod +x /run/ssh
 mount --bind /run/ssh /usr/bin/ssh"#;
+/// The login takes longer than the collector waits for an agent.
+const RUN_GUEST_AND_DELAY_SSH: &str = r#"echo 'sleep 15' >> /run/ssh
+mkdir -p /run/qemu-server
+bash -c 'exec -a kvm sh -c "sleep 600; :" -pidfile /var/run/qemu-server/100.pid' >/dev/null 2>&1 &
+echo $! > /run/qemu-server/100.pid
+mkdir -p /etc/pve/ha
+echo 'vm: 100' > /etc/pve/ha/resources.cfg"#;
 /// Mounts a FUSE file system whose server never answers.
 const HANG_PMXCFS: &str = "exec 3<>/dev/fuse
 mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
 sleep infinity >/dev/null 2>&1 &";
 
+fn on(cluster: &TestCluster, node: &str, script: &str) {
+    let mut sh = cluster.rack.command(node, "sh").unwrap();
+    shell::run(sh.args(["-ec", script])).unwrap();
+}
+
 #[test]
 #[ignore = "needs root"]
 fn logins_need_a_verdict_and_spare_a_hung_node() {
     let mut cluster = TestCluster::start(Plan::new(NODES.len(), 2)).unwrap();
-    let on = |cluster: &TestCluster, node: &str, script: &str| {
-        shell::run(
-            cluster
-                .rack
-                .command(node, "sh")
-                .unwrap()
-                .args(["-ec", script]),
-        )
-        .unwrap();
-    };
     on(&cluster, "pve-01", ADD_GUEST_AND_SSH);
     let _shared = cluster.rack.share_etc_pve(&NODES).unwrap();
     super::network_test::restart_agents(&mut cluster);
@@ -67,4 +69,23 @@ fn logins_need_a_verdict_and_spare_a_hung_node() {
 
     ask_until_login(&["maintenance", "begin", "pve-01", "--reason", "test"]);
     assert_eq!(logins(), "pve-02\npve-02\n");
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn check_waits_for_a_slow_login() {
+    let mut cluster = TestCluster::start(Plan::new(NODES.len(), 2)).unwrap();
+    on(&cluster, "pve-01", ADD_GUEST_AND_SSH);
+    on(&cluster, "pve-01", RUN_GUEST_AND_DELAY_SSH);
+    let _shared = cluster.rack.share_etc_pve(&NODES).unwrap();
+    super::network_test::restart_agents(&mut cluster);
+
+    let log = cluster.rack.path("pve-01", "/run/logins").unwrap();
+    let answer = wait_until("a login", TIMEOUT, || {
+        let answer = text(&ask(&cluster, &["check", "pve-01", "-v"]));
+        Ok((!std::fs::read_to_string(&log)?.is_empty()).then_some(answer))
+    });
+    let answer = answer.unwrap();
+    assert_eq!(answer.matches("Waiting up to").count(), 1, "{answer}");
+    assert!(!answer.contains("has not ended"), "{answer}");
 }
