@@ -19,7 +19,7 @@ if [ $$ != 1 ]; then
 fi
 : "${group:?}"
 # shellcheck source=common.sh
-. "$(dirname "$0")/common.sh"
+. "$(dirname "${BASH_SOURCE[0]}")/common.sh"
 
 limit_s=300
 

@@ -2,8 +2,6 @@
 
 use std::path::PathBuf;
 
-pub const DEFAULT_NODES: u8 = 8;
-
 #[derive(Debug, clap::Args)]
 pub struct Lab {
     #[command(subcommand)]
@@ -19,7 +17,7 @@ pub enum LabTask {
         out: Option<PathBuf>,
     },
     Agent(Agent),
-    Packages(Packages),
+    Machine(Machine),
     Power(Power),
     Units(Units),
 }
@@ -43,13 +41,13 @@ pub struct Agent {
     pub out: Option<PathBuf>,
 }
 
-/// Install the packages on a cluster, inject failures, upgrade and purge
+/// Change an emulated server, ask whether it will come back, boot it, and score the answer
 #[derive(Debug, clap::Args)]
-pub struct Packages {
-    /// Number of nodes, not counting the collector's machine
-    #[arg(long, value_name = "N", default_value_t = DEFAULT_NODES, value_parser = clap::value_parser!(u8).range(3..=8))]
-    pub nodes: u8,
-    /// Write the result to docs/measured/lab-packages.txt
+pub struct Machine {
+    /// Cases from tests/machine [default: all that have no result in target/machine yet]
+    #[arg(value_name = "CASE")]
+    pub cases: Vec<String>,
+    /// Write the results to docs/measured/machine.txt
     #[arg(long)]
     pub record: bool,
 }

@@ -149,7 +149,7 @@ fn put(from: &Path, to: &Path) -> Result<()> {
 
 /// Returns the path of a minimal Debian image for `suite`, with these further packages. It is
 /// rebuilt only when the file `RECIPE` changes.
-fn base(suite: &str, packages: &[&str]) -> Result<PathBuf> {
+pub fn base(suite: &str, packages: &[&str]) -> Result<PathBuf> {
     let mut hasher = DefaultHasher::new();
     hasher.write(&fs::read(RECIPE).with_context(|| format!("cannot read {RECIPE}"))?);
     hasher.write(packages.join(" ").as_bytes());

@@ -4,7 +4,7 @@
 //! Their contents are defined in `packaging/debian`, the units in `systemd/`, and the configuration files in
 //! `packaging/`. This module builds the programs, and debhelper assembles the packages.
 
-pub(crate) mod installed;
+pub mod installed;
 mod packed;
 mod programs;
 mod progress;
@@ -23,7 +23,7 @@ use programs::{Profile, Programs};
 
 const OUT: &str = "target/deb";
 /// A package version that sorts after the current one, for testing upgrades.
-pub const NEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "+next");
+const NEXT: &str = concat!(env!("CARGO_PKG_VERSION"), "+next");
 /// The directories that go into a package, besides the programs.
 const SOURCES: [&str; 2] = ["packaging", "systemd"];
 pub(crate) const TOOLS: &[(&str, &str)] = &[
@@ -143,16 +143,12 @@ pub fn run(args: &Deb) -> Result<()> {
     Ok(())
 }
 
-/// Packages the debug build twice, with the current and a higher version, for upgrade tests.
-pub fn debug_and_next(out: &Path) -> Result<[Vec<PathBuf>; 2]> {
+/// Packages the debug build into `out`.
+pub fn debug_packages(out: &Path) -> Result<()> {
     Release::of_this_machine().fits()?;
     shell::need(TOOLS)?;
     let built = programs::build(Profile::Debug, &out.join("work"))?;
-    let paths = |packed: Vec<Packed>| packed.into_iter().map(|one| one.path).collect();
-    Ok([
-        paths(pack(&built, None, out)?),
-        paths(pack(&built, Some(NEXT), &out.join("next"))?),
-    ])
+    pack(&built, None, out).map(drop)
 }
 
 /// Builds the programs of a release, and returns their directory.

@@ -3,8 +3,8 @@
 //! host's kernel is enough, user-mode Linux for bonds and power cuts, and QEMU for a PCI card. The
 //! scripts in `tests/lab/machine/` do the work.
 
-mod packages;
 mod power;
+mod server;
 mod units;
 
 use std::collections::hash_map::DefaultHasher;
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Lab) -> anyhow::Result<()> {
             captures(out.as_deref().unwrap_or(&fixtures))
         }
         LabTask::Agent(args) => agent(args),
-        LabTask::Packages(args) => packages::run(args),
+        LabTask::Machine(args) => server::run(args),
         LabTask::Power(args) => power::run(args),
         LabTask::Units(args) => units::run(args),
     }

@@ -1,0 +1,112 @@
+#!/bin/bash
+# Changes an emulated server, asks whether it is safe to reboot it, boots it whatever the answer was,
+# and scores the answer. Then it makes the server sick.
+#
+#   run.sh MACHINE BASE DEBS RESULTS [CASE...]
+#
+# MACHINE comes from build.sh. Each case leaves its texts and a score in a folder of RESULTS. Without
+# CASE, it runs those that have no score yet, so it can be interrupted. Needs root.
+set -euo pipefail
+
+machine=${1:?usage: run.sh MACHINE BASE DEBS RESULTS [CASE...]} base=$2 debs=$3 results=$4
+here=$(dirname "$0")
+# shellcheck source=site.sh
+. "$here/site.sh"
+# shellcheck source=sick.sh
+. "$here/sick.sh"
+
+is_sickness() { declare -F "sick_${1//-/_}" >/dev/null; }
+rows() { grep -v '^#' "$here/$1.tsv"; }
+
+# Runs a case's command on the server, or on QEMU's monitor.
+apply() { # COMMAND
+  case $1 in
+    'monitor '*) monitor "${1#monitor }" && sleep 10 ;;
+    *) server "$1" </dev/null ;;
+  esac >>"$out/change" 2>&1 || fail "the change failed: see $out/change"
+}
+
+has_verdict() {
+  quorate check pve-01 > "$work/verdict" || true
+  ! grep -q '^UNKNOWN' "$work/verdict"
+}
+
+# Prints the first word of the verdict. The slow machine can miss a reading, so UNKNOWN is asked again.
+ask() {
+  sleep 5
+  limit_s=60 retry has_verdict || true
+  cat "$work/verdict" >> "$out/verdict"
+  head -n 1 "$work/verdict" | cut -d ' ' -f 1
+}
+
+score() { # NAME ANSWER OUTCOME
+  local mark=right
+  case $2/$3 in
+    GO/returns) ;;
+    GO/*) mark='WRONG GO' ;;
+    */returns) mark=needless ;;
+  esac
+  printf '%-42s %-7s %-26s %s\n' "$@" "$mark"
+}
+
+boot_after_change() { # NAME
+  local answer
+  apply "$(rows changes | awk -F '\t' -v name="$1" '$1 == name { print $2 }')"
+  answer=$(ask)
+  reboot_server
+  score "$1" "$answer" "$(outcome_of_boot)"
+}
+
+# The changes add up. A boot proves those before it, and settles a warning.
+everyday() {
+  local name command answer outcome unproven=()
+  while IFS=$'\t' read -r -u 3 name command; do
+    apply "$command"
+    echo "== $name" >> "$out/verdict"
+    answer=$(ask)
+    unproven+=("$name $answer")
+    [ "$answer" != GO ] || [ "$name" = "$(rows everyday | tail -n 1 | cut -f 1)" ] || continue
+
+    reboot_server
+    outcome=$(outcome_of_boot)
+    for name in "${unproven[@]}"; do score "${name% *}" "${name#* }" "$outcome"; done
+    unproven=()
+    retry quorate check pve-01
+  done 3< <(rows everyday)
+}
+
+cases=("${@:5}")
+if [ ${#cases[@]} = 0 ]; then
+  for name in $(rows changes | cut -f 1) everyday $(compgen -A function sick_ | cut -c 6- | tr _ -); do
+    [ -e "$results/$name/score" ] || cases+=("$name")
+  done
+fi
+
+[ ${#cases[@]} = 0 ] || build_site
+for name in "${cases[@]}"; do
+  out=$results/$name
+  rm -rf "$out"
+  mkdir -p "$out"
+  # A server that has recovered can fall sick again, which saves a boot.
+  if ! { is_sickness "$name" && [ -n "$qemu" ] && limit_s=60 retry is_quiet >/dev/null; }; then
+    cut_power
+    insert_disk "$work/ready.qcow2" qcow2
+    boot_server
+  fi
+  check "$name: the healthy server gets GO" retry quorate check pve-01
+
+  if [ "$name" = everyday ]; then
+    everyday
+  elif is_sickness "$name"; then
+    fall_sick "$name"
+  else
+    boot_after_change "$name"
+  fi > "$out/unfinished"
+  cp "$work/console" "$out/"
+  mv "$out/unfinished" "$out/score"
+  cat "$out/score"
+  is_sickness "$name" || cut_power
+done
+
+cat "$results"/*/score > "$results/scores"
+! grep 'WRONG' "$results/scores"
