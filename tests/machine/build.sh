@@ -52,7 +52,7 @@ configure() {
   echo pve-01 > "$tree/etc/hostname"
   printf '127.0.0.1 localhost\n10.20.0.11 pve-01\n' > "$tree/etc/hosts"
   : > "$tree/etc/resolv.conf"
-  mkdir -p "$tree"/{boot/efi,data,root/.ssh,var/log/journal}
+  mkdir -p "$tree"/{boot/efi,data,etc/iproute2/rt_tables.d,root/.ssh,var/log/journal}
   cat > "$tree/etc/fstab" <<'FSTAB'
 /dev/pve/root / ext4 errors=remount-ro 0 1
 UUID=AAAA-0001 /boot/efi vfat defaults 0 1

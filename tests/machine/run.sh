@@ -26,6 +26,9 @@ apply() { # COMMAND
   esac >>"$out/change" 2>&1 || fail "the change failed: see $out/change"
 }
 
+# Each question has the slow machine read its files again.
+gets_go() { quorate check pve-01 || { sleep 8; false; }; }
+
 has_verdict() {
   quorate check pve-01 > "$work/verdict" || true
   ! grep -q '^UNKNOWN' "$work/verdict"
@@ -71,7 +74,7 @@ everyday() {
     outcome=$(outcome_of_boot)
     for name in "${unproven[@]}"; do score "${name% *}" "${name#* }" "$outcome"; done
     unproven=()
-    retry quorate check pve-01
+    retry gets_go
   done 3< <(rows everyday)
 }
 
@@ -93,7 +96,7 @@ for name in "${cases[@]}"; do
     insert_disk "$work/ready.qcow2" qcow2
     boot_server
   fi
-  check "$name: the healthy server gets GO" retry quorate check pve-01
+  check "$name: the healthy server gets GO" retry gets_go
 
   if [ "$name" = everyday ]; then
     everyday

@@ -16,6 +16,10 @@ told() { # PATTERN
   quorate check pve-01 >> "$out/verdict" || true
 }
 
+# A node that is down again and again gets no more messages, and here it is.
+is_down() { quorate status | grep 'critical: pve-01 is down' >/dev/null; }
+seen_down() { limit_s=60 retry is_down || notes+=('WRONG: not seen down'); }
+
 never_told() { ! has_message "$1" || notes+=("WRONG: a message has '$1'"); }
 
 # Runs the command that the newest message advises.
@@ -45,6 +49,9 @@ sick_card_unplugged() {
   monitor 'device_del card1'
   told 'enp1s0.* is gone'
   monitor "device_add $card1"
+  sleep 20
+  apply 'ifreload -a'
+  repaired
 }
 
 sick_card_reset() {
@@ -109,7 +116,7 @@ sick_panic() {
   apply 'sysctl kernel.panic=3; sync; setsid sh -c "sleep 2; echo c > /proc/sysrq-trigger" >/dev/null 2>&1 &'
   retry grep -aq BdsDxe "$work/console"
   : > "$work/console"
-  told 'pve-01 is down'
+  seen_down
   explained 'sysrq triggered crash'
 }
 
@@ -117,19 +124,18 @@ sick_panic() {
 sick_watchdog() {
   : > "$work/console"
   apply 'echo > /dev/watchdog0; sleep 2; journalctl --sync'
-  told 'pve-01 is down'
+  seen_down
   explained 'watchdog did not stop'
 }
 
 sick_pause() {
   monitor stop
-  told 'pve-01 is down'
+  seen_down
   sleep 40
   monitor cont
   sleep 15
   apply "date --set @$(date +%s)"
-  repaired
-  sleep 70
+  sleep 100
   never_told 'clock of'
   [ "$(ask)" != UNKNOWN ] || notes+=('WRONG: the readings look old')
 }
@@ -141,7 +147,7 @@ sick_maintenance() {
   apply 'setsid systemctl reboot >/dev/null 2>&1 &'
   hang_up
   notes+=("$(outcome_of_boot)")
-  retry quorate check pve-01
+  retry gets_go
   never_told '^(WARNING|CRITICAL)'
 }
 

@@ -19,7 +19,7 @@ use crate::host::{Host, Timeouts};
 use crate::process::clock::boottime_ms;
 use crate::process::cost;
 use crate::source::wakes::{Subscriber, Wakes};
-use crate::source::{Source, due_in, next_turn};
+use crate::source::{Source, Wake, due_in, next_turn};
 
 /// Minimum idle time after a read, as a multiple of the read's CPU time. This limits each data
 /// source to 5 % of a core.
@@ -48,8 +48,13 @@ impl Sampler {
 
     /// Starts reading this source, until the runtime stops.
     pub(crate) fn begin(&self, source: &'static Source) {
+        let asked_by: &[Wake] = match source.woken_by.contains(&Wake::NextBoot) {
+            true => &[Wake::NextBoot],
+            false => &[],
+        };
         let source_loop = SourceLoop {
             source,
+            verdicts: self.wakes.listen(asked_by),
             wakes: self.wakes.listen(source.woken_by),
             sampler: self.clone(),
             recheck: Recheck::default(),
@@ -69,6 +74,9 @@ struct SampleTiming {
 struct SourceLoop {
     source: &'static Source,
     wakes: Subscriber,
+    /// Those of the wakes that end the rest. The test of a new initrd earns a long one, just before
+    /// somebody asks whether to reboot.
+    verdicts: Subscriber,
     sampler: Sampler,
     recheck: Recheck,
 }
@@ -170,7 +178,7 @@ impl SourceLoop {
                 // Skip the sleep if it is not needed, because even an expired timer takes up to a
                 // millisecond.
                 if idle_since.elapsed() < rest {
-                    time::sleep_until(idle_since + rest).await;
+                    let _ = time::timeout_at(idle_since + rest, self.verdicts.woken()).await;
                 }
             }
         }
@@ -192,7 +200,6 @@ mod tests {
     use facts::report::reading::Reading;
 
     use super::*;
-    use crate::source::Wake;
 
     fn sampler() -> (Sampler, Wakes, mpsc::Receiver<HubEvent>) {
         let (sender, news) = mpsc::channel(8);
@@ -236,6 +243,28 @@ mod tests {
             woken_by: &[Wake::Network],
             settle: Duration::ZERO,
             collect,
+        }
+    }
+
+    #[tokio::test]
+    async fn verdict_ends_the_rest_of_a_source() {
+        let (sampler, wakes, _news) = sampler();
+        static BOOT: Source = source(Family::Boot, |_| Family::Boot.absent());
+        let mut resting = SourceLoop {
+            source: &BOOT,
+            wakes: wakes.listen(&[Wake::Boot, Wake::NextBoot]),
+            verdicts: wakes.listen(&[Wake::NextBoot]),
+            sampler,
+            recheck: Recheck::default(),
+        };
+
+        let hour = Duration::from_secs(3600);
+        for (wake, patience_ms, is_read) in
+            [(Wake::Boot, 50, false), (Wake::NextBoot, 60_000, true)]
+        {
+            wakes.wake(wake);
+            let due = timeout(Duration::from_millis(patience_ms), resting.wait(hour, hour));
+            assert_eq!(due.await.is_ok(), is_read);
         }
     }
 

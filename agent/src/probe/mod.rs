@@ -230,23 +230,23 @@ impl Prober {
             .unwrap_or_else(|error| Err(refusal_from_error(&error)))
     }
 
-    /// Looks for the guests' disks and tests the logins. Answers whether the results were published in time.
+    /// Looks for the guests' disks, tests the logins and reads the next boot. Answers whether the results were published in time.
     async fn check_guests(&self, logins: v1::TestLogins) -> Result<String, ProbeRefusal> {
         let until = tokio::time::Instant::now() + GUESTS_TIMEOUT;
         self.counter_checks.request_guests();
         check_etc_pve(&self.counter_checks, &self.latest_facts).await?;
 
         let changed_ms = self.counter_checks.changed_ms(Wake::Guests);
-        // Nothing announces that a disk has filled up. A verdict gives the age of a reading that is late.
-        let boot = self.read_again(Family::Boot, Wake::NextBoot);
-        let (has_logins, _) =
+        // No earlier reading will do: a script asks right after its edit (machine `grub-password-hardening`).
+        let boot = self.read_again(Family::Boot, Wake::NextBoot, 0);
+        let (has_logins, has_boot) =
             tokio::join!(self.test_logins(logins, until), timeout_at(until, boot));
 
         let read = self
             .latest_facts
             .wait_for_reading_since(Family::Guests, changed_ms);
         let has_guests = timeout_at(until, read).await.is_ok();
-        Ok((has_guests && has_logins).to_string())
+        Ok((has_guests && has_logins && has_boot == Ok(true)).to_string())
     }
 
     /// Has the steps of a boot tried. Returns whether the results were published in time.
@@ -263,15 +263,15 @@ impl Prober {
             .latest_facts
             .wait_for_reading_since(Family::Rehearsal, asked_ms);
         let rehearsed = async { is_failed || timeout(GUESTS_TIMEOUT, published).await.is_ok() };
-        let filters = self.read_again(Family::Filters, Wake::Filters);
+        let filters = self.read_again(Family::Filters, Wake::Filters, READING_SHARED_MS);
         // Guests need free memory where they arrive.
-        let memory = self.read_again(Family::Host, Wake::Load);
+        let memory = self.read_again(Family::Host, Wake::Load, READING_SHARED_MS);
         tokio::join!(rehearsed, filters, memory) == (true, true, true)
     }
 
-    /// Has a source read, unless that has just been done. Returns whether its reading is published.
-    async fn read_again(&self, family: Family, wake: Wake) -> bool {
-        let since_ms = boottime_ms_at(Instant::now()).saturating_sub(READING_SHARED_MS);
+    /// Has a source read, unless that was done in the last `shared_ms`. Returns whether its reading is published.
+    async fn read_again(&self, family: Family, wake: Wake, shared_ms: u64) -> bool {
+        let since_ms = boottime_ms_at(Instant::now()).saturating_sub(shared_ms);
         let Some(last) = self.latest_facts.newest(family) else {
             return true;
         };

@@ -190,7 +190,7 @@ async fn verdict_waits_for_a_new_reading_of_the_disks() {
             timeout(LONG, source.woken()).await.unwrap();
             post(read_at_ms);
         };
-        let (result, ()) = tokio::join!(prober.read_again(Family::Boot, Wake::NextBoot), read);
+        let (result, ()) = tokio::join!(prober.read_again(Family::Boot, Wake::NextBoot, 0), read);
         assert_eq!(result, is_new);
     }
 }

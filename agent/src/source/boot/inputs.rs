@@ -5,7 +5,7 @@
 
 use std::cell::LazyCell;
 
-use facts::parse::boot_settings::{Format, Risk, is_vital_unit};
+use facts::parse::boot_settings::{Format, Risk, inactive_volumes, is_vital_unit};
 use facts::parse::modules;
 use facts::system::kernel::{Kernels, LoaderKind};
 use jiff::Timestamp;
@@ -40,6 +40,8 @@ const FOR_SYSTEM: &[(&str, Format)] = &[
     ("etc/network/ifupdown2/policy.d/", Format::Whole),
     ("etc/ssh/sshd_config", Format::Sshd),
     ("etc/ssh/sshd_config.d/*.conf", Format::Sshd),
+    ("etc/sysctl.conf", Format::Sysctl),
+    ("etc/sysctl.d/*.conf", Format::Sysctl),
     ("etc/systemd/network/*.link", Format::Link),
     ("etc/udev/rules.d/*.rules", Format::UdevRules),
     ("usr/local/lib/systemd/network/*.link", Format::Link),
@@ -114,6 +116,7 @@ pub(super) fn read(host: &Host, kernels: Option<&Kernels>, has_esp: bool) -> Vec
             inputs.push(Input::new(host, &program).with("exists", Risk::IfRemoved));
         }
     }
+    inputs.extend(volume_groups(host));
     if let Some(kernels) = kernels {
         inputs.extend(kernel_image(host, kernels));
         inputs.extend(loader_programs(host, kernels, has_esp));
@@ -225,6 +228,25 @@ fn hides_packaged_file(host: &Host, path: &str, format: Format) -> bool {
         _ => false,
     };
     matters && host.exists(&path.replacen("etc/", "usr/lib/", 1)) && path.starts_with("etc/")
+}
+
+/// Returns LVM's backups, which follow each change of a volume group. Most changes are about guests'
+/// disks, so only a mounted volume that would stay inactive counts.
+fn volume_groups(host: &Host) -> Vec<Input> {
+    let text_of = |path: &str| Some(host.read(path).ok()??.text);
+    let mounts = text_of(super::MOUNTS).unwrap_or_default();
+
+    let mut inputs = Vec::new();
+    for path in host.expand_pattern("etc/lvm/backup/").unwrap_or_default() {
+        let mut input = Input::new(host, &path);
+        for volume in inactive_volumes(&text_of(&path).unwrap_or_default()) {
+            if mounts.contains(&format!("/dev/mapper/{volume} ")) {
+                input = input.with(volume, Risk::IfAdded);
+            }
+        }
+        inputs.push(input);
+    }
+    inputs
 }
 
 fn kernel_image(host: &Host, kernels: &Kernels) -> Option<Input> {

@@ -7,13 +7,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::HEARTBEAT_MS;
+use super::{ANSWER_EVERY_MS, HEARTBEAT_MS};
 
 /// The length of one measuring interval. A clock offset stays in use for one to two intervals.
 const BUCKET_MS: u64 = 300_000;
-/// After so many heartbeats that look late but were answered at once, the node had been paused. The
-/// first one that is really held up does not know that yet.
-const BEATS_AFTER_PAUSE: u8 = 3;
+/// The longest that an agent waits for an answer, if nothing holds up its heartbeats.
+const USUAL_SILENCE_MS: u64 = ANSWER_EVERY_MS + HEARTBEAT_MS as u64 * 3 / 2;
+/// After so many heartbeats that look late, the node had been paused. An agent whose messages are
+/// really held up would have noticed by then, from a long round trip or a missing answer.
+const BEATS_AFTER_PAUSE: u64 = USUAL_SILENCE_MS / HEARTBEAT_MS as u64 + 2;
 const SHORTEST_PAUSE_MS: i64 = 1_000;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +30,7 @@ pub(super) struct BootClock {
     welcomed_ms: Option<u64>,
     /// Counts towards [`BEATS_AFTER_PAUSE`].
     #[serde(default)]
-    late_beats: u8,
+    late_beats: u64,
 }
 
 impl BootClock {
@@ -73,11 +75,11 @@ impl BootClock {
     }
 
     /// Starts anew if the node's uptime has stood still, as in a paused virtual machine (machine `pause`).
-    /// Its messages then look late, but unlike late ones they are answered at once.
+    /// Its messages then look late, but unlike late ones they are answered as usual.
     pub(super) fn notice_pause(&mut self, mono_ms: u64, boottime_ms: u64, unanswered_ms: u32) {
         let delay_ms = self.extra_delay_ms(mono_ms, boottime_ms);
         let looks_late = delay_ms > self.max_transit_ms.unwrap_or_default() + SHORTEST_PAUSE_MS;
-        if !looks_late || unanswered_ms > HEARTBEAT_MS * 3 / 2 {
+        if !looks_late || u64::from(unanswered_ms) > USUAL_SILENCE_MS {
             self.late_beats = 0;
             return;
         }
@@ -130,18 +132,18 @@ mod tests {
 
     #[test]
     fn pause_is_told_from_a_slow_network() {
-        // Five heartbeats arrive 200 s later than their uptime suggests.
+        // Ten heartbeats arrive 200 s later than their uptime suggests.
         let delay_after = |round_trip_us, unanswered_ms: fn(u32) -> u32| {
             let mut clock = BootClock::new(1_000, 1_000);
-            for beat in 1..=5 {
+            for beat in 1..=10 {
                 let uptime = u64::from(1_000 + beat * 2_000);
                 clock.record_arrival(uptime + 200_000, uptime);
                 clock.record_round_trip(round_trip_us);
                 clock.notice_pause(uptime + 200_000, uptime, unanswered_ms(beat));
             }
-            clock.extra_delay_ms(211_000, 11_000)
+            clock.extra_delay_ms(221_000, 21_000)
         };
-        assert_eq!(delay_after(900, |_| 2_000), 0);
+        assert_eq!(delay_after(900, |beat| beat % 5 * 2_000 + 2_000), 0);
         assert_eq!(delay_after(900, |beat| beat * 2_000), 200_000);
         assert_eq!(delay_after(200_000_000, |_| 2_000), 200_000);
     }

@@ -25,6 +25,7 @@ pub enum Format {
     /// Any other unit of the administrator's.
     OwnUnit,
     GrubMenu,
+    Sysctl,
 }
 
 /// When a setting that differs from those of the last boot can spoil the next one.
@@ -111,6 +112,12 @@ impl Format {
         match self {
             Self::Whole => Risk::Always,
             Self::GrubMenu => Risk::IfAdded,
+            // The others tune a system that boots either way. With this one, no card gets its driver
+            // (machine `sysctl-hardening-locks-modules`).
+            Self::Sysctl => match setting.replace(' ', "").as_str() {
+                "kernel.modules_disabled=1" => Risk::IfAdded,
+                _ => Risk::Never,
+            },
             Self::Fstab => fstab_risk(setting),
             Self::Modprobe => modprobe_risk(setting, is_vital),
             Self::ModuleList => match setting.split(' ').next() {
@@ -183,6 +190,30 @@ fn is_harmless_for_lvm(line: &str) -> bool {
     line.ends_with('{') || starts_with_any(line, "} issue_discards= scan_lvs= thin_pool_autoextend")
 }
 
+/// Returns the volumes that LVM does not activate by itself, from its backup of a volume group. They
+/// are named as below `/dev/mapper`.
+pub fn inactive_volumes(backup: &str) -> Vec<String> {
+    let (mut sections, mut inactive) = (Vec::new(), Vec::new());
+    let mut is_group_inactive = false;
+    for line in backup.lines().map(str::trim) {
+        if let Some(name) = line.strip_suffix(" {") {
+            sections.push(name.replace('-', "--"));
+        } else if line == "}" {
+            sections.pop();
+        } else if line.starts_with("flags = ") {
+            let is_off = line.contains("NOAUTOACTIVATE") || line.contains("ACTIVATION_SKIP");
+            match sections.as_slice() {
+                [_] => is_group_inactive = is_off,
+                [group, _, volume] if is_off || is_group_inactive => {
+                    inactive.push(format!("{group}-{volume}"));
+                }
+                _ => {}
+            }
+        }
+    }
+    inactive
+}
+
 /// Returns the names of the arguments in which the kernel's next command line differs from the
 /// running one. Their values can be secret.
 pub fn changed_arguments(running: &str, next: &str) -> Vec<String> {
@@ -246,6 +277,8 @@ mod tests {
             (ModuleList, "bonding", IfRemoved),
             (UdevRules, r#"SUBSYSTEM=="net", RUN+="/bin/x""#, Always),
             (UdevRules, scheduler, Never),
+            (Sysctl, "net.ipv4.ip_forward = 1", Never),
+            (Sysctl, "kernel.modules_disabled = 1", IfAdded),
             (Link, "Name=nic0", Never),
             (Link, "NamePolicy=mac", Always),
             (Sshd, "PermitRootLogin no", Always),

@@ -1,7 +1,7 @@
 //! The graph of all nodes' needs and paths, and its cache.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use super::change::{self, Change};
@@ -308,13 +308,44 @@ struct Prediction {
     needs: Arc<Vec<Need>>,
     /// The change without the harms that depend on the other nodes' paths.
     change: Change,
+    reset_cards: Vec<IfaceName>,
+}
+
+/// Returns the cards that have worked with these network files, until a reset or a reload of their
+/// driver took them out of their bond (machine `driver-reloaded`). They are younger than the bond.
+fn reset_cards(node: &Reporter<'_>, links: &[Link]) -> Option<Vec<IfaceName>> {
+    let files = node.interfaces()?;
+    if files.pending.is_some() || files.current.as_ref()?.is_edited() {
+        return None;
+    }
+
+    let masters = BTreeSet::from_iter(links.iter().filter_map(|link| link.master.as_ref()));
+    let is_master = |link: &&Link| masters.contains(&link.name);
+    let set_up = links
+        .iter()
+        .filter(is_master)
+        .filter_map(|it| it.ifindex)
+        .min()?;
+    let mut cards = node.boot()?.since_boot.as_ref()?.cards.clone()?;
+    cards.retain(|card| {
+        links
+            .iter()
+            .any(|it| it.name == *card && it.ifindex > Some(set_up))
+    });
+    Some(cards)
 }
 
 impl Prediction {
     /// Returns the predicted change, with the harms that depend on the other nodes' paths added.
     fn complete_change(&self, graph: &Graph, name: &NodeName) -> Option<Change> {
         let mut change = self.change.clone();
-        let harms = change::compare(graph, name, &self.needs, &change.doubts)?;
+        let mut harms = change::compare(graph, name, &self.needs, &change.doubts)?;
+        harms.retain(|harm| match &harm.kind {
+            change::HarmKind::OtherPorts { ports, is_certain } => {
+                *is_certain || !ports.iter().all(|port| self.reset_cards.contains(port))
+            }
+            _ => true,
+        });
         change.harms.extend(harms);
         change.add_taken_addresses(graph, name);
         Some(change)
@@ -406,7 +437,11 @@ impl NodeTrace {
             true => Arc::clone(&self.needs),
             false => Arc::new(needs),
         };
-        Some(Prediction { needs, change })
+        Some(Prediction {
+            reset_cards: reset_cards(node, links).unwrap_or_default(),
+            needs,
+            change,
+        })
     }
 }
 

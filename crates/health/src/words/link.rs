@@ -26,7 +26,19 @@ pub(super) fn describe(world: &World<'_>, at: &Element, kind: &LinkFault) -> Wor
         return port_outage(world, node, name, *is_disabled, outage).in_short(clause);
     }
 
-    Words::new(format!("{name} of {node} {}", predicate(kind)))
+    let mut cause = format!("{name} of {node} {}", predicate(kind));
+    // A card that is gone has a fault of its own, which names it.
+    if let LinkFault::LacksPorts(count) = kind
+        && let Some(links) = world.node(node).and_then(|it| it.links())
+    {
+        let mut outside = count.missing.clone();
+        outside.retain(|port| links.iter().any(|link| link.name == *port));
+        if !outside.is_empty() {
+            cause += &format!(", because {}", are(&outside, "not in it"));
+        }
+    }
+
+    Words::new(cause)
         .in_short(clause)
         .seen(format!("{name}: {}", detail(kind)))
         .step(step(world, node, name, kind))

@@ -13,15 +13,12 @@ use crate::request::kind::ReasonKind;
 use crate::scene::{CephDaemons, CephQuestion};
 use facts::name::enumerated;
 use facts::network::interfaces::Configuration;
-use facts::report::{Facts as _, Family};
+use facts::report::Facts as _;
 use facts::system::boot::Initrd;
 use facts::text::counted;
 use health::cluster::FreshNode;
 use health::state::Stake;
-use health::words::{day, format_duration};
-
-/// A reading that a check has asked for is younger than this.
-const CURRENT_MS: u64 = 30_000;
+use health::words::day;
 
 /// Which checks have returned their proofs.
 pub(super) struct Proven {
@@ -224,12 +221,6 @@ fn describe_return(case: &Case<'_>, node: &FreshNode<'_>) -> String {
     }
     if !exceptions.is_empty() {
         line += &format!(", except {}", exceptions.join(", and "));
-    }
-
-    // A disk fills up unnoticed. Previews and agents of 0.1.0 do not look again.
-    let held = node.node.held(Family::Boot);
-    if let Some(age_ms @ CURRENT_MS..) = held.map(|held| held.age_ms(case.scene.now)) {
-        line += &format!(" (read {} ago)", format_duration(age_ms.cast_signed()));
     }
     line
 }

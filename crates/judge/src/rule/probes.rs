@@ -48,10 +48,10 @@ pub fn no_answer_from(node: &NodeName, why: &str) -> Finding {
 
 /// Builds the finding for a caller that just asked the node to read its guests, and waited in vain.
 pub fn late_guests_on(node: &NodeName) -> Finding {
-    let cause = format!("{node} could not check guests and storages in time");
+    let cause = format!("{node} could not check its guests and disks in time");
     let found = Finding::new(Severity::Warning, Element::Node(node.clone()), cause)
         .with_evidence(node, Family::Guests, "read before the question")
-        .look("Ask again in a few seconds: /etc/pve or a storage is slow.");
+        .look("Ask again in a few seconds: /etc/pve or a disk is slow.");
     of_probe(node, found)
 }
 
