@@ -85,18 +85,25 @@ sick_root_read_only() {
   follow_step
 }
 
-sick_late_boot_mount() {
-  apply 'cp -a /boot /root/boot && mount --bind /root/boot /boot && rm /boot/initrd.img-*'
-  [ "$(ask)" = NO-GO ] || notes+=('WRONG: the agent does not see the mount')
-  follow_step_of_verdict
-  [ "$(ask)" != NO-GO ] || notes+=('WRONG: the step does not help')
-}
-
-follow_step_of_verdict() {
+# Expects a refusal, runs its command, and asks again.
+refused_until_repaired() {
   local command
-  command=$(quorate check pve-01 | sed -n 's/^  do [^`]*`\([^`]*\)`.*/\1/p' | head -n 1) || true
+  [ "$(ask)" != GO ] || notes+=('WRONG GO')
+  # shellcheck disable=SC2016
+  command=$(sed -n 's/^  do [^`]*`\([^`]*\)`.*/\1/p' "$work/verdict" | head -n 1)
   apply "$command"
   notes+=("ran \`$command\`")
+  limit_s=120 retry gets_go || notes+=('WRONG: the step does not help')
+}
+
+sick_late_boot_mount() {
+  apply 'umount /boot/efi && cp -a /boot /root/boot && mount --bind /root/boot /boot && mount /boot/efi && truncate --size=-1M /boot/initrd.img-*'
+  refused_until_repaired
+}
+
+sick_ssh_disabled() {
+  apply 'systemctl disable ssh'
+  refused_until_repaired
 }
 
 # One slow disk is no outage.
@@ -142,7 +149,7 @@ sick_pause() {
 
 # Not sick at all.
 sick_maintenance() {
-  check "the maintenance begins" quorate maintenance begin pve-01
+  check "the maintenance begins" quorate maintenance begin pve-01 --reason kernel
   : > "$work/console"
   apply 'setsid systemctl reboot >/dev/null 2>&1 &'
   hang_up

@@ -46,6 +46,7 @@ const WATCHED: &[(&str, Wake)] = &[
     ("/run/systemd/generator", Wake::Boot),
     ("/run/udev/links", Wake::Boot),
     ("/var/lib/dpkg", Wake::Boot),
+    ("/var/lib/dpkg/updates", Wake::Boot),
     ("/var/lib/pve-manager", Wake::Updates),
     ("/etc/corosync", Wake::Pve),
     ("/etc", Wake::Etc),

@@ -1,7 +1,8 @@
 //! Versions of the relevant packages, and unfinished dpkg operations, from dpkg's status file.
 //! Waiting updates come from Proxmox VE's list, so the agent never runs apt.
 
-use std::io::{self, BufRead};
+use std::collections::BTreeSet;
+use std::io::{self, BufRead, Read as _};
 
 use facts::parse::dpkg_status::{DpkgParser, MAX_LINE_BYTES};
 use facts::parse::pkgupdates::{self, OfferedUpdate};
@@ -14,6 +15,9 @@ use crate::host::stream::read_line_limited;
 use crate::source::reading_builder::ReadingBuilder;
 
 const STATUS: &str = "var/lib/dpkg/status";
+/// dpkg writes the status file only now and then. Until then, each new state of a package is a
+/// numbered file here, and stays one if dpkg is killed.
+const JOURNAL: &str = "var/lib/dpkg/updates";
 const UPDATES: &str = "var/lib/pve-manager/pkgupdates";
 pub(crate) const FILES: &[&str] = &[STATUS, UPDATES];
 
@@ -29,7 +33,15 @@ fn read_installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages>
     let mut opened = builder.or_record_error(STATUS, host.open(STATUS))?;
     let offered = builder.parse_file(host, UPDATES, pkgupdates::parse);
     let offered = offered.ok().flatten();
-    let mut packages = parse_status_file(&mut opened.lines, opened.at, offered, builder)?;
+    let journal = read_journal(host);
+    let mut lines = (&mut opened.lines).chain(journal.as_bytes());
+    let mut packages = parse_status_file(&mut lines, opened.at, offered, builder)?;
+
+    // The journal names a package once for each of its states.
+    let mut named = BTreeSet::new();
+    if let Some(unsettled) = &mut packages.unsettled {
+        unsettled.retain(|entry| named.insert(entry.package.clone()));
+    }
 
     for name in packages.versions.keys() {
         if let Some(at) = installed_at(host, name) {
@@ -37,6 +49,20 @@ fn read_installed(host: &Host, builder: &mut ReadingBuilder) -> Option<Packages>
         }
     }
     Some(packages)
+}
+
+fn read_journal(host: &Host) -> String {
+    let mut journal = String::new();
+    for name in host.list(JOURNAL).ok().flatten().unwrap_or_default() {
+        // A running dpkg can have removed it since.
+        if name.bytes().all(|byte| byte.is_ascii_digit())
+            && let Ok(Some(file)) = host.read(&format!("{JOURNAL}/{name}"))
+        {
+            journal += &file.text;
+            journal.push('\n');
+        }
+    }
+    journal
 }
 
 /// Returns when dpkg last unpacked a package, from the time of its list of files. Libraries have
@@ -80,8 +106,6 @@ fn feed_lines_to_parser(lines: &mut impl BufRead, reader: &mut DpkgParser) -> io
 
 #[cfg(test)]
 mod tests {
-    use std::io::Read as _;
-
     use super::*;
 
     const EVERY_STATE: &str =
@@ -104,6 +128,18 @@ mod tests {
         let packages = captured(&[(STATUS, EVERY_STATE)]);
         assert_eq!(packages.unsettled.as_ref().unwrap().len(), 5);
         assert_eq!(packages.versions["corosync"], "3.1.9-pve1");
+    }
+
+    #[test]
+    fn killed_dpkg_shows_only_in_its_journal() {
+        let record = "Package: labtest\nStatus: install reinstreq half-installed\nVersion: 1\n";
+        let packages = captured(&[
+            (STATUS, EVERY_STATE),
+            ("var/lib/dpkg/updates/0000", record),
+            ("var/lib/dpkg/updates/0001", record),
+            ("var/lib/dpkg/updates/tmp.i", "#padding\n"),
+        ]);
+        assert_eq!(packages.unsettled.unwrap().len(), 6);
     }
 
     #[test]

@@ -56,7 +56,7 @@ const HARMLESS_UNIT_KEYS: &str = "[ After= CPU Description= Documentation= Limit
 /// hardening. None of them refuses root's key, or the tunnel of a migration.
 const HARMLESS_FOR_SSHD: &str = "acceptenv allowagentforwarding banner challengeresponseauthentication clientalive \
     debianbanner include=/etc/ssh/sshd_config.d/ kbdinteractiveauthentication logingracetime loglevel \
-    passwordauthentication permitemptypasswords permitrootlogin=prohibit-password permitrootlogin=without-password \
+    maxauthtries=3 maxauthtries=4 maxauthtries=5 maxauthtries=6 passwordauthentication permitemptypasswords permitrootlogin=prohibit-password permitrootlogin=without-password \
     permitrootlogin=yes printlastlog printmotd pubkeyauthentication=yes subsystem usedns usepam=yes x11";
 /// Those in which two command lines differ anyway, and those that touch no disk and no card.
 const HARMLESS_ARGUMENTS: &str = "$ BOOT_IMAGE= consoleblank= initrd= loglevel= mitigations= nomodeset quiet splash \

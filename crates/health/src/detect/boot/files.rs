@@ -4,6 +4,7 @@
 use facts::name::IfaceName;
 use facts::name::list::listed;
 use facts::report::{Facts as _, Family};
+use facts::text::counted;
 
 use crate::cluster::FreshNode;
 use crate::element::Element;
@@ -118,8 +119,8 @@ fn package_problem(node: &FreshNode<'_>) -> Option<Reason> {
     Some((
         Family::Packages,
         format!(
-            "{} packages are not fully installed ({names})",
-            unsettled.len()
+            "dpkg has not finished {} ({names})",
+            counted(unsettled.len(), "package")
         ),
     ))
 }

@@ -101,7 +101,7 @@ fn initrd_problem(
         &["initrd", version],
         format!("the next kernel, {version}, {lack}"),
         format!(
-            "Check `df -h /boot`, then run `{}` and `update-grub`.",
+            "Run `{} && update-grub`. It needs room in /boot.",
             shell!("update-initramfs -c -k {}", version)
         ),
     ))
