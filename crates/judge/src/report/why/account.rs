@@ -363,10 +363,11 @@ impl Writer<'_> {
 
             let sign = onset.first_sign(name);
             let quotes = unusual::quotes(node, &analysis.outages, outage.at - LEAD, |quote| {
-                // A line with another meaning is a part of the failure, and is in the timeline.
+                // A line with another meaning is a part of the failure, and is in the timeline. An
+                // error that the node has lived with for longer is no lead (machine `watchdog`).
                 let line = quote.line;
-                let is_lead = line.is_fault() || (line.is_error() && line.meaning.is_none());
-                is_lead && quote.at <= sign && quote.until >= sign - PAUSE
+                let is_new = line.is_error() && line.meaning.is_none() && quote.at >= sign - PAUSE;
+                (line.is_fault() || is_new) && quote.at <= sign && quote.until >= sign - PAUSE
             });
             if let Some(quote) = quotes.first() {
                 return Some((name, quote.line));

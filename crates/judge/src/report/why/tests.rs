@@ -416,6 +416,18 @@ fn single_host_gets_unusual_lines_changes_and_its_record() {
 }
 
 #[test]
+fn error_that_the_node_has_lived_with_is_no_lead() {
+    let story = "
+        pve 0 boot
+        pve 300 sshd-session/3 pam_env(sshd:session): Unable to open env file
+        pve 1500 kernel/2 watchdog: watchdog0: watchdog did not stop!
+        pve 1510 sshd-session/3 pam_env(sshd:session): Unable to open env file
+        pve 1600 boot";
+    let lead = "unusual.\n    > pve kernel: watchdog: watchdog0";
+    check(past(story), &["pve ended without a trace"], &[lead]);
+}
+
+#[test]
 fn power_cut_of_all_nodes_is_one_outage() {
     let story = "
         pve-01 0 boot
