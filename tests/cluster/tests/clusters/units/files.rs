@@ -89,7 +89,8 @@ fn systemd_understands_every_unit() {
 #[test]
 #[ignore = "needs root"]
 fn systemd_security_scores_are_within_limits() {
-    for (name, most) in [("quorate-agent", 28), ("quorate-collector", 15)] {
+    // One tenth is for ProtectSystem=, which would hide a later /boot. ReadOnlyPaths= covers /usr.
+    for (name, most) in [("quorate-agent", 29), ("quorate-collector", 15)] {
         let found = exposure(&unit(&format!("{name}.service")));
         assert!(found <= most, "{name}: {found} tenths, {most} are the most");
     }
