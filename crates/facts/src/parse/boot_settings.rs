@@ -309,6 +309,21 @@ mod tests {
     }
 
     #[test]
+    fn volume_is_inactive_by_its_own_flag_or_by_that_of_its_group() {
+        let backup = |group: &str, volume: &str| {
+            inactive_volumes(&format!(
+                "pve {{\nflags = [{group}]\nlogical_volumes {{\n\
+                 root {{\nflags = []\nsegment1 {{\n}}\n}}\n\
+                 my-data {{\nflags = [{volume}]\n}}\n}}\n}}"
+            ))
+        };
+        let off = r#""NOAUTOACTIVATE""#;
+        assert!(backup("", "").is_empty());
+        assert_eq!(backup("", off), ["pve-my--data"]);
+        assert_eq!(backup(off, ""), ["pve-root", "pve-my--data"]);
+    }
+
+    #[test]
     fn command_lines_of_proxmox_equal_their_settings() {
         let zfs = "root=ZFS=rpool/ROOT/pve-1 boot=zfs";
         let by_grub = format!("BOOT_IMAGE=/vmlinuz-6 root=ZFS=/ROOT/pve-1 ro {zfs} quiet");

@@ -260,7 +260,7 @@ fn symptom_step(node: &str, symptom: &Symptom) -> Step {
         }
         (SymptomKind::KernelFault, _) => format!("Move the guests off {node}, and reboot it."),
         (SymptomKind::OutOfMemory, _) => {
-            format!("Check which guest {node} has killed, and free some memory.")
+            format!("Check what {node} has killed, and free some memory.")
         }
         (SymptomKind::HungTasks, _) => {
             format!("Look for a disk or a file server that does not answer {node}.")
