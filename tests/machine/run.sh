@@ -31,10 +31,10 @@ gets_go() { quorate check pve-01 || { sleep 8; false; }; }
 
 has_verdict() {
   quorate check pve-01 > "$work/verdict" || true
-  ! grep -q '^UNKNOWN' "$work/verdict"
+  ! grep -qE '^UNKNOWN|Ask again' "$work/verdict"
 }
 
-# Prints the first word of the verdict. The slow machine can miss a reading, so UNKNOWN is asked again.
+# Prints the first word of the verdict. The slow machine can be late with a reading, and is asked again.
 ask() {
   sleep 5
   limit_s=60 retry has_verdict || true
@@ -56,7 +56,7 @@ boot_after_change() { # NAME
   local answer
   apply "$(rows changes | awk -F '\t' -v name="$1" '$1 == name { print $2 }')"
   answer=$(ask)
-  reboot_server
+  if [ "$1" = bond-card-gone ]; then card1='' reboot_server; else reboot_server; fi
   score "$1" "$answer" "$(outcome_of_boot)"
 }
 

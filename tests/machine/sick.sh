@@ -129,6 +129,8 @@ sick_panic() {
 
 # A program arms the watchdog, and ends.
 sick_watchdog() {
+  # The kernel's lines in the first minutes count as those of its boot.
+  sleep 120
   : > "$work/console"
   apply 'echo > /dev/watchdog0; sleep 2; journalctl --sync'
   seen_down
@@ -141,7 +143,8 @@ sick_pause() {
   sleep 40
   monitor cont
   sleep 15
-  apply "date --set @$(date +%s)"
+  # At its start, chrony steps the clock.
+  apply 'systemctl restart chrony'
   sleep 100
   never_told 'clock of'
   [ "$(ask)" != UNKNOWN ] || notes+=('WRONG: the readings look old')

@@ -29,7 +29,7 @@ power_on() {
     -drive "if=pflash,format=raw,file=$work/firmware.fd" \
     -drive "if=virtio,format=qcow2,cache=unsafe,file=$work/disk.qcow2" \
     -device pcie-root-port,id=slot1,chassis=1 -device pcie-root-port,id=slot2,chassis=2 -device qemu-xhci \
-    -netdev tap,id=cable1,ifname=tap1,script=no -device "$card1" \
+    -netdev tap,id=cable1,ifname=tap1,script=no ${card1:+-device "$card1"} \
     -netdev tap,id=cable2,ifname=tap2,script=no -device "$card2" \
     -netdev tap,id=cable3,ifname=tap3,script=no -device "$card3" \
     -device i6300esb -global ICH9-LPC.noreboot=off </dev/null 2>"$work/qemu" &
@@ -45,14 +45,14 @@ cut_power() {
   qemu=
 }
 
+# Under emulation, the firmware needs over a minute after a reset, and seconds after a power cycle.
 reboot_server() {
-  : > "$work/console"
-  server 'sync; setsid systemctl reboot --force >/dev/null 2>&1 &' </dev/null || monitor system_reset
-  hang_up
+  shut_down --force
+  power_on
 }
 
-shut_down() {
-  server 'systemctl poweroff' || true
+shut_down() { # [OPTION]
+  server "sync; systemctl poweroff ${1:-}" </dev/null || true
   timeout "$limit_s" tail --pid="$qemu" -f /dev/null || true
   cut_power
 }
@@ -70,13 +70,13 @@ is_back() {
 
 # Prints `returns`, or where the boot has ended.
 outcome_of_boot() {
-  local end=$((SECONDS + 200)) dead_end login_end=
+  local end=$((SECONDS + 600)) dead_end login_end=
   while [ "$SECONDS" -lt "${login_end:-$end}" ]; do
     sleep 2
     dead_end=$(grep -aoE -m1 'grub rescue>|grub>|Enter username|Shell>|No bootable option|Press any key to continue|\(initramfs\)|Kernel panic|(emergency|rescue) mode' "$work/console" | head -n 1) || true
     [ -z "$dead_end" ] || { echo "$dead_end"; return; }
     grep -aq 'login:' "$work/console" || continue
-    login_end=${login_end:-$((SECONDS + 60))}
+    login_end=${login_end:-$((SECONDS + 120))}
     ! is_back >/dev/null 2>&1 </dev/null || { echo returns; return; }
   done
   if [ -z "$login_end" ]; then echo hangs; elif is_member; then echo 'no ssh or no mount'; else echo 'not in the cluster'; fi

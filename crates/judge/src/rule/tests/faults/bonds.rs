@@ -196,7 +196,7 @@ fn changes_show_their_faults() {
           Check the cable of pve-03 eno1 (sw-a port Ethernet3).
         warning pve-03/bond0: bond0 of pve-03 does not monitor its ports
           On pve-03, set `bond-miimon 100` for bond0 in /etc/network/interfaces, then run `ifreload -a`.
-        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports
+        warning pve-03/bond0: bond0 of pve-03 runs on 1 of 2 ports, because eno2 is not in it
           On pve-03, run `ifreload -a`.
         warning pve-03/eno2: eno2 of pve-03 runs at 100 Mbps
           Check the cable of pve-03 eno2 (sw-b port Ethernet5), and autonegotiation at both ends.
