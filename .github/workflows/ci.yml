@@ -26,7 +26,7 @@ jobs:
         task: [test, lint]
     steps:
       - uses: actions/checkout@v5
-      - run: rustup toolchain install 1.95 --profile default && rustup default 1.95
+      - run: rustup toolchain install 1.100 --profile default && rustup default 1.100
       - run: cargo xtask ${{ matrix.task }}
 
   all:
@@ -35,7 +35,7 @@ jobs:
     timeout-minutes: 90
     container:
       # Packages are built on the oldest supported Debian. Test clusters need namespaces and mounts.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5
@@ -58,4 +58,4 @@ jobs:
       - uses: actions/checkout@v5
       - uses: EmbarkStudios/cargo-deny-action@v2
         with:
-          rust-version: "1.95"
+          rust-version: "1.100"

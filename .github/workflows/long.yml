@@ -22,7 +22,7 @@ jobs:
         part: [tests, release, undo, trials]
     container:
       # Packages are built on the oldest supported Debian. Test clusters need namespaces and mounts.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       - uses: actions/checkout@v5

@@ -19,7 +19,7 @@ jobs:
     environment: release
     container:
       # Packages are built on the oldest supported Debian. The tests need namespaces and mounts.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     env:
       QUORATE_URL: ${{ vars.QUORATE_URL }}

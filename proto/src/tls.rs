@@ -28,6 +28,10 @@ pub enum TlsError {
 }
 
 /// Returns the crypto provider used everywhere.
+#[expect(
+    deprecated,
+    reason = "ring has no post-quantum key exchange, but the certificates and tokens use it anyway"
+)]
 pub fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

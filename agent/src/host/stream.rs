@@ -204,7 +204,6 @@ pub(crate) fn read_line_limited(
 
 #[cfg(test)]
 mod tests {
-    use std::io::BufRead as _;
     use std::time::Instant;
 
     use expect_test::expect;

@@ -165,7 +165,9 @@ impl Outage {
             return;
         }
 
-        let since = self.since_wall_clock.to_zoned(jiff::tz::TimeZone::system());
+        let since = self
+            .since_wall_clock
+            .to_zoned_datetime(jiff::tz::TimeZone::system());
         let since = since.strftime("%R %Z").to_string();
         let outcome = send_alert(
             &alert_title(&since, &sight),

@@ -51,7 +51,7 @@ impl Transport {
     pub(crate) fn new() -> Result<Self, TransportError> {
         // reqwest and lettre use the process-wide provider. If one is already installed, it is the
         // same: the program has only one.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = std::sync::Arc::unwrap_or_clone(proto::tls::provider()).install_default();
 
         let trusting = http_client_builder().build();
         let has_no_ca_certificates = trusting.is_err();

@@ -31,7 +31,7 @@ pub(crate) struct PageServer {
 impl PageServer {
     /// Starts a collector. `more` is appended to its configuration.
     pub(crate) fn start(more: &str) -> Self {
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        let _ = std::sync::Arc::unwrap_or_clone(proto::tls::provider()).install_default();
         let dir = tempfile::tempdir().unwrap();
         let config = place_of(&dir.path().join("state"), dir.path());
         add(&config, "web.listen = '127.0.0.1:0'\nweb.tls = false\n");

@@ -20,7 +20,7 @@ use crate::rack::Rack;
 /// chromedriver's port in a container.
 const PORT: u16 = 9515;
 /// The npm package of the accessibility checker.
-const AXE: &str = "axe-core@4.14.1";
+const AXE: &str = "axe-core@4.14.2";
 
 /// The screen settings that the browser emulates.
 #[derive(Debug, Clone, Copy)]

@@ -5,11 +5,13 @@ use std::fs::File;
 use std::thread;
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use netlink_packet_core::{NLM_F_ACK, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload};
+use netlink_packet_core::{
+    Emitable as _, NLM_F_ACK, NLM_F_REQUEST, NetlinkMessage, NetlinkPayload,
+};
 use netlink_packet_route::RouteNetlinkMessage;
 use netlink_packet_route::link::{LinkAttribute, LinkFlags, LinkMessage};
-use netlink_sys::protocols::NETLINK_ROUTE;
 use netlink_sys::{Socket, SocketAddr};
+use nix::libc::NETLINK_ROUTE;
 use nix::sched::{CloneFlags, setns};
 use nix::unistd::Pid;
 
@@ -25,7 +27,7 @@ pub struct Cable {
 impl Cable {
     pub(crate) fn new(fabric: Pid, port: &str) -> Result<Self> {
         let socket = in_network_of(fabric, || {
-            let mut socket = Socket::new(NETLINK_ROUTE)?;
+            let socket = Socket::new(NETLINK_ROUTE)?;
             socket.bind_auto()?;
             socket.connect(&SocketAddr::new(0, 0))?;
             Ok(socket)
@@ -60,7 +62,7 @@ impl Cable {
         let flags = NLM_F_REQUEST | NLM_F_ACK;
         self.send(RouteNetlinkMessage::SetLink(link), flags)?;
         match self.answer()? {
-            NetlinkPayload::Error(error) if error.code.is_none() => Ok(()),
+            NetlinkPayload::Error(error) if error.is_ack() => Ok(()),
             other => bail!("the kernel refused: {other:?}"),
         }
     }
@@ -68,9 +70,8 @@ impl Cable {
     fn send(&self, message: RouteNetlinkMessage, flags: u16) -> Result<()> {
         let mut message = NetlinkMessage::from(message);
         message.header.flags = flags;
-        message.finalize();
-        let mut bytes = vec![0; message.buffer_len()];
-        message.serialize(&mut bytes);
+        let mut bytes = Vec::new();
+        message.emit(&mut bytes)?;
         self.socket.send(&bytes, 0)?;
         Ok(())
     }

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use facts::network::link::Address;
 use facts::parse::ip::MAX_PER_LINK;
-use netlink_packet_core::{Parseable as _, parse_u32};
-use netlink_packet_route::address::AddressAttribute;
+use netlink_packet_core::{parse_ip, parse_u32};
 use nix::libc;
 
 use super::attribute::{Attribute, BadAttribute, ParseProblems, for_each_attribute};
@@ -81,9 +80,9 @@ impl AddressDump {
 
 impl RawAddress {
     fn add_attribute(&mut self, attribute: &Attribute<'_>) -> Result<(), BadAttribute> {
-        match AddressAttribute::parse(&attribute.whole)? {
-            AddressAttribute::Address(ip) => self.address = Some(ip),
-            AddressAttribute::Local(ip) => self.local = Some(ip),
+        match attribute.kind {
+            libc::IFA_ADDRESS => self.address = Some(parse_ip(attribute.bytes)?),
+            libc::IFA_LOCAL => self.local = Some(parse_ip(attribute.bytes)?),
             _ => {}
         }
         Ok(())

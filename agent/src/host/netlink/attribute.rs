@@ -2,7 +2,7 @@
 //! other and can be nested.
 
 use facts::name::IfaceName;
-use netlink_packet_core::{DecodeError, NlaBuffer, NlasIterator, parse_u8, parse_u16, parse_u32};
+use netlink_packet_core::{DecodeError, NlaBuffer, parse_u8, parse_u16, parse_u32};
 
 /// Maximum number of error messages kept. The rest are only counted.
 const MAX_SENTENCES: usize = 50;
@@ -53,7 +53,26 @@ pub(super) struct Attribute<'a> {
     pub(super) kind: u16,
     pub(super) bytes: &'a [u8],
     /// The same attribute with its header, as netlink-packet-route needs it.
-    pub(super) whole: NlaBuffer<&'a [u8]>,
+    pub(super) whole: NlaBuffer<'a>,
+}
+
+/// Returns the attributes one by one, and an error as the last item if a length is invalid. The
+/// library's iterator refuses all of them then, but a truncated notification has a useful start.
+pub(super) fn attributes_of(
+    mut rest: &[u8],
+) -> impl Iterator<Item = Result<Attribute<'_>, DecodeError>> {
+    std::iter::from_fn(move || {
+        if rest.is_empty() {
+            return None;
+        }
+        let whole = NlaBuffer::new(rest);
+        let length = match &whole {
+            Ok(whole) => usize::from(whole.length()).next_multiple_of(4),
+            Err(_) => rest.len(),
+        };
+        rest = rest.get(length..).unwrap_or_default();
+        Some(whole.map(Attribute::new))
+    })
 }
 
 /// Passes each attribute to `take`, and each error with its context to `bad`. An unreadable
@@ -63,16 +82,16 @@ pub(super) fn for_each_attribute<'a>(
     mut take: impl FnMut(Attribute<'a>) -> Result<(), BadAttribute>,
     mut bad: impl FnMut(String),
 ) {
-    for attribute in NlasIterator::new(bytes) {
-        let whole = match attribute {
-            Ok(whole) => whole,
+    for attribute in attributes_of(bytes) {
+        let attribute = match attribute {
+            Ok(attribute) => attribute,
             Err(error) => {
                 bad(format!("its attributes end in {error}"));
                 return;
             }
         };
-        let kind = whole.kind();
-        if let Err(BadAttribute(why)) = take(Attribute::new(whole)) {
+        let kind = attribute.kind;
+        if let Err(BadAttribute(why)) = take(attribute) {
             bad(format!("attribute {kind}: {why}"));
         }
     }
@@ -95,12 +114,8 @@ impl From<&str> for BadAttribute {
 }
 
 impl<'a> Attribute<'a> {
-    pub(super) fn new(whole: NlaBuffer<&'a [u8]>) -> Self {
-        let kind = whole.kind();
-        // Slice the payload by hand. The library's `value()` borrows from the `NlaBuffer`, but the
-        // slice must live as long as the message.
-        let length = usize::from(whole.length());
-        let bytes = whole.into_inner().get(4..length).unwrap_or_default();
+    fn new(whole: NlaBuffer<'a>) -> Self {
+        let (kind, bytes) = (whole.kind_bare(), whole.value());
         Self { kind, bytes, whole }
     }
 

@@ -9,16 +9,14 @@
 use std::io;
 use std::time::{Duration, Instant};
 
-use netlink_packet_core::{
-    Emitable as _, NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NLMSG_DONE, NLMSG_ERROR,
-    NLMSG_OVERRUN, NetlinkBuffer, NetlinkHeader, parse_i32,
-};
-use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_packet_core::{NLM_F_DUMP, NLM_F_DUMP_INTR, NLM_F_REQUEST, NetlinkBuffer, parse_i32};
 use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
 use nix::sys::socket::{setsockopt, sockopt::ReceiveTimeout};
 use nix::sys::time::TimeVal;
+
+use super::header::{NLMSG_DONE, NLMSG_ERROR, NLMSG_OVERRUN, with_header};
 
 /// The time limit for one dump. It takes milliseconds unless the kernel's lock is held.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -29,7 +27,6 @@ const BUFFER_BYTES: usize = 32 << 10;
 /// Maximum receive buffer size. An interface with hundreds of virtual functions needs a large
 /// datagram, but none exceeds this.
 const MAX_BUFFER_BYTES: usize = 4 << 20;
-const HEADER_BYTES: usize = 16;
 const SEQUENCE: u32 = 1;
 
 #[derive(Debug, thiserror::Error)]
@@ -157,16 +154,12 @@ impl DumpRequest {
             body.extend(filter.to_ne_bytes());
         }
 
-        let mut header = NetlinkHeader::default();
-        let length = HEADER_BYTES + body.len();
-        header.length = u32::try_from(length).unwrap_or(u32::MAX);
-        header.message_type = self.message_type;
-        header.flags = NLM_F_REQUEST | NLM_F_DUMP;
-        header.sequence_number = SEQUENCE;
-        let mut bytes = vec![0; HEADER_BYTES];
-        header.emit(&mut bytes);
-        bytes.append(&mut body);
-        bytes
+        with_header(
+            self.message_type,
+            NLM_F_REQUEST | NLM_F_DUMP,
+            SEQUENCE,
+            &body,
+        )
     }
 }
 
@@ -194,7 +187,7 @@ pub(super) fn request_dump<T>(
 ) -> Result<DumpAnswer<T>, NetlinkError> {
     let what = request.what;
     let end = Instant::now() + DEADLINE;
-    let mut buffer = Vec::with_capacity(BUFFER_BYTES);
+    let mut buffer = vec![0; BUFFER_BYTES];
     let mut inconsistent = None;
     for _ in 0..TRIES {
         let mut value = start();
@@ -237,7 +230,6 @@ fn try_once(
         taken: 0,
     };
     while Instant::now() < end {
-        buffer.clear();
         let (length, from) = match socket.recv_from(buffer, libc::MSG_TRUNC) {
             Ok(received) => received,
             Err(error) => match error.raw_os_error().map(Errno::from_raw) {
@@ -252,16 +244,15 @@ fn try_once(
             // Accept messages only from the kernel.
             continue;
         }
-        if length > buffer.len() {
+        let Some(datagram) = buffer.get(..length) else {
             if length > MAX_BUFFER_BYTES {
                 return Err(NetlinkError::TooLarge { what });
             }
-            buffer.clear();
-            buffer.reserve(length);
+            buffer.resize(length, 0);
             return Ok(DumpEnd::Lost);
-        }
+        };
 
-        if let Some(ended) = reader.read_datagram(buffer, &mut take)? {
+        if let Some(ended) = reader.read_datagram(datagram, &mut take)? {
             return Ok(ended);
         }
     }
@@ -270,7 +261,7 @@ fn try_once(
 
 fn open_socket_with_deadline(end: Instant) -> Result<Socket, NetlinkError> {
     let failed = |source| NetlinkError::Open { source };
-    let mut socket = Socket::new(NETLINK_ROUTE).map_err(failed)?;
+    let socket = Socket::new(libc::NETLINK_ROUTE).map_err(failed)?;
     socket.bind_auto().map_err(failed)?;
 
     let left = end.saturating_duration_since(Instant::now());
@@ -297,7 +288,7 @@ impl DumpReader<'_> {
         take: &mut impl FnMut(&[u8]),
     ) -> Result<Option<DumpEnd>, NetlinkError> {
         while !rest.is_empty() {
-            let Ok(message) = NetlinkBuffer::new_checked(rest) else {
+            let Ok(message) = NetlinkBuffer::new(rest) else {
                 return Ok(Some(DumpEnd::Lost));
             };
             let length = (message.length() as usize).next_multiple_of(4);
@@ -352,14 +343,7 @@ mod tests {
 
     /// Builds a netlink message as the kernel would send it in reply to our request.
     fn message(message_type: u16, flags: u16, payload: &[u8]) -> Vec<u8> {
-        let mut header = NetlinkHeader::default();
-        header.length = (HEADER_BYTES + payload.len()) as u32;
-        header.message_type = message_type;
-        header.flags = flags;
-        header.sequence_number = SEQUENCE;
-        let mut bytes = vec![0; HEADER_BYTES];
-        header.emit(&mut bytes);
-        bytes.extend(payload);
+        let mut bytes = with_header(message_type, flags, SEQUENCE, payload);
         bytes.resize(bytes.len().next_multiple_of(4), 0);
         bytes
     }

@@ -7,11 +7,11 @@ use facts::name::hardware_address::HardwareAddress;
 use facts::name::{IfaceName, is_guest_interface};
 use facts::network::link::{Address, Link, OperState};
 use facts::parse::ip::{MAX_LINKS, MAX_PER_LINK};
-use netlink_packet_core::{NlasIterator, parse_u16, parse_u32};
+use netlink_packet_core::{parse_u16, parse_u32};
 use netlink_packet_route::link::Stats64;
 use nix::libc;
 
-use super::attribute::{Attribute, BadAttribute, ParseProblems, for_each_attribute};
+use super::attribute::{Attribute, BadAttribute, ParseProblems, attributes_of, for_each_attribute};
 use super::{Names, details, names};
 
 /// Size of the kernel's `struct ifinfomsg`.
@@ -67,9 +67,9 @@ pub(super) fn index_and_attributes(message: &[u8]) -> Option<(u32, &[u8])> {
 /// Finds the interface name in the attributes of a link message.
 pub(super) fn find_interface_name(attributes: &[u8]) -> Option<Result<IfaceName, BadAttribute>> {
     // The name comes first, so this skips nearly all of a long message.
-    let mut attributes = NlasIterator::new(attributes).map_while(Result::ok);
-    let name = attributes.find(|attribute| attribute.kind() == libc::IFLA_IFNAME)?;
-    Some(Attribute::new(name).name())
+    let mut attributes = attributes_of(attributes).map_while(Result::ok);
+    let name = attributes.find(|attribute| attribute.kind == libc::IFLA_IFNAME)?;
+    Some(name.name())
 }
 
 impl LinkDump {

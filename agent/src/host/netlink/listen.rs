@@ -20,8 +20,7 @@ use std::time::{Duration, Instant};
 
 use facts::name::is_guest_interface;
 use facts::parse::ip::MAX_LINKS;
-use netlink_packet_core::{NetlinkBuffer, parse_u32};
-use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_packet_core::parse_u32;
 use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
@@ -31,6 +30,7 @@ use tokio::time::{sleep, sleep_until, timeout_at};
 
 use super::attribute::for_each_attribute;
 use super::damper::Damper;
+use super::header::{HEADER_BYTES, parse_header};
 use super::link::{find_interface_name, index_and_attributes};
 
 const GROUPS: &[u32] = &[
@@ -76,7 +76,7 @@ pub(crate) async fn listen(
 }
 
 fn open_subscribed_socket() -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_ROUTE)?;
+    let socket = Socket::new(libc::NETLINK_ROUTE)?;
     socket.bind(&SocketAddr::new(0, 0))?;
     for group in GROUPS {
         match socket.add_membership(*group) {
@@ -95,7 +95,7 @@ async fn receive_notices(
     mut on_change: impl FnMut(KernelNotice),
     on_guest_change: impl Fn(),
 ) -> io::Error {
-    let mut buffer = Vec::with_capacity(BUFFER_BYTES);
+    let mut buffer = vec![0; BUFFER_BYTES];
     let mut notice = KernelNotice {
         messages: 0,
         passed_over: 0,
@@ -112,11 +112,10 @@ async fn receive_notices(
         // Combine all pending notifications into one notice.
         let mut changed = BTreeSet::new();
         loop {
-            buffer.clear();
             match socket.recv_from(&mut buffer, libc::MSG_DONTWAIT) {
-                Ok(_) => {
+                Ok((length, _)) => {
                     notice.messages += 1;
-                    let index = filter.changed_interface(&buffer);
+                    let index = filter.changed_interface(buffer.get(..length).unwrap_or_default());
                     notice.passed_over += u64::from(index.is_none());
                     changed.extend(index);
                 }
@@ -227,7 +226,7 @@ impl Filter {
         }
 
         self.has_guest_changed = true;
-        if NetlinkBuffer::new(bytes).message_type() == libc::RTM_DELLINK {
+        if parse_header(bytes)?.message_type == libc::RTM_DELLINK {
             self.of_guests.remove(&index);
         } else if self.of_guests.len() < MAX_LINKS {
             self.of_guests.insert(index);
@@ -237,15 +236,14 @@ impl Filter {
 }
 
 /// Returns the attributes of a notification about a link, or `None` for any other notification.
-/// `bytes` must hold a whole netlink header.
 fn link_attributes(bytes: &[u8]) -> Option<&[u8]> {
-    let message = NetlinkBuffer::new(bytes);
-    if ![libc::RTM_NEWLINK, libc::RTM_DELLINK].contains(&message.message_type()) {
+    let header = parse_header(bytes)?;
+    if ![libc::RTM_NEWLINK, libc::RTM_DELLINK].contains(&header.message_type) {
         return None;
     }
 
     // A long message may be truncated, so the length in its header can exceed the buffer.
-    let end = usize::try_from(message.length()).unwrap_or(usize::MAX);
+    let end = usize::try_from(header.length).unwrap_or(usize::MAX);
     let payload = bytes.get(HEADER_BYTES..end.min(bytes.len()))?;
     let (_, attributes) = index_and_attributes(payload)?;
     Some(attributes)
@@ -267,8 +265,6 @@ fn is_noise(attributes: &[u8]) -> bool {
     );
     is_noise
 }
-
-const HEADER_BYTES: usize = 16;
 
 #[cfg(test)]
 mod tests {

@@ -19,6 +19,7 @@ mod damper;
 mod details;
 mod dump;
 mod forwarding;
+mod header;
 mod link;
 mod listen;
 mod names;

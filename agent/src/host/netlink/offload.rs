@@ -3,12 +3,11 @@
 
 use std::io;
 
-use netlink_packet_core::{NLA_F_NESTED, NlasIterator, parse_u16};
-use netlink_sys::protocols::NETLINK_GENERIC;
+use netlink_packet_core::{NLA_F_NESTED, parse_u16};
 use nix::errno::Errno;
 use nix::libc;
 
-use super::attribute::Attribute;
+use super::attribute::attributes_of;
 use super::routing::{Kernel, push_attribute};
 
 /// Size of the kernel's `struct genlmsghdr`: command, version and padding.
@@ -25,7 +24,7 @@ const TSO: [&[u8]; 2] = [b"tx-tcp-segmentation\0", b"tx-tcp6-segmentation\0"];
 /// Returns whether the interface has TCP segmentation offload on. `None` if the interface is gone,
 /// or the kernel does not tell.
 pub(crate) fn has_tso(index: u32) -> io::Result<Option<bool>> {
-    let mut kernel = Kernel::open_protocol(NETLINK_GENERIC)?;
+    let mut kernel = Kernel::open_protocol(libc::NETLINK_GENERIC)?;
     let Some(family) = ethtool_family(&mut kernel)? else {
         return Ok(None);
     };
@@ -73,9 +72,8 @@ fn find_attribute(answer: Option<&[u8]>, kind: u16) -> Option<&[u8]> {
 
 /// Returns the payloads of the attributes of this kind.
 fn attribute_payloads(bytes: &[u8], kind: u16) -> impl Iterator<Item = &[u8]> {
-    NlasIterator::new(bytes)
+    attributes_of(bytes)
         .map_while(Result::ok)
-        .map(Attribute::new)
         .filter(move |attribute| attribute.kind == kind)
         .map(|attribute| attribute.bytes)
 }

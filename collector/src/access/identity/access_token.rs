@@ -9,11 +9,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use jiff::Timestamp;
 use proto::token::fingerprint;
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::store::Change;
 use super::{DatabaseContext as _, Identities, IdentityError, random};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 const SECRET_BYTES: usize = 24;

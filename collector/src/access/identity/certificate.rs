@@ -11,12 +11,12 @@ use facts::shell;
 use facts::text::shell_command::ShellCommand;
 use jiff::Timestamp;
 use proto::token::{Fingerprint, fingerprint};
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::NEVER;
 use super::store::Change;
 use super::{DatabaseContext, Identities, IdentityError, password};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlRow};
 
 /// The lifetime of an operator's or viewer's certificate.

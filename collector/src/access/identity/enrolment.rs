@@ -12,7 +12,6 @@ use facts::shell;
 use jiff::Timestamp;
 use proto::token::{JoinToken, fingerprint};
 use proto::v1;
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::{NEVER, ProvenKey};
@@ -25,6 +24,7 @@ use super::nodelist::{self, MAX_NODES};
 use super::store::Change;
 use super::token::{self, Token, TokenState};
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 /// A node that wants to enrol, and its request.

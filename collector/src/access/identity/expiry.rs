@@ -5,10 +5,10 @@
 
 use facts::name::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
-use rusqlite::params;
 
 use super::certificate::{new_file_command, parse_identity, parse_timestamp};
 use super::{Identities, IdentityError};
+use crate::store::sql::parameter::params;
 
 const SOON: SignedDuration = SignedDuration::from_hours(30 * 24);
 

@@ -7,10 +7,10 @@ use std::net::SocketAddr;
 
 use facts::name::identity::{Identity, IdentityName};
 use facts::shell;
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 /// A user of an OpenID provider.

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 
 use proto::hex::to_hex;
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::CaError;
 use super::member_key::MemberKey;
 use super::{CA_DIR, DatabaseContext as _, Identities, IdentityError, ca, random, store};
 use crate::access::addresses::AgentAddresses;
+use crate::store::sql::parameter::params;
 use crate::store::sql::postgres::Postgres;
 use crate::store::sql::transaction::Sql;
 

@@ -27,12 +27,13 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 use ring::rand::{SecureRandom as _, SystemRandom};
+use rusqlite::TransactionBehavior;
 use rusqlite::types::FromSql;
-use rusqlite::{ToSql, TransactionBehavior, params};
 use rustls::pki_types::CertificateDer;
 
 use crate::store::ledger::{LedgerError, sqlite_schema};
 use crate::store::sql::DATABASE;
+use crate::store::sql::parameter::{Parameter, params};
 use crate::store::sql::schema::FORMAT;
 use crate::store::sql::transaction::{DatabaseError, Sql, SqlRow};
 use audit::AuditActor;
@@ -182,7 +183,7 @@ impl Identities {
         changes
             .execute(
                 sql,
-                params![id, ca.as_ref(), addresses.join(" "), now.as_second()],
+                rusqlite::params![id, ca.as_ref(), addresses.join(" "), now.as_second()],
             )
             .doing("saving the collector's id")?;
         changes.commit().doing("saving the collector's id")?;
@@ -324,7 +325,7 @@ impl Identities {
     fn select(
         &self,
         statement: &str,
-        parameters: &[&dyn ToSql],
+        parameters: &[&dyn Parameter],
         doing: &'static str,
     ) -> Result<Vec<SqlRow>, IdentityError> {
         self.store

@@ -6,12 +6,12 @@ use facts::name::NodeName;
 use facts::name::identity::{ClusterId, Identity};
 use jiff::Timestamp;
 use proto::hex::to_hex;
-use rusqlite::params;
 use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::{parse_timestamp, valid_fingerprint};
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 /// The enrolment state of a node.

@@ -10,13 +10,13 @@ use std::time::Duration;
 use facts::name::NodeName;
 use facts::name::identity::{ClusterId, Identity};
 use jiff::{SignedDuration, Timestamp};
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::certificate::revoke;
 use super::node::{self, EnrolmentState, enrolment_state_of, set_enrolment_state};
 use super::store::Change;
 use super::{DatabaseContext, Identities, IdentityError};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 /// The maximum size of a cluster. corosync's own limit is at most 384.

@@ -7,12 +7,12 @@ use argon2::password_hash::phc::PasswordHash;
 use argon2::password_hash::{PasswordHasher as _, PasswordVerifier as _};
 use argon2::{Algorithm, Argon2, Params, Version};
 use facts::name::identity::Identity;
-use rusqlite::params;
 
 use super::ca::{self, CaError};
 use super::certificate::parse_identity;
 use super::{DatabaseContext as _, Identities, IdentityError, random};
 use crate::access::permission::peer::Peer;
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::Sql;
 
 const SALT_BYTES: usize = 16;

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use facts::name::identity::{ClusterId, Identity};
 use health::cluster::IdentityRecords;
 use jiff::Timestamp;
-use rusqlite::params;
 
 use super::audit::AuditActor;
 use super::ca::Ca;
@@ -13,6 +12,7 @@ use super::certificate::revoke;
 use super::node::{EnrolmentState, KnownCluster, NodeError, set_enrolment_state};
 use super::store::Change;
 use super::{DatabaseContext, Identities, IdentityError, access_token, member, token};
+use crate::store::sql::parameter::params;
 
 /// The revocation reason for the certificate of a revoked node.
 const NODE_REVOKE: &str = "node revoke";

@@ -9,12 +9,13 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use rusqlite::{Connection, OpenFlags, TransactionBehavior, params};
+use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use super::member::Membership;
 use super::{CACHE, DatabaseContext as _, IdentityError, random, reserve};
 use crate::store::ledger::sqlite_schema;
 use crate::store::sql::DATABASE;
+use crate::store::sql::parameter::params;
 use crate::store::sql::schema::{self, FORMAT, IDENTITY_TABLES, MIGRATIONS};
 use crate::store::sql::sqlite::configure;
 use crate::store::sql::transaction::{Sql, SqlAccess, SqlResult};

@@ -10,13 +10,13 @@ use facts::name::identity::ClusterId;
 use jiff::Timestamp;
 use proto::hex::to_hex;
 use proto::token::{BadToken, JoinToken, fingerprint};
-use rusqlite::params;
 use serde::Serialize;
 
 use super::audit::AuditActor;
 use super::certificate::parse_timestamp;
 use super::store::Change;
 use super::{DatabaseContext, Identities, IdentityError, random};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlRow};
 
 /// The default lifetime of a token.

@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 
 use facts::name::identity::ClusterId;
-use rusqlite::params;
 
+use crate::store::sql::parameter::params;
 use crate::store::sql::postgres::lock_key;
 use crate::store::sql::transaction::{Sql, SqlResult, number};
 

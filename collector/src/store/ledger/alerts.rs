@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use alerts::alert::{AlertRecord, AlertTransition, Alerts};
-use rusqlite::params;
 
 use super::unreadable::UnreadableRows;
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlResult, number, to_json};
 
 /// The stored records by name. `None` stands for one that cannot be read.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use alerts::problem::FIRST_PROVISIONAL;
 use facts::name::NodeName;
 use facts::name::identity::ClusterId;
-use rusqlite::params;
 
 use super::decision::{Decision, LedgerState, Revision, TakenEvent};
 use super::read::{lock_head, spools};
 use super::retention::EventShare;
 use super::{AppendOutcome, faults, maintenances};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number};
 
 /// Writes a batch of events and changes, unless another member has the cluster, or the ledger has a

@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 
 use alerts::problem::{FindingRecord, MAX_RETURNING, ProblemTransition, Problems, RecordId};
-use rusqlite::params;
 
 use super::unreadable::UnreadableRows;
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlResult, number, to_json};
 
 const OPEN: &str = "closed_unix_ms IS NULL";

@@ -3,12 +3,12 @@
 //! Rows are read in pages, so memory use stays close to the size of the result.
 
 use facts::name::NodeName;
-use rusqlite::params;
 
 use super::decision::KeptStep;
 use super::read::head;
 use super::unreadable::UnreadableRows;
 use super::{HistoryMark, MAX_STEPS_READ, Newest, NewestWanted};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number};
 
 const EVENTS: &str = "SELECT place, kept_unix_ms, node FROM event";

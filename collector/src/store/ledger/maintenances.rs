@@ -8,10 +8,10 @@ use judge::check::Action;
 use judge::maintenance::{
     Grant, MAX_OVER, Maintenance, MaintenanceTransition, Maintenances, ReservedSwitch,
 };
-use rusqlite::params;
 use serde::de::DeserializeOwned;
 
 use super::unreadable::UnreadableRows;
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{Sql, SqlResult, SqlRow, number, to_json};
 
 /// The owner of an unreadable maintenance, and its target if that is lost too.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use alerts::problem::Problems;
 use facts::name::NodeName;
-use rusqlite::params;
 
 use super::decision::{
     DecisionId, KeptEvent, LedgerRecord, LedgerState, Revision, SpoolId, SpoolRow, TakenEvent,
 };
 use super::{EventsWanted, MAX_EVENTS_READ, MAX_RECORDS_READ, Snapshot, faults, maintenances};
+use crate::store::sql::parameter::params;
 use crate::store::sql::transaction::{DatabaseError, Sql, SqlResult, SqlRow, number};
 
 #[derive(Debug, Default)]

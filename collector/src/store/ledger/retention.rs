@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
-use rusqlite::{ToSql, params};
 
 use super::read::head;
+use crate::store::sql::parameter::{Parameter, params};
 use crate::store::sql::transaction::{Sql, SqlResult, number};
 
 /// How many of the newest append records (revision and id) are retained.
@@ -153,7 +153,7 @@ fn delete_events(
     sql: &dyn Sql,
     cluster: &str,
     places: &str,
-    wanted: &[&dyn ToSql],
+    wanted: &[&dyn Parameter],
 ) -> SqlResult<u64> {
     let delete = format!(
         "DELETE FROM event WHERE cluster = ?1 AND place IN ({places}) RETURNING node, CAST(LENGTH(body) AS BIGINT), place"

@@ -13,8 +13,8 @@ use flate2::write::DeflateEncoder;
 use health::trend::{
     COARSE_STEP, DAY, FINE_AGE, FINE_STEP, MAX_AGE, Minutes, Trends, minutes, step_start, unix_ms,
 };
-use rusqlite::params;
 
+use crate::store::sql::parameter::{Parameter, params};
 use crate::store::sql::transaction::{DatabaseError, Sql, SqlResult};
 
 /// The most rows that one read returns. 30 days have about 125, and one more for each restart.
@@ -103,7 +103,7 @@ pub(super) fn read(
 fn query_rows(
     sql: &dyn Sql,
     condition: &str,
-    wanted: &[&dyn rusqlite::ToSql],
+    wanted: &[&dyn Parameter],
 ) -> SqlResult<Vec<StoredTrends>> {
     let select =
         format!("SELECT began_unix_ms, body FROM trend WHERE cluster = ?1 AND {condition}");

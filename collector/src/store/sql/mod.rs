@@ -5,6 +5,7 @@ mod postgres_tls;
 pub mod testing;
 
 pub(crate) mod engine;
+pub(crate) mod parameter;
 pub(crate) mod schema;
 pub(crate) mod sqlite;
 pub mod transaction;

@@ -12,8 +12,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError, mpsc};
 use std::time::Duration;
 
 use proto::token::fingerprint;
-use rusqlite::types::{FromSql as _, ToSqlOutput, Value};
-use rusqlite::{ToSql, params};
+use rusqlite::types::Value;
 use tokio::runtime::Runtime;
 use tokio::task::AbortHandle;
 use tokio_postgres::config::{LoadBalanceHosts, TargetSessionAttrs};
@@ -22,6 +21,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
+use super::parameter::{Parameter, params};
 use super::postgres_tls::PostgresTls;
 use super::transaction::{DatabaseError, Sql, SqlAccess, SqlResult, SqlRow};
 
@@ -274,7 +274,7 @@ impl PostgresConnection {
 }
 
 impl Sql for PostgresConnection {
-    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
+    fn query(&self, statement: &str, parameters: &[&dyn Parameter]) -> SqlResult<Vec<SqlRow>> {
         let values: Vec<Value> = parameters
             .iter()
             .map(|value| to_value(*value))
@@ -339,12 +339,8 @@ fn wait_for<T: Send + 'static>(
     Ok(result.map_err(|_| DatabaseError::Timeout)??)
 }
 
-fn to_value(parameter: &dyn ToSql) -> SqlResult<Value> {
-    match parameter.to_sql()? {
-        ToSqlOutput::Borrowed(value) => Value::column_result(value).map_err(DatabaseError::row),
-        ToSqlOutput::Owned(value) => Ok(value),
-        _ => Err(DatabaseError::row("a parameter is no plain value")),
-    }
+fn to_value(parameter: &dyn Parameter) -> SqlResult<Value> {
+    Value::try_from(parameter.value()).map_err(DatabaseError::row)
 }
 
 fn parameter_type(value: &Value) -> Type {

@@ -5,8 +5,9 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, OpenFlags, ToSql, TransactionBehavior};
+use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
+use super::parameter::Parameter;
 use super::transaction::{Sql, SqlAccess, SqlResult, SqlRow};
 
 /// The pause between attempts to get a file lock, and their limit: at least 5 s in all.
@@ -43,9 +44,10 @@ impl SqliteFile {
 }
 
 impl Sql for Connection {
-    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>> {
+    fn query(&self, statement: &str, parameters: &[&dyn Parameter]) -> SqlResult<Vec<SqlRow>> {
         let mut statement = self.prepare_cached(statement)?;
-        let rows = statement.query_map(parameters, |row| SqlRow::try_from(row))?;
+        let values = rusqlite::params_from_iter(parameters.iter().map(|each| each.value()));
+        let rows = statement.query_map(values, |row| SqlRow::try_from(row))?;
         Ok(rows.collect::<Result<_, _>>()?)
     }
 

@@ -2,8 +2,9 @@
 //!
 //! Values use SQLite's integer, text and blob types. Parameters are written `?1`, `?2`.
 
-use rusqlite::ToSql;
 use rusqlite::types::{FromSql, Value};
+
+use super::parameter::Parameter;
 
 #[derive(Debug, thiserror::Error)]
 pub enum DatabaseError {
@@ -53,7 +54,7 @@ pub(crate) enum SqlAccess {
 }
 
 pub(crate) trait Sql {
-    fn query(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Vec<SqlRow>>;
+    fn query(&self, statement: &str, parameters: &[&dyn Parameter]) -> SqlResult<Vec<SqlRow>>;
 
     /// Runs several statements without parameters.
     fn script(&self, statements: &str) -> SqlResult<()>;
@@ -71,16 +72,20 @@ pub(crate) trait Sql {
     /// one of them has it, and this one must not write.
     fn can_write_cluster(&self, cluster: &str) -> SqlResult<bool>;
 
-    fn execute(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<()> {
+    fn execute(&self, statement: &str, parameters: &[&dyn Parameter]) -> SqlResult<()> {
         self.query(statement, parameters).map(drop)
     }
 
-    fn first_row(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<Option<SqlRow>> {
+    fn first_row(
+        &self,
+        statement: &str,
+        parameters: &[&dyn Parameter],
+    ) -> SqlResult<Option<SqlRow>> {
         Ok(self.query(statement, parameters)?.into_iter().next())
     }
 
     /// Returns the first column of the first row, or 0 if there is no row.
-    fn count(&self, statement: &str, parameters: &[&dyn ToSql]) -> SqlResult<u64> {
+    fn count(&self, statement: &str, parameters: &[&dyn Parameter]) -> SqlResult<u64> {
         let rows = self.query(statement, parameters)?;
         rows.first().map_or(Ok(0), |row| row.count(0))
     }
@@ -96,7 +101,7 @@ pub(crate) trait Sql {
 
             let statement = format!("INSERT INTO {table} VALUES {}", placeholders(size, columns));
             while let Some((batch, rest)) = rows.split_at_checked(size) {
-                let mut values: Vec<&dyn ToSql> = Vec::new();
+                let mut values: Vec<&dyn Parameter> = Vec::new();
                 for value in batch.iter().flat_map(|row| &row.0) {
                     values.push(value);
                 }

@@ -72,7 +72,7 @@ impl Times {
         let Ok(at) = Timestamp::from_millisecond(unix_ms) else {
             return true;
         };
-        let at = at.to_zoned(self.zone.clone());
+        let at = at.to_zoned_datetime(self.zone.clone());
         let minute = i32::from(at.hour()) * 60 + i32::from(at.minute());
         let (today, yesterday) = (at.weekday(), at.weekday().previous());
 

@@ -57,10 +57,13 @@ pub(super) fn due_weekly_message(
 /// Monday before `HOUR`.
 fn weekly_due_unix_ms(zone: &TimeZone, unix_ms: i64) -> Option<i64> {
     let now = Timestamp::from_millisecond(unix_ms).ok()?;
-    let today = now.to_zoned(zone.clone()).date();
+    let today = now.to_zoned_datetime(zone.clone()).date();
     let since_monday = today.weekday().to_monday_zero_offset();
     let monday = today.checked_sub(since_monday.days()).ok()?;
-    let monday = monday.at(HOUR, 0, 0, 0).to_zoned(zone.clone()).ok()?;
+    let monday = monday
+        .at(HOUR, 0, 0, 0)
+        .to_zoned_datetime(zone.clone())
+        .ok()?;
 
     let monday_ms = monday.timestamp().as_millisecond();
     (monday_ms <= unix_ms).then_some(monday_ms)

@@ -52,7 +52,7 @@ fn parse_date(text: &str) -> Option<Timestamp> {
     let clock = words.join(" ");
     let clock = clock.strip_suffix(" GMT")?;
     let clock = DateTime::strptime("%b %d %H:%M:%S %Y", clock).ok()?;
-    Some(clock.to_zoned(TimeZone::UTC).ok()?.timestamp())
+    Some(clock.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp())
 }
 
 #[cfg(test)]

@@ -17,7 +17,7 @@ fn format(unix_ms: i64, pattern: &str) -> String {
         return "an unknown time".to_owned();
     };
     let zone = ZONE.get().cloned().unwrap_or(TimeZone::UTC);
-    at.to_zoned(zone).strftime(pattern).to_string()
+    at.to_zoned_datetime(zone).strftime(pattern).to_string()
 }
 
 /// Formats a Unix time in milliseconds as `2026-11-21 14:02 CET`.

@@ -55,7 +55,7 @@ fn silent_target_reason(case: &Case<'_>, name: &NodeName) -> Reason {
     };
     let reason = Reason::missing(ReasonKind::TargetSilent, Element::Node(name.clone()), words);
     // The problem of a node that is out would not say how to go on.
-    reason.because_of(Some(name).filter(|_| !case.is_out(name)))
+    reason.because_of((!case.is_out(name)).then_some(name))
 }
 
 /// Objects to a target that is booting or shutting down, or does not report whether it is.

@@ -113,7 +113,7 @@ impl NamedItem {
 
     fn names(&self) -> impl Iterator<Item = &String> {
         // `quorate check 1` must not say GO for a corosync link to somebody who means a node.
-        let id = Some(&self.id).filter(|_| self.kind != Kind::Link);
+        let id = (self.kind != Kind::Link).then_some(&self.id);
         id.into_iter().chain([&self.name]).chain(&self.aliases)
     }
 

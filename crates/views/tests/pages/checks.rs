@@ -59,9 +59,9 @@ pub(crate) fn check(name: &str, html: &str, base: &str) {
 fn attributes(tag: &str) -> Vec<(&str, &str)> {
     let parts: Vec<&str> = tag.split('"').collect();
     let mut all = Vec::new();
-    for pair in parts.chunks_exact(2) {
-        let key = pair[0].trim_end_matches('=');
-        all.push((key.rsplit(' ').next().unwrap(), pair[1]));
+    for [key, value] in parts.as_chunks().0 {
+        let key = key.trim_end_matches('=');
+        all.push((key.rsplit(' ').next().unwrap(), *value));
     }
     all
 }

@@ -60,7 +60,7 @@ impl Gallery<'_> {
             context: self.context,
             clusters: &[],
             cluster: Some(&cluster),
-            operator: Some("anna").filter(|_| !address.starts_with("/login")),
+            operator: (!address.starts_with("/login")).then_some("anna"),
             token: "0123",
             live: &match address {
                 "/live" | "/what-if" => format!("{}/events", self.context.links.base),

@@ -428,7 +428,7 @@ fn release(bridge: &Bridge, table: Option<&[VlanRange]>, vlan: Tag) -> Option<Ta
     }
     let id = vlan.unwrap_or(1);
     let range = range_of(table?, id)?;
-    Some(Some(id).filter(|_| !range.untagged))
+    Some((!range.untagged).then_some(id))
 }
 
 fn range_of(table: &[VlanRange], id: u16) -> Option<&VlanRange> {

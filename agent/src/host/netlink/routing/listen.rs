@@ -5,15 +5,13 @@ use std::os::fd::AsFd as _;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use netlink_packet_core::NetlinkBuffer;
 use netlink_sys::Socket;
-use netlink_sys::protocols::NETLINK_ROUTE;
 use nix::errno::Errno;
 use nix::libc;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::HEADER_BYTES;
 use super::message::{KernelNeighbour, KernelRoute, NeighbourState, interface_index};
+use crate::host::netlink::header::{HEADER_BYTES, parse_header};
 
 const RTNLGRP_NEXTHOP: u32 = 32;
 /// The kernel removes IPv4 routes without a notification when their link, address or next hop goes.
@@ -58,7 +56,7 @@ impl RoutingListener {
         Ok(Self {
             routes: subscribe(ROUTE_GROUPS)?,
             neighbours: subscribe(&[libc::RTNLGRP_NEIGH])?,
-            buffer: Vec::with_capacity(BUFFER_BYTES),
+            buffer: vec![0; BUFFER_BYTES],
         })
     }
 
@@ -90,7 +88,7 @@ impl RoutingListener {
 }
 
 fn subscribe(groups: &[u32]) -> io::Result<Socket> {
-    let mut socket = Socket::new(NETLINK_ROUTE)?;
+    let socket = Socket::new(libc::NETLINK_ROUTE)?;
     socket.bind_auto()?;
     for group in groups {
         socket.add_membership(*group)?;
@@ -101,15 +99,15 @@ fn subscribe(groups: &[u32]) -> io::Result<Socket> {
 /// Reads pending notifications, and returns whether any were lost.
 fn drain(
     socket: &Socket,
-    buffer: &mut Vec<u8>,
+    buffer: &mut [u8],
     take: &mut impl FnMut(RoutingNotice),
 ) -> io::Result<bool> {
     let mut has_lost = false;
     for _ in 0..BUDGET {
-        buffer.clear();
         match socket.recv_from(buffer, libc::MSG_DONTWAIT) {
-            Ok((_, from)) if from.port_number() == 0 => {
-                parse_notice(buffer).into_iter().for_each(&mut *take);
+            Ok((length, from)) if from.port_number() == 0 => {
+                let message = buffer.get(..length).unwrap_or_default();
+                parse_notice(message).into_iter().for_each(&mut *take);
             }
             Ok(_) => {}
             Err(error) => match error.raw_os_error().map(Errno::from_raw) {
@@ -124,8 +122,8 @@ fn drain(
 
 fn parse_notice(bytes: &[u8]) -> Option<RoutingNotice> {
     let payload = bytes.get(HEADER_BYTES..)?;
-    let header = NetlinkBuffer::new(bytes);
-    match header.message_type() {
+    let header = parse_header(bytes)?;
+    match header.message_type {
         libc::RTM_NEWROUTE | libc::RTM_DELROUTE => {
             KernelRoute::parse(payload).map(RoutingNotice::Route)
         }
@@ -135,7 +133,7 @@ fn parse_notice(bytes: &[u8]) -> Option<RoutingNotice> {
         libc::RTM_NEWNEIGH => {
             let entry = KernelNeighbour::parse(payload)?;
             // `ip neigh flush` marks an entry as failed before it deletes it.
-            let is_flushed = entry.state == NeighbourState::Failed && header.port_number() != 0;
+            let is_flushed = entry.state == NeighbourState::Failed && header.port_number != 0;
             (!is_flushed).then_some(RoutingNotice::Neighbour(entry))
         }
         libc::RTM_DELNEIGH | libc::RTM_GETNEIGH => None,

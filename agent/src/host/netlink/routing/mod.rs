@@ -8,10 +8,7 @@ use core::net::IpAddr;
 use std::io;
 
 use facts::name::hardware_address::HardwareAddress;
-use netlink_packet_core::{
-    Emitable as _, NLM_F_REQUEST, NLMSG_ERROR, NetlinkBuffer, NetlinkHeader, parse_i32,
-};
-use netlink_sys::protocols::NETLINK_ROUTE;
+use netlink_packet_core::{NLM_F_REQUEST, NetlinkBuffer, parse_i32};
 use netlink_sys::{Socket, SocketAddr};
 use nix::errno::Errno;
 use nix::libc;
@@ -20,9 +17,9 @@ pub(crate) use listen::{RoutingListener, RoutingNotice};
 pub(crate) use message::{Hop, KernelLink, KernelNeighbour, KernelRoute, NeighbourState};
 
 use super::dump::{DumpRequest, NetlinkError, request_dump};
+use super::header::{HEADER_BYTES, NLMSG_ERROR, with_header};
 use message::{LINK_BYTES, NEIGHBOUR_BYTES, ROUTE_BYTES};
 
-const HEADER_BYTES: usize = 16;
 /// Receive buffer size. The largest answer is a link without its virtual functions.
 const BUFFER_BYTES: usize = 32 << 10;
 const RTA_IP_PROTO: u16 = 27;
@@ -52,17 +49,17 @@ pub(crate) struct Kernel {
 
 impl Kernel {
     pub(crate) fn open() -> io::Result<Self> {
-        Self::open_protocol(NETLINK_ROUTE)
+        Self::open_protocol(libc::NETLINK_ROUTE)
     }
 
-    pub(super) fn open_protocol(protocol: isize) -> io::Result<Self> {
-        let mut socket = Socket::new(protocol)?;
+    pub(super) fn open_protocol(protocol: i32) -> io::Result<Self> {
+        let socket = Socket::new(protocol)?;
         socket.bind_auto()?;
         // A connected socket receives from nobody but the kernel.
         socket.connect(&SocketAddr::new(0, 0))?;
         Ok(Self {
             socket,
-            buffer: Vec::with_capacity(BUFFER_BYTES),
+            buffer: vec![0; BUFFER_BYTES],
         })
     }
 
@@ -150,19 +147,12 @@ impl Kernel {
         body: &[u8],
         missing: &[Errno],
     ) -> io::Result<Option<&[u8]>> {
-        let mut header = NetlinkHeader::default();
-        header.length = u32::try_from(HEADER_BYTES + body.len()).unwrap_or(u32::MAX);
-        header.message_type = kind;
-        header.flags = NLM_F_REQUEST;
-        let mut request = vec![0; HEADER_BYTES];
-        header.emit(&mut request);
-        request.extend(body);
+        let request = with_header(kind, NLM_F_REQUEST, 0, body);
         self.socket.send(&request, 0)?;
 
         // The kernel has queued its answer when `send` returns.
-        self.buffer.clear();
-        self.socket.recv(&mut self.buffer, libc::MSG_DONTWAIT)?;
-        let answer = NetlinkBuffer::new_checked(self.buffer.as_slice())
+        let length = self.socket.recv(&mut self.buffer, libc::MSG_DONTWAIT)?;
+        let answer = NetlinkBuffer::new(self.buffer.get(..length).unwrap_or_default())
             .map_err(|error| io::Error::other(error.to_string()))?;
         let end = answer.length() as usize;
         let payload = self.buffer.get(HEADER_BYTES..end).unwrap_or_default();

@@ -416,7 +416,7 @@ impl<'a> Analysis<'a> {
     }
 
     fn format_local_time(&self, at: Ms, format: &str) -> String {
-        let zoned = timestamp(at).to_zoned(self.question.zone.clone());
+        let zoned = timestamp(at).to_zoned_datetime(self.question.zone.clone());
         zoned.strftime(format).to_string()
     }
 }

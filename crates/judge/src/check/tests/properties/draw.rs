@@ -90,7 +90,7 @@ pub(super) fn question(random: &mut Rng, situation: &Situation) -> Question {
     let own = of_maintenance.filter(|_| random.bool());
     let nodes = situation.nodes;
     let half = (nodes / 2 + 1..=nodes).collect();
-    let half = Some(half).filter(|_| situation.rules == Rules::TieBreaker && random.bool());
+    let half = (situation.rules == Rules::TieBreaker && random.bool()).then_some(half);
     Question {
         nodes: own.or(half).unwrap_or_else(|| {
             let max = one(random, &[1, 1, 1, 2, 3]);

@@ -145,7 +145,9 @@ fn vlan_that_the_node_does_not_need_is_no_problem() {
 #[test]
 fn ha_guest_needs_the_vlans_of_its_trunk_on_other_nodes() {
     let mut fixture = trunk(ACTIVE_BACKUP);
-    fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+    fixture.edit("pve-01", |report| {
+        card(report).trunks = vec![std::ops::RangeInclusive::new(31, 31)]
+    });
     test_frames(&mut fixture, None, bad_port((2, 0), Some(31), Lost));
     assert!(fixture.found(VLAN_MISSING).is_empty());
 
@@ -157,7 +159,9 @@ fn ha_guest_needs_the_vlans_of_its_trunk_on_other_nodes() {
 fn ha_guests_trunk_is_no_need_on_a_bridge_that_ignores_it() {
     let mut fixture = stock(3);
     migrate_by_ha(&mut fixture);
-    fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+    fixture.edit("pve-01", |report| {
+        card(report).trunks = vec![std::ops::RangeInclusive::new(31, 31)]
+    });
 
     let grid = crate::report::network::Overview::new(&fixture.scene()).guest_vlans;
     assert!(grid.iter().all(|row| row.tag != Some(31)));

@@ -103,7 +103,9 @@ fn trunk_needs_the_vlans_that_it_names() {
 #[test]
 fn vlan_of_a_trunk_is_compared_between_nodes() {
     let mut fixture = trunk(LACP);
-    fixture.edit("pve-01", |report| card(report).trunks = vec![31..=31]);
+    fixture.edit("pve-01", |report| {
+        card(report).trunks = vec![std::ops::RangeInclusive::new(31, 31)]
+    });
     fixture.edit("pve-02", |report| {
         let uplink = &mut value(&mut report.bridges)[0].ports[0];
         uplink.vlans.as_mut().unwrap().last_mut().unwrap().last = vlan(30);
