@@ -42,11 +42,11 @@ fn binary(name: &str, variable: &str) -> Result<PathBuf> {
 fn beside(name: &str, package: &str) -> Result<PathBuf> {
     static IS_CURRENT: LazyLock<bool> = LazyLock::new(rebuild);
     ensure!(*IS_CURRENT, "cannot build the programs under test");
-    // Test binaries are in `deps`, one level below the programs.
+    // Test binaries are in `build/PACKAGE/HASH/out`, four levels below the programs.
     let this = std::env::current_exe().context("this program's own path is not known")?;
     this.ancestors()
         .skip(1)
-        .take(2)
+        .take(5)
         .map(|dir| dir.join(name))
         .find(|path| path.is_file())
         .with_context(|| {
