@@ -81,8 +81,9 @@ sick_root_full() {
 
 sick_root_read_only() {
   apply 'echo test > /sys/fs/ext4/dm-0/trigger_fs_error || true'
-  told 'root disk|file system'
-  follow_step
+  told 'cannot write to its root disk'
+  grep -q 'EXT4-fs error' "$work/console" || notes+=('WRONG: the console has no error')
+  [ "$(ask)" = NO-GO ] || notes+=('WRONG: no NO-GO')
 }
 
 # Expects a refusal, runs its command, and asks again.

@@ -16,8 +16,9 @@ use facts::system::boot::{Boot, FileSystem, RequiredMount, SinceBoot};
 use facts::system::kernel::LoaderKind;
 use facts::text::Parsed;
 use jiff::Timestamp;
+use nix::libc;
 
-use crate::host::{Host, RawText};
+use crate::host::{Host, HostError, RawText};
 use crate::source::reading_builder::{NotRead, ReadingBuilder};
 use crate::source::system::power;
 pub(crate) use changes::open_baseline;
@@ -53,6 +54,14 @@ pub(crate) fn collect(host: &Host) -> Reading<Boot> {
         stopped_firewall: firewall::stopped_unit(host).map(str::to_owned),
         ..Boot::default()
     };
+
+    if has_root_stopped(host) {
+        for file_system in boot.file_systems.iter_mut().flatten() {
+            file_system.read_only |= file_system.mount_point == "/";
+        }
+        // Every file is unreadable now, and would look changed.
+        return builder.finish(Some(boot));
+    }
 
     if host.is_captured() || host.exists(SYSTEMD) {
         // Looking into an automounted directory would mount it.
@@ -111,12 +120,23 @@ fn deviceless_mounts(files: &mut Files<'_>) -> Result<Vec<RequiredMount>, NotRea
     Ok(found)
 }
 
-/// Whether a file system that fills up by itself is full. Nothing announces that, so it is polled.
-pub(crate) fn has_full_disk(host: &Host) -> bool {
-    ["", "var", "var/log"].iter().any(|place| {
+/// Whether a file system that fills up by itself is full, or the root has stopped. Nothing announces
+/// that, so it is polled.
+pub(crate) fn has_unwritable_disk(host: &Host) -> bool {
+    let has_full_disk = ["", "var", "var/log"].iter().any(|place| {
         let used = host.used_percent(place);
         used.is_ok_and(|used| used >= Some(FileSystem::FULL_PERCENT))
-    })
+    });
+    has_full_disk || has_root_stopped(host)
+}
+
+/// Whether the root file system has shut itself down after an error. XFS, and ext4 in Linux 6.12 to
+/// 6.14, then stay mounted as writable, but refuse to open any file.
+fn has_root_stopped(host: &Host) -> bool {
+    match host.read("etc/fstab") {
+        Err(HostError::Read { source, .. }) => source.raw_os_error() == Some(libc::EIO),
+        _ => false,
+    }
 }
 
 fn has_pending_network_config(host: &Host, builder: &mut ReadingBuilder) -> Option<bool> {

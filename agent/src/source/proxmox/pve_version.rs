@@ -91,7 +91,7 @@ pub(crate) fn read(host: &Host) -> Result<Option<PveVersion>, HostError> {
 }
 
 /// The values read in one poll: the pmxcfs version counters, HA's queue and its manager's start time, and
-/// the node's Ceph daemons, firewall and full disks.
+/// the node's Ceph daemons, firewall and unwritable disks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CounterValues {
     pub(crate) counters: Option<PveVersion>,
@@ -99,7 +99,7 @@ pub(crate) struct CounterValues {
     ha_commands: String,
     ceph: Option<LocalCeph>,
     stopped_firewall: Option<&'static str>,
-    has_full_disk: bool,
+    has_unwritable_disk: bool,
 }
 
 /// Reads the version counters and returns the kinds of change since `before`, which it updates.
@@ -140,14 +140,16 @@ pub(crate) fn poll_changes(
     }
 
     let stopped_firewall = firewall::stopped_unit(host);
-    let has_full_disk = boot::has_full_disk(host);
-    if before.stopped_firewall != stopped_firewall || before.has_full_disk != has_full_disk {
+    let has_unwritable_disk = boot::has_unwritable_disk(host);
+    if before.stopped_firewall != stopped_firewall
+        || before.has_unwritable_disk != has_unwritable_disk
+    {
         wakes.insert(Wake::Boot);
     }
 
     *before = CounterValues {
         stopped_firewall,
-        has_full_disk,
+        has_unwritable_disk,
         counters: now,
         crm_runs_since,
         ha_commands,

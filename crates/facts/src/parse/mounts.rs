@@ -140,7 +140,10 @@ pub fn parse(text: &str, mount_points: &[&str]) -> Result<Parsed<Vec<FileSystem>
                 mount_point: place.to_owned(),
                 device: device.to_owned(),
                 kind: kind.to_owned(),
-                read_only: options.split(',').any(|option| option == "ro"),
+                // Since Linux 6.15, ext4 shows `emergency_ro` beside `rw` after an error.
+                read_only: options
+                    .split(',')
+                    .any(|option| matches!(option, "ro" | "emergency_ro")),
                 ..FileSystem::default()
             });
         }
@@ -186,8 +189,17 @@ mod tests {
 
     #[test]
     fn detects_read_only_root() {
-        let text = "/dev/mapper/pve-root / ext4 ro,relatime,errors=remount-ro 0 0\n";
-        assert!(parse(text, &["/"]).unwrap().value[0].read_only);
+        for (options, is_read_only) in [
+            ("ro,relatime,errors=remount-ro", true),
+            ("rw,relatime,errors=remount-ro,emergency_ro", true),
+            ("rw,relatime,errors=remount-ro", false),
+        ] {
+            let text = format!("/dev/mapper/pve-root / ext4 {options} 0 0\n");
+            assert_eq!(
+                parse(&text, &["/"]).unwrap().value[0].read_only,
+                is_read_only
+            );
+        }
     }
 
     #[test]

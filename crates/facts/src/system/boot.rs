@@ -92,7 +92,7 @@ pub struct FileSystem {
     pub device: String,
     /// The file system type, such as `ext4`, `zfs` or `vfat`.
     pub kind: String,
-    /// Mounted read-only on purpose, or remounted by the kernel after an error.
+    /// Mounted read-only on purpose, or stopped by the kernel after an error.
     pub read_only: bool,
     /// The used space as `df` counts it, rounded up. `None` when reading a saved copy of a node's
     /// files.

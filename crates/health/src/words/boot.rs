@@ -108,11 +108,14 @@ fn describe_file(file: &ChangedFile) -> String {
 fn describe_disk(node: &Element, disk: &FileSystem) -> Words {
     let place = &disk.mount_point;
     if !disk.is_full() {
+        // Such a node can often start no program, so neither ssh nor `dmesg` would work.
         return Words::new(format!(
-            "{place} is mounted read-only, as after an error of the disk"
+            "{place} is read-only, as after an error of the disk"
         ))
         .harm(Loss::Part, format!("{node} cannot write to its root disk"))
-        .read(node, "dmesg --level=err,crit");
+        .look(format!(
+            "Read the kernel's errors on the console of {node}."
+        ));
     }
 
     let name = match place.as_str() {
