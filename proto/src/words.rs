@@ -213,6 +213,7 @@ impl RolloutNodeState {
             Self::Waiting => "waiting",
             Self::InMaintenance => "in maintenance",
             Self::Recovering => "recovering",
+            Self::Empty => "empty",
             Self::Done => "done",
             Self::Skipped => "skipped",
             Self::Unspecified => "unknown",

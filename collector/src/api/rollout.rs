@@ -37,6 +37,8 @@ pub(crate) fn parse_change_request(
         v1::RolloutChange::Start => RolloutChange::Start,
         v1::RolloutChange::Skip => RolloutChange::Skip,
         v1::RolloutChange::Cancel => RolloutChange::Cancel,
+        v1::RolloutChange::Evacuate => RolloutChange::Evacuate,
+        v1::RolloutChange::Restore => RolloutChange::Restore,
         v1::RolloutChange::Unspecified => {
             return Err(Status::invalid_argument("change: it is missing or unknown"));
         }
@@ -236,6 +238,7 @@ fn node_message(
         rollout::Status::Waiting => State::Waiting,
         rollout::Status::InMaintenance => State::InMaintenance,
         rollout::Status::Recovering => State::Recovering,
+        rollout::Status::Empty => State::Empty,
         rollout::Status::Done => State::Done,
         rollout::Status::Skipped => State::Skipped,
     };

@@ -1798,7 +1798,7 @@ pub struct ChangeRolloutRequest {
     pub cluster: ::prost::alloc::string::String,
     #[prost(enumeration = "RolloutChange", tag = "2")]
     pub change: i32,
-    /// For SKIP, the nodes to skip. For START, the nodes that take part, in this order; by default all that need it.
+    /// The nodes that the change is about. For START, those that take part, in this order; by default all that need it.
     #[prost(string, repeated, tag = "3")]
     pub nodes: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// Required.
@@ -2220,6 +2220,9 @@ pub enum RolloutNodeState {
     Done = 5,
     #[serde(rename = "skipped")]
     Skipped = 6,
+    /// It is updated and healthy, and its guests are still away.
+    #[serde(rename = "empty")]
+    Empty = 7,
 }
 impl RolloutNodeState {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2235,6 +2238,7 @@ impl RolloutNodeState {
             Self::Recovering => "ROLLOUT_NODE_STATE_RECOVERING",
             Self::Done => "ROLLOUT_NODE_STATE_DONE",
             Self::Skipped => "ROLLOUT_NODE_STATE_SKIPPED",
+            Self::Empty => "ROLLOUT_NODE_STATE_EMPTY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2247,6 +2251,7 @@ impl RolloutNodeState {
             "ROLLOUT_NODE_STATE_RECOVERING" => Some(Self::Recovering),
             "ROLLOUT_NODE_STATE_DONE" => Some(Self::Done),
             "ROLLOUT_NODE_STATE_SKIPPED" => Some(Self::Skipped),
+            "ROLLOUT_NODE_STATE_EMPTY" => Some(Self::Empty),
             _ => None,
         }
     }
@@ -2311,6 +2316,9 @@ pub enum RolloutChange {
     Skip = 2,
     /// Closes the rollout. A maintenance that is under way goes on.
     Cancel = 3,
+    /// The guests of these nodes are being moved away. Such a node is not done until RESTORE says that they are back.
+    Evacuate = 4,
+    Restore = 5,
 }
 impl RolloutChange {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -2323,6 +2331,8 @@ impl RolloutChange {
             Self::Start => "ROLLOUT_CHANGE_START",
             Self::Skip => "ROLLOUT_CHANGE_SKIP",
             Self::Cancel => "ROLLOUT_CHANGE_CANCEL",
+            Self::Evacuate => "ROLLOUT_CHANGE_EVACUATE",
+            Self::Restore => "ROLLOUT_CHANGE_RESTORE",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -2332,6 +2342,8 @@ impl RolloutChange {
             "ROLLOUT_CHANGE_START" => Some(Self::Start),
             "ROLLOUT_CHANGE_SKIP" => Some(Self::Skip),
             "ROLLOUT_CHANGE_CANCEL" => Some(Self::Cancel),
+            "ROLLOUT_CHANGE_EVACUATE" => Some(Self::Evacuate),
+            "ROLLOUT_CHANGE_RESTORE" => Some(Self::Restore),
             _ => None,
         }
     }

@@ -82,7 +82,9 @@ fn render_node_rows(nodes: &[v1::RolloutNode], width: Option<usize>) -> String {
     for node in nodes {
         let style = match node.state() {
             RolloutNodeState::Done => GOOD,
-            RolloutNodeState::InMaintenance | RolloutNodeState::Recovering => DOUBTFUL,
+            RolloutNodeState::InMaintenance
+            | RolloutNodeState::Recovering
+            | RolloutNodeState::Empty => DOUBTFUL,
             _ => PLAIN,
         };
         let (name, state) = (&node.name, node.state().word());

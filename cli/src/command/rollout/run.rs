@@ -404,6 +404,7 @@ impl<'a> Runner<'a> {
                 self.upgrade_and_reboot(number, &name)?;
             }
             State::Recovering => {}
+            State::Empty => self.bring_guests_back(&name)?,
             // Its maintenance has ended since the rollout was read.
             State::InMaintenance => {
                 sleep(POLL_INTERVAL);
@@ -566,8 +567,8 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Waits until the rollout counts the node as done, and stops the run after a timeout. Unless
-    /// `is_updated`, it is enough that the node is waiting for its update.
+    /// Waits until the rollout counts the node as done, and stops the run after a timeout. It is
+    /// enough that the node waits for its guests or, unless `is_updated`, for its update.
     fn wait_until_done(&self, number: u64, name: &str, is_updated: bool) -> Result<(), Stop> {
         let (begun, mut printed) = (Instant::now(), String::new());
         loop {
@@ -580,6 +581,7 @@ impl<'a> Runner<'a> {
 
             let limit = match node.state() {
                 State::Waiting if !is_updated => return Ok(()),
+                State::Empty => return Ok(()),
                 State::Waiting => GRACE,
                 _ => Duration::from_secs(self.options.planned_s.into()),
             };

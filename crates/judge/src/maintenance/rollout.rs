@@ -33,6 +33,9 @@ pub struct RolloutNode {
     pub must_reboot: bool,
     /// Whether it reported its waiting updates then.
     pub lists_updates: bool,
+    /// Whether a run has moved its guests away, and has not brought them back yet.
+    #[serde(default)]
+    pub is_evacuated: bool,
     pub finish: Option<Finish>,
 }
 
@@ -70,6 +73,10 @@ pub enum RolloutStep {
         nodes: Vec<NodeName>,
         finish: Finish,
     },
+    Evacuated {
+        nodes: Vec<NodeName>,
+        is_evacuated: bool,
+    },
     /// From now on, only a reboot can finish a node.
     RebootsRequired,
     Cancelled(Decision),
@@ -93,6 +100,19 @@ impl Rollout {
                     }
                 }
                 rollout.news = None;
+            }
+            (
+                RolloutStep::Evacuated {
+                    nodes,
+                    is_evacuated,
+                },
+                Some(rollout),
+            ) if is_open => {
+                for node in &mut rollout.nodes {
+                    if nodes.contains(&node.name) {
+                        node.is_evacuated = *is_evacuated;
+                    }
+                }
             }
             (RolloutStep::RebootsRequired, Some(rollout)) if is_open => {
                 for node in &mut rollout.nodes {

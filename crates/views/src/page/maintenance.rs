@@ -125,7 +125,9 @@ impl MaintenancePage<'_> {
     fn symbol_of_node(state: RolloutNodeState) -> Symbol {
         match state {
             RolloutNodeState::Done => Symbol::Good,
-            RolloutNodeState::InMaintenance | RolloutNodeState::Recovering => Symbol::Doubtful,
+            RolloutNodeState::InMaintenance
+            | RolloutNodeState::Recovering
+            | RolloutNodeState::Empty => Symbol::Doubtful,
             _ => Symbol::Plain,
         }
     }

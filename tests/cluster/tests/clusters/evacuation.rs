@@ -99,6 +99,13 @@ impl Rollout {
         (status.unwrap().code(), output)
     }
 
+    fn plan(&self) -> String {
+        let mut command = self.cluster.cli_command(&["rollout"]).unwrap();
+        let plan = String::from_utf8(command.output().unwrap().stdout).unwrap();
+        println!("{plan}");
+        plan
+    }
+
     fn follow(&mut self, at_reboot: &[&str]) -> anyhow::Result<()> {
         for (id, known) in &mut self.guests {
             let node = fs::read_to_string(self.dir.path().join("at").join(id))?;
@@ -133,6 +140,7 @@ fn one_vm_tries_the_rebooted_node_and_leaves_again() {
     let returns = log.lines().filter(|line| line.contains(" pve-01 --online"));
     assert_eq!(returns.count(), 1, "{log}");
     assert!(rollout.guests.values().all(|node| node != "pve-01"));
+    assert!(rollout.plan().contains("0 of 1 done"));
 }
 
 #[test]
@@ -143,4 +151,5 @@ fn all_guests_follow_a_vm_that_gets_answers() {
     assert_eq!(code, Some(0));
     assert!(output.contains("for vm:101 to get answers on pve-01"));
     assert!(rollout.guests.values().all(|node| node == "pve-01"));
+    assert!(output.contains("finished, 1 of 1 done"));
 }

@@ -17,7 +17,7 @@ use crate::command::action::ActionArg;
 use crate::command::maintenance::run::{HELD, NOT_BACK, NOT_KNOWN, print_status};
 use crate::command::rollout::evacuation::{Evacuation, EvacuationError, GuestId, Observer, Step};
 use crate::render::terminal;
-use crate::ssh;
+use crate::{exit, ssh};
 
 const EVACUATION_FAILED: u8 = 73;
 
@@ -174,6 +174,11 @@ impl Runner<'_> {
 
         let first_back = planned.guests.iter().filter(|guest| guest.returns_first);
         let first_back = Vec::from_iter(first_back.filter_map(|guest| GuestId::parse(&guest.id)));
+        self.change_rollout(
+            v1::RolloutChange::Evacuate,
+            vec![node.to_string()],
+            "evacuation",
+        )?;
         evacuation.begin(node, number, &first_back)?;
         for step in &steps {
             loop {
@@ -257,6 +262,30 @@ impl Runner<'_> {
         Ok(())
     }
 
+    /// Restores a node that is updated and healthy, and tells the rollout, which then counts it as done.
+    pub(super) fn bring_guests_back(&self, node: &NodeName) -> Result<(), Stop> {
+        let Some(evacuation) = &self.evacuation else {
+            let why = format!("the guests of {node} are still away; run this with --evacuate");
+            return Err(Stop::new(exit::USAGE, why));
+        };
+
+        // There is no record if an earlier run has ended between these two steps.
+        if self.is_evacuated(node.as_str()) {
+            self.undo_evacuation(evacuation, &self.fetch_rollout(true)?, node.as_str())?;
+        }
+
+        // Somebody can have cancelled the rollout while the guests moved.
+        let rollout = self.fetch_rollout(true)?;
+        if rollout.state() == v1::RolloutState::Open {
+            self.change_rollout(
+                v1::RolloutChange::Restore,
+                vec![node.to_string()],
+                "evacuation",
+            )?;
+        }
+        Ok(())
+    }
+
     /// Restores the evacuated node, unless the rollout still has work on it. Returns whether it did.
     pub(super) fn restore_if_finished(&self, rollout: &v1::Rollout) -> Result<bool, Stop> {
         let Some(evacuation) = &self.evacuation else {
@@ -295,11 +324,12 @@ impl Runner<'_> {
         }
 
         // A maintenance ends in the normal way only when its node is healthy.
-        let is_done = node_has_state(rollout, name, State::Done);
+        let is_healthy = node_has_state(rollout, name, State::Empty)
+            || node_has_state(rollout, name, State::Done);
         let last = maintenances
             .iter()
             .find(|maintenance| maintenance.nodes.iter().any(|node| node == name));
-        if !is_done
+        if !is_healthy
             && last.is_some_and(|maintenance| maintenance.state() == v1::MaintenanceState::Broken)
         {
             let why = format!(

@@ -194,7 +194,7 @@ impl Command {
 pub fn commands(scene: &Scene<'_>, found: &[Finding], progress: &Progress<'_>) -> Vec<Command> {
     let Some(next) = progress
         .next()
-        .filter(|next| next.status != Status::Recovering)
+        .filter(|next| !matches!(next.status, Status::Recovering | Status::Empty))
     else {
         return Vec::new();
     };

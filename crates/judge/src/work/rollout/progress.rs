@@ -29,6 +29,8 @@ pub enum Status {
     InMaintenance,
     /// It does not report, or no work is left but it has not been healthy for long enough.
     Recovering,
+    /// It is updated and healthy, and its guests are still away.
+    Empty,
     Done,
     Skipped,
 }
@@ -106,6 +108,7 @@ impl<'a> Progress<'a> {
     pub fn next(&self) -> Option<&NodeProgress> {
         self.first_with(Status::InMaintenance)
             .or_else(|| self.first_with(Status::Recovering))
+            .or_else(|| self.first_with(Status::Empty))
             .or_else(|| self.first_with(Status::Waiting))
     }
 
@@ -139,6 +142,7 @@ impl<'a> Progress<'a> {
         match (status, verdict) {
             (Status::InMaintenance, _) => format!("{count}, {name} is in maintenance"),
             (Status::Recovering, _) => format!("{count}, waiting for {name}"),
+            (Status::Empty, _) => format!("{count}, waiting for the guests of {name}"),
             (_, Some(verdict)) if !lacks_only_ceph(verdict) => {
                 format!("{count}, next {name}: {}", verdict.answer)
             }
@@ -243,7 +247,7 @@ fn node_status(
     unfinished.unwrap_or_else(|| (Status::Recovering, settling.to_owned()))
 }
 
-/// Returns why a node is not healthy on the new versions, or `None` if it is.
+/// Returns why a node is not healthy on the new versions with its guests, or `None` if it is.
 pub(super) fn why_unfinished(
     scene: &Scene<'_>,
     found: &[Finding],
@@ -279,7 +283,14 @@ pub(super) fn why_unfinished(
     if node.packages().is_none() || node.boot().is_none() || lacks_updates {
         return recovering("it does not report its versions");
     }
-    recovering(&health_problem(scene, found, maintenances, &node)?)
+    if let Some(problem) = health_problem(scene, found, maintenances, &node) {
+        return recovering(&problem);
+    }
+
+    let detail = "`quorate rollout run --evacuate` brings its guests back";
+    member
+        .is_evacuated
+        .then(|| (Status::Empty, detail.to_owned()))
 }
 
 /// Whether the finding says that the node would not come back, or names a boot risk that neither a

@@ -1,4 +1,4 @@
-//! Decides an operator's request to start or cancel a rollout, or to skip nodes.
+//! Decides an operator's request to start, change or cancel a rollout.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,12 +18,14 @@ pub enum RolloutChange {
     Start,
     Skip,
     Cancel,
+    Evacuate,
+    Restore,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutRequest {
     pub change: RolloutChange,
-    /// The nodes to skip, or to start with. A start without any takes those that need it.
+    /// The nodes that the change is about. A start without any takes those that need it.
     pub nodes: Vec<NodeName>,
     /// For a start: whether every node will be rebooted, even if its updates do not need that.
     /// This also applies to the remaining nodes of a rollout that is already open.
@@ -52,6 +54,13 @@ pub fn decide(
         )),
         (_, None) => Err("no rollout is open".to_owned()),
         (RolloutChange::Skip, Some(open)) => decide_skip(open, request),
+        (RolloutChange::Evacuate | RolloutChange::Restore, Some(_)) => Ok((
+            "the rollout has noted where the guests are".to_owned(),
+            RolloutStep::Evacuated {
+                nodes: request.nodes.clone(),
+                is_evacuated: request.change == RolloutChange::Evacuate,
+            },
+        )),
         (RolloutChange::Cancel, Some(_)) => Ok((
             "the rollout is cancelled".to_owned(),
             RolloutStep::Cancelled(request.decision.clone()),
@@ -91,6 +100,7 @@ fn decide_start(
             boot_id: boot_id.unwrap_or_default(),
             must_reboot: request.must_reboot || !node.work.is_left(),
             lists_updates: node.work.updates.is_some(),
+            is_evacuated: false,
             finish: None,
         });
     }

@@ -271,6 +271,26 @@ fn node_is_done_only_on_the_new_kernel_and_then_stays_done() {
 }
 
 #[test]
+fn evacuated_node_is_done_only_after_its_guests_are_back() {
+    let mut site = Site::new();
+    site.ask(RolloutChange::Start, &["pve-01"]);
+    site.ask(RolloutChange::Evacuate, &["pve-01"]);
+    let news = site.news();
+    site.update("pve-01", |_| ());
+    site.wait(30);
+    site.wait(600);
+    assert_eq!(site.status("pve-01"), Status::Empty);
+    assert_eq!(site.news(), news);
+
+    // The facts about HA and the guests need a moment to follow.
+    site.ask(RolloutChange::Restore, &["pve-01"]);
+    site.wait(29);
+    assert_eq!(site.status("pve-01"), Status::Recovering);
+    site.wait(1);
+    expect!["finished, 1 of 1 done"].assert_eq(&site.news());
+}
+
+#[test]
 fn node_with_unknown_versions_needs_a_reboot() {
     let mut site = Site::new();
     site.fixture.edit("pve-01", |report| {
