@@ -31,7 +31,7 @@ pub(super) struct Placer<'a> {
 }
 
 impl Placer<'_> {
-    /// Places a finding that opens a finding. `earlier` is its recently closed finding.
+    /// Places a finding that opens a problem. `earlier` is its recently closed finding.
     pub(super) fn place_new(&self, finding: &Finding, earlier: Option<&FindingRecord>) -> Place {
         let cause = self
             .finder

@@ -1,8 +1,8 @@
 //! Decides the wait between a finding and its first message. It has two parts.
 //!
-//! A finding opens a finding when it has lasted for the [`Delay`] of its kind, rests on more than one
+//! A finding opens a problem when it has lasted for the [`Delay`] of its kind, rests on more than one
 //! slow reading, and its cause has had time to open first. People can see the problem from then on.
-//! The message follows when the finding has been open for long enough, which depends on its harm.
+//! The message follows when the problem has been open for long enough, which depends on its harm.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,10 +16,10 @@ use judge::finding::{Evidence, Finding, Severity};
 use judge::rule::{RuleId, Urgency};
 use judge::scene::Scene;
 
-/// The minimum age of a finding that opens a finding. All effects of one cause arrive within this time.
+/// The minimum age of a finding that opens a problem. All effects of one cause arrive within this time.
 pub const WINDOW_MS: u64 = 300;
 
-/// The longest time that an effect is delayed while its cause is too new to open a finding.
+/// The longest time that an effect is delayed while its cause is too new to open a problem.
 pub(crate) const CAUSE_SETTLES_MS: u64 = 60_000;
 /// Replaces `CAUSE_SETTLES_MS` for effects whose alerts are sent without delay.
 const URGENT_CAUSE_SETTLES_MS: u64 = 5_000;
@@ -57,7 +57,7 @@ const HISTORY_ARRIVES_MS: i64 = 20_000;
 /// again (test `old_reading_of_a_returning_node_opens_nothing`). The price: a new fault in that time is told this much later.
 const CATCHES_UP_MS: u64 = 30_000;
 
-/// The ages of the findings, which decide when they open a finding.
+/// The ages of the findings, which decide when they open a problem.
 #[derive(Debug, Clone)]
 pub(super) struct Ages {
     window_ms: u64,
@@ -160,13 +160,13 @@ impl Ages {
         since_ms.map_or(0, |since_ms| scene.now.mono_ms.saturating_sub(since_ms))
     }
 
-    /// Returns the time until a finding is old enough to open a finding.
+    /// Returns the time until a finding is old enough to open a problem.
     pub(super) fn remaining_ms(&self, finding: &Finding, scene: &Scene<'_>) -> u64 {
         let delay_ms = finding.delay.ms().max(self.window_ms);
         delay_ms.saturating_sub(self.found_for_ms(finding, scene))
     }
 
-    /// Whether a finding can open a finding now. An effect waits a limited time for its cause to open
+    /// Whether a finding can open a problem now. An effect waits a limited time for its cause to open
     /// first.
     pub(super) fn can_open(
         &self,

@@ -54,7 +54,7 @@ pub struct ProblemWatch {
     ages: Ages,
     /// The monotonic time of the first update, and the last finding from before it.
     began: Option<(u64, RecordId)>,
-    /// The monotonic time at which the next new finding becomes old enough to open a finding.
+    /// The monotonic time at which the next new finding becomes old enough to open a problem.
     settled_ms: Option<u64>,
     past: FindingPast,
     /// The wall clock minus the monotonic clock, at the last update.
@@ -339,7 +339,7 @@ impl ProblemWatch {
         assess_recovery(record, scene)
     }
 
-    /// Opens or reopens a finding for each finding that is old enough.
+    /// Opens or reopens a problem for each finding that is old enough.
     fn open_new_records(
         &mut self,
         draft: &mut Draft<'_>,
