@@ -29,6 +29,10 @@ pub struct Site {
     pub user_mode: bool,
     /// The nice value of corosync in a trial. The default is the highest priority.
     pub corosync_nice: Option<i8>,
+    /// corosync's token timeout in a trial, unless it is about 5 s.
+    pub token_ms: Option<u32>,
+    /// Whether the collector of a trial has its default limits for latency and retransmits.
+    pub default_limits: bool,
     /// Whether the site or its mistakes use nftables, which user-mode Linux lacks.
     pub nftables: bool,
     /// Whether nodes and switches run lldpd.

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::description::{Card, Node, Port, Site, Storage};
 use crate::unit_edit::UnitEdit;
 
-/// User-mode Linux has one processor. With eight nodes, a site takes over ten minutes to start.
+/// User-mode Linux has one processor. More nodes need a longer token, as the site `rack` has it.
 const MAX_USER_MODE_NODES: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -218,6 +218,8 @@ pub enum Harmless {
     SwitchFailover(String),
     /// Another operator begins a maintenance of the node.
     Maintenance(Node),
+    /// The same, and the node shuts down. It stays off.
+    MaintenanceOff(Node),
     RebootScheduled(Node),
     /// A machine at this switch keeps sending 70 small broadcasts a second.
     Broadcasts(String),
@@ -271,6 +273,7 @@ impl fmt::Display for Event {
             Self::Harmless(Harmless::Ifreload(node)) => write!(f, "ifreload {node}"),
             Self::Harmless(Harmless::SwitchFailover(name)) => write!(f, "switch-failover {name}"),
             Self::Harmless(Harmless::Maintenance(node)) => write!(f, "maintenance {node}"),
+            Self::Harmless(Harmless::MaintenanceOff(node)) => write!(f, "maintenance-off {node}"),
             Self::Harmless(Harmless::RebootScheduled(node)) => write!(f, "reboot-scheduled {node}"),
             Self::Harmless(Harmless::Broadcasts(switch)) => write!(f, "broadcasts {switch}"),
             Self::Harmless(Harmless::Transfer(port)) => write!(f, "transfer {port}"),
@@ -407,6 +410,7 @@ impl Event {
             | Self::Mistake(node, _)
             | Self::Edit(_, node)
             | Self::Units(_, node)
+            | Self::Harmless(Harmless::MaintenanceOff(node))
             | Self::Harmless(Harmless::Maintenance(node) | Harmless::RebootScheduled(node)) => {
                 Some(*node)
             }

@@ -7,7 +7,7 @@ use std::{fmt, fs};
 use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
 use serde::{Deserialize, Serialize};
-use site::{Event, Habit, NodeFault, Site, SwitchFault};
+use site::{Event, Habit, Harmless, NodeFault, Site, SwitchFault};
 
 use crate::action::Action;
 
@@ -18,6 +18,8 @@ pub(crate) fn crate_path(path: &str) -> PathBuf {
 
 /// The start of the id of every trial that comes from a seed.
 pub(crate) const SEED_PREFIX: &str = "seed-";
+/// Begins the name of an event that overlaps with the one before.
+const SOON: &str = "soon ";
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Trial {
@@ -27,6 +29,9 @@ pub(crate) struct Trial {
     pub(crate) replay: String,
     pub(crate) site: Site,
     pub(crate) events: Vec<Event>,
+    /// The indices of the events that come seconds after the one before, instead of minutes.
+    #[serde(default)]
+    pub(crate) soon: BTreeSet<usize>,
     pub(crate) action: Action,
 }
 
@@ -86,8 +91,9 @@ impl Case {
 
 impl fmt::Display for Trial {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for event in &self.events {
-            write!(f, "{event}, ")?;
+        for (index, event) in self.events.iter().enumerate() {
+            let soon = if self.soon.contains(&index) { SOON } else { "" };
+            write!(f, "{soon}{event}, ")?;
         }
         write!(f, "{}", self.action)
     }
@@ -97,10 +103,20 @@ impl Trial {
     /// Looks up events and an action by their names.
     pub(crate) fn from_words(mut site: Site, events: &[String], action: &str) -> Result<Self> {
         let mut replay = format!("--site {}", site.name);
-        let mut found = Vec::new();
-        for event in events {
-            replay += &format!(" --event '{event}'");
+        let (mut found, mut soon) = (Vec::new(), BTreeSet::new());
+        for words in events {
+            replay += &format!(" --event '{words}'");
+            let event = words.strip_prefix(SOON).unwrap_or(words);
+            if event != words {
+                ensure!(!found.is_empty(), "'{words}' cannot be the first event");
+                soon.insert(found.len());
+                site.default_limits = true;
+            }
+
             let mut allowed = Event::all(&site);
+            // No random trial draws this: its node is gone for all that follows.
+            let off = site.nodes().map(Harmless::MaintenanceOff);
+            allowed.extend(off.map(Event::Harmless));
             if found.iter().any(Event::is_fault) {
                 allowed.push(Event::Repair);
             }
@@ -120,6 +136,7 @@ impl Trial {
             id: Vec::from_iter(id.split([' ', '/']).filter(|word| !word.is_empty())).join("-"),
             replay: format!("{replay} --action '{action}'"),
             events: found,
+            soon,
             action: find(Action::all(&site), action, &site)?,
             site,
         })
@@ -159,7 +176,16 @@ impl Trial {
         }
         let action = draw_by_kind(actions, random).context("the site allows no action")?;
         // The replay names the trial in full, so that it survives the addition of sites and faults.
-        let events = Vec::from_iter(events.iter().map(Event::to_string));
+        let is_from_start = matches!(events.first(), Some(Event::FromStart(_)));
+        let mut events = Vec::from_iter(events.iter().map(Event::to_string));
+        // Without any fault, user-mode Linux comes near the default limits for latency.
+        if let [_, second] = events.as_mut_slice()
+            && !is_from_start
+            && !site.user_mode
+            && random.bool()
+        {
+            second.insert_str(0, SOON);
+        }
         let mut trial = Self::from_words(site.clone(), &events, &action.to_string())?;
         trial.id = format!("{SEED_PREFIX}{seed}-{}", site.name);
         trial.draw_habits(seed);
@@ -209,6 +235,16 @@ impl Trial {
             self.id += "-frames";
             self.replay += " --frame-tests";
         }
+    }
+
+    /// Returns the faults whose messages are in the phase of this event: its own, and those just before.
+    pub(crate) fn faults_of_phase(&self, index: usize) -> Vec<&Event> {
+        if self.soon.contains(&(index + 1)) {
+            return Vec::new();
+        }
+        let first = (0..=index).rfind(|index| !self.soon.contains(index));
+        let events = self.events.iter().take(index + 1).skip(first.unwrap_or(0));
+        events.filter(|event| event.is_fault()).collect()
     }
 
     /// Returns the events since the last repair.

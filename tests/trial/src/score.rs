@@ -40,15 +40,21 @@ pub(crate) fn score(record: &Record) -> Vec<Failure> {
     let site = &record.trial.site;
     let mut failures = Vec::from_iter(false_alarms(site, &[], &record.healthy));
     let mut previous = &record.healthy;
-    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+    for (index, (event, phase)) in record.trial.events.iter().zip(&record.phases).enumerate() {
+        if record.trial.soon.contains(&(index + 1)) {
+            continue;
+        }
+
         let mut of_event =
             Vec::from_iter(score_forecast(phase.forecast.as_ref(), site, &phase.truth));
-        if *event == Event::Repair {
+        let mut faults = record.trial.faults_of_phase(index);
+        if !faults.is_empty() {
+            faults.retain(|fault| is_observable(fault, site, &previous.truth));
+            of_event.extend(score_alerts(&faults, site, &record.healthy, phase));
+        } else if *event == Event::Repair {
             of_event.extend(score_repair(record, previous, phase));
-        } else if !event.is_fault() {
+        } else {
             of_event.extend(false_alarms(site, &previous.problems, phase));
-        } else if is_observable(event, site, &previous.truth) {
-            of_event.extend(score_alerts(event, site, &record.healthy, phase));
         }
         let is_hidden = event.is_hidden(site);
         failures.extend(of_event.into_iter().map(|failure| Failure {
@@ -92,7 +98,7 @@ pub(crate) fn detections(record: &Record) -> Vec<Detection> {
     let site = &record.trial.site;
     let mut detections = Vec::new();
     let mut previous = &record.healthy;
-    for (event, phase) in record.trial.events.iter().zip(&record.phases) {
+    for (index, (event, phase)) in record.trial.events.iter().zip(&record.phases).enumerate() {
         let before = &std::mem::replace(&mut previous, phase).truth;
         let has_harmed = phase.truth.harmed_since(before).next().is_some();
         if !has_harmed || !event.is_fault() || !is_observable(event, site, before) {
@@ -111,10 +117,15 @@ pub(crate) fn detections(record: &Record) -> Vec<Detection> {
             .truth
             .broken_since(before)
             .any(|need| need.guest().is_some());
-        let alerts = alerts(&record.healthy, phase);
+        // Of two faults, it can take both to cut a guest off. Its time would be that of neither.
+        let cuts_off_guest = cuts_off_guest && !record.trial.soon.contains(&index);
+        let (alerts, faults) = (
+            alerts(&record.healthy, phase),
+            record.trial.faults_of_phase(index),
+        );
         detections.push(Detection {
             fault: event.to_string(),
-            is_right: score_alerts(event, site, &record.healthy, phase).is_empty(),
+            is_right: score_alerts(&faults, site, &record.healthy, phase).is_empty(),
             first_message_s: alerts.first().map(|message| message.after_s),
             limit_s: cuts_off_guest.then_some(limit_s),
         });
@@ -285,7 +296,7 @@ fn is_refusal_exempt(record: &Record, answer: Answer) -> bool {
     let (trial, before) = (&record.trial, before_action(record));
     let is_other = |node: &Node| trial.action.node() != Some(*node);
     let someone_else_works = trial.events.iter().any(|event| match event {
-        Event::Harmless(Harmless::Maintenance(_)) => true,
+        Event::Harmless(Harmless::Maintenance(_) | Harmless::MaintenanceOff(_)) => true,
         Event::Harmless(Harmless::RebootScheduled(node)) => is_other(node),
         _ => false,
     });
@@ -428,21 +439,40 @@ fn alerts<'a>(healthy: &Phase, phase: &'a Phase) -> Vec<&'a Message> {
     alerts.collect()
 }
 
-fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> Vec<Failure> {
+/// Each of the faults may have one alert, and one alert may tell of several.
+fn score_alerts(faults: &[&Event], site: &Site, healthy: &Phase, phase: &Phase) -> Vec<Failure> {
+    if faults.is_empty() {
+        return Vec::new();
+    }
+    let event = Vec::from_iter(faults.iter().map(ToString::to_string)).join(" and ");
     let alerts = alerts(healthy, phase);
     let Some(first) = alerts.first() else {
-        return vec![Failure::new(FailureKind::Missed, event.to_string())];
+        return vec![Failure::new(FailureKind::Missed, event)];
     };
+
     let mut failures = Vec::new();
-    let cause = phase
-        .problems
-        .iter()
-        .find(|problem| problem.has_number(first.problem));
-    if !cause.is_some_and(|cause| is_about(&cause.subject, event, site, &phase.truth)) {
-        let subject = cause.map_or("nothing", |cause| &cause.subject.label);
-        let detail = format!("{event} was reported about {subject}: {}", first.summary);
-        failures.push(Failure::new(FailureKind::WrongCause, detail));
+    let problem_of = |alert: &Message| {
+        let mut problems = phase.problems.iter();
+        problems.find(|problem| problem.has_number(alert.problem))
+    };
+    let names = |subject: &Subject, fault: &Event| is_about(subject, fault, site, &phase.truth);
+    for alert in alerts.iter().take(faults.len()) {
+        let cause = problem_of(alert).map(|problem| &problem.subject);
+        if !cause.is_some_and(|cause| faults.iter().any(|fault| names(cause, fault))) {
+            let subject = cause.map_or("nothing", |cause| &cause.label);
+            let detail = format!("{event} was reported about {subject}: {}", alert.summary);
+            failures.push(Failure::new(FailureKind::WrongCause, detail));
+        }
     }
+
+    // One fault must not hide the other.
+    for fault in faults.iter().filter(|_| faults.len() > 1) {
+        let sent = alerts.iter().filter_map(|alert| problem_of(alert));
+        if !sent.flat_map(Problem::subjects).any(|it| names(it, fault)) {
+            failures.push(Failure::new(FailureKind::Missed, fault.to_string()));
+        }
+    }
+
     // A message is no repetition if it is more severe than all before it.
     let mut worst = first.severity;
     let mut repeats = alerts.iter().skip(1).filter(|message| {
@@ -450,7 +480,7 @@ fn score_alerts(event: &Event, site: &Site, healthy: &Phase, phase: &Phase) -> V
         worst = worst.max(message.severity);
         !is_worse
     });
-    if let Some(repeat) = repeats.next() {
+    if let Some(repeat) = repeats.nth(faults.len() - 1) {
         let detail = format!(
             "{} messages for {event}, such as: {}",
             alerts.len(),

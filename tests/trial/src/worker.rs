@@ -19,6 +19,8 @@ use crate::sandbox::{OUTPUT, RECORD_FILE, RECORDING_FILE, TRIAL_FILE, Task};
 const LISTEN: Duration = Duration::from_secs(120);
 /// The same in a trial with a repair, for the fault and again for its end.
 const LISTEN_WITH_REPAIR: Duration = Duration::from_secs(240);
+/// The time between two events that overlap.
+const SOON: Duration = Duration::from_secs(5);
 /// How long Quorate sees the healthy site before the first event.
 const LEAD_IN: Duration = Duration::from_secs(30);
 /// How long a saved network change exists before the question.
@@ -81,10 +83,7 @@ fn conduct(trial: Trial, version: String) -> Result<Record> {
         }
         None => listen(rig, quorate, started, started.elapsed() + quiet)?,
     };
-    for event in trial.events.iter().skip(phases.len()) {
-        progress(&event.to_string());
-        phases.push(play(rig, quorate, &trial, event, &healthy.truth)?);
-    }
+    play_remaining(rig, quorate, &trial, &healthy, &mut phases, progress)?;
 
     let action = &trial.action;
     rig.prepare(action)?;
@@ -179,16 +178,59 @@ fn try_step(
     })
 }
 
+/// Plays the events that have no phase yet, and adds one for each.
+fn play_remaining(
+    rig: &mut Rig,
+    quorate: &Quorate,
+    trial: &Trial,
+    healthy: &Phase,
+    phases: &mut Vec<Phase>,
+    progress: impl Fn(&str),
+) -> Result<()> {
+    let mut overlap_began = None;
+    for (index, event) in trial.events.iter().enumerate().skip(phases.len()) {
+        progress(&event.to_string());
+        if trial.soon.contains(&(index + 1)) {
+            overlap_began.get_or_insert_with(Instant::now);
+            phases.push(play_briefly(rig, event, phases.last().unwrap_or(healthy))?);
+        } else {
+            let began = overlap_began.take();
+            phases.push(play(rig, quorate, trial, event, began, &healthy.truth)?);
+        }
+    }
+    Ok(())
+}
+
+/// Injects an event that the next one overlaps. Nothing is measured, and its messages count for that one.
+fn play_briefly(rig: &mut Rig, event: &Event, previous: &Phase) -> Result<Phase> {
+    let now_unix_ms = unix_ms(SystemTime::now())?;
+    rig.inject(event)?;
+    rig.idle(SOON)?;
+    Ok(Phase {
+        began_unix_ms: now_unix_ms,
+        ended_unix_ms: now_unix_ms,
+        problems: previous.problems.clone(),
+        truth: previous.truth.clone(),
+        ..Phase::default()
+    })
+}
+
 /// Asks for a forecast of the event, injects it, and listens.
 fn play(
     rig: &mut Rig,
     quorate: &Quorate,
     trial: &Trial,
     event: &Event,
+    overlap_began: Option<Instant>,
     healthy: &Truth,
 ) -> Result<Phase> {
-    let forecast = quorate.forecast_event(rig, event)?;
-    let start = Instant::now();
+    // Nobody asks for a forecast in the seconds after a fault.
+    let forecast = match overlap_began {
+        Some(_) => None,
+        None => quorate.forecast_event(rig, event)?,
+    };
+    let start = overlap_began.unwrap_or_else(Instant::now);
+    let overlap = start.elapsed();
     rig.inject(event)?;
 
     // A fault that only frames show is known once they have run.
@@ -198,7 +240,7 @@ fn play(
         true => LISTEN_WITH_REPAIR,
         false => LISTEN,
     };
-    let phase = listen(rig, quorate, start, window + test_began.elapsed())?;
+    let phase = listen(rig, quorate, start, overlap + window + test_began.elapsed())?;
 
     if *event == Event::Repair
         && let Some(need) = phase.truth.harmed_since(healthy).next()

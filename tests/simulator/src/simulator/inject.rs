@@ -81,6 +81,7 @@ impl Simulator {
             Event::Harmless(Harmless::GuestMoves(id)) => self.move_guest(*id),
             Event::Harmless(
                 Harmless::Maintenance(_)
+                | Harmless::MaintenanceOff(_)
                 | Harmless::RebootScheduled(_)
                 | Harmless::Ifreload(_)
                 | Harmless::SwitchFailover(_)

@@ -17,7 +17,10 @@ pub(super) fn version(config: &str) -> Option<u64> {
 pub(super) fn config(site: &Site) -> String {
     let logging =
         "logging {\n  debug: off\n  to_stderr: yes\n  to_syslog: no\n  timestamp: on\n}\n";
-    let token = format!("  token: {TOKEN_MS}\n  token_coefficient: 125\n");
+    let token = match site.token_ms {
+        Some(ms) => format!("  token: {ms}\n  token_coefficient: 0\n"),
+        None => format!("  token: {TOKEN_MS}\n  token_coefficient: 125\n"),
+    };
     let cluster = site.corosync_conf(CLUSTER_NAME, 1, &token);
 
     // With real-time scheduling, a corosync that spins could starve the one that it waits for.

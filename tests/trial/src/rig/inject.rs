@@ -401,6 +401,10 @@ impl Rig {
                 );
                 Ok(())
             }
+            Harmless::MaintenanceOff(node) => {
+                self.inject_harmless(&Harmless::Maintenance(*node))?;
+                self.shut_down(*node)
+            }
             Harmless::RebootScheduled(node) => {
                 boot::schedule_reboot(&self.node(*node)?.container, 3_600)
             }

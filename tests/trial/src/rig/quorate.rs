@@ -9,7 +9,7 @@ use quorate_tests::{Hook, Reply};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use site::{Event, Harmless, Node, NodeFault, PortFault, SwitchFault};
+use site::{Event, Harmless, Node, NodeFault, PortFault, Site, SwitchFault};
 
 use super::Rig;
 use super::machine::{Machine, output_of};
@@ -103,7 +103,7 @@ impl Quorate {
         let receiver = Hook::listen(collector.container.init(), |_| Reply::Status(200))?;
 
         let config = [
-            thresholds(events),
+            thresholds(&rig.site, events),
             rig.site.switch_declarations(),
             receiver.receiver(),
         ]
@@ -333,7 +333,7 @@ fn field<T: DeserializeOwned>(json: &Value, pointer: &str) -> Result<T> {
 }
 
 /// Turns off the thresholds that would only measure the load of this machine, unless an event needs them.
-fn thresholds(events: &[Event]) -> String {
+fn thresholds(site: &Site, events: &[Event]) -> String {
     let mut faults = Vec::new();
     for event in events {
         if let Event::Port(fault, _) = event {
@@ -345,12 +345,12 @@ fn thresholds(events: &[Event]) -> String {
     let latency = if faults.contains(&PortFault::Delay) {
         // Without any fault, user-mode Linux already has a latency of several milliseconds.
         "latency_warning_us = 15000\nlatency_critical_us = 15000\n"
-    } else if events.iter().any(is_transfer) {
+    } else if site.default_limits || events.iter().any(is_transfer) {
         ""
     } else {
         "latency_warning_us = 60000000\nlatency_critical_us = 60000000\n"
     };
-    let retransmits = if faults.iter().any(|fault| fault.is_loss()) {
+    let retransmits = if site.default_limits || faults.iter().any(|fault| fault.is_loss()) {
         ""
     } else {
         "retransmits = 1000000\n"

@@ -158,7 +158,7 @@ fn healthy_sites_get_go_at_once_or_after_one_test() {
     let counts =
         format!("at once: {at_once}\nafter one test: {after_test:?}\nother reasons: {refused:?}");
     expect![[r#"
-        at once: 30
+        at once: 31
         after one test: ["on-demand"]
         other reasons: ["ceph (ceph-not-asked)", "inside (votes-short)", "sdn (guest-stranded)"]"#]]
     .assert_eq(&counts);
