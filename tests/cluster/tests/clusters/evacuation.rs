@@ -147,7 +147,8 @@ fn one_vm_tries_the_rebooted_node_and_leaves_again() {
 #[ignore = "long: waits for a reboot"]
 fn all_guests_follow_a_vm_that_gets_answers() {
     let mut rollout = Rollout::new();
-    let (code, output) = rollout.run(&["node pve-01 reboots"]);
+    // With updates that wait, the run would skip the node after its reboot.
+    let (code, output) = rollout.run(&["upgrade of pve-01 is withdrawn", "node pve-01 reboots"]);
     assert_eq!(code, Some(0));
     assert!(output.contains("for vm:101 to get answers on pve-01"));
     assert!(rollout.guests.values().all(|node| node == "pve-01"));

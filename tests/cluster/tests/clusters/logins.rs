@@ -23,9 +23,16 @@ mount --bind /run/ssh /usr/bin/ssh"#;
 const RUN_GUEST_AND_DELAY_SSH: &str = r#"echo 'sleep 15' >> /run/ssh
 mkdir -p /run/qemu-server
 bash -c 'exec -a kvm sh -c "sleep 600; :" -pidfile /var/run/qemu-server/100.pid' >/dev/null 2>&1 &
-echo $! > /run/qemu-server/100.pid
-mkdir -p /etc/pve/ha
-echo 'vm: 100' > /etc/pve/ha/resources.cfg"#;
+echo $! > /run/qemu-server/100.pid"#;
+/// Only a guest that has to migrate needs the login.
+const MANAGE_GUEST: &str = r#"mkdir -p /etc/pve/ha
+echo 'vm: 100' > /etc/pve/ha/resources.cfg
+echo 'ha: shutdown_policy=migrate' > /etc/pve/datacenter.cfg
+cat > /etc/pve/ha/manager_status <<END
+{"timestamp": $(date +%s), "master_node": "pve-02",
+ "service_status": {"vm:100": {"state": "started", "node": "pve-01", "running": 1, "uid": "a"}},
+ "node_status": {"pve-01": "online", "pve-02": "online", "pve-03": "online"}}
+END"#;
 /// Mounts a FUSE file system whose server never answers.
 const HANG_PMXCFS: &str = "exec 3<>/dev/fuse
 mount -ic -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 pmxcfs /etc/pve
@@ -77,6 +84,9 @@ fn check_waits_for_a_slow_login() {
     let mut cluster = TestCluster::start(Plan::new(NODES.len(), 2)).unwrap();
     on(&cluster, "pve-01", ADD_GUEST_AND_SSH);
     on(&cluster, "pve-01", RUN_GUEST_AND_DELAY_SSH);
+    for node in NODES {
+        on(&cluster, node, MANAGE_GUEST);
+    }
     let _shared = cluster.rack.share_etc_pve(&NODES).unwrap();
     super::network_test::restart_agents(&mut cluster);
 

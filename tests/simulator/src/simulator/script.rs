@@ -228,6 +228,7 @@ impl Simulator {
                 self.play_on_corosync(node, words)?;
             }
             ["upgrade", "of", _, "is", "offered"] => machine.upgrade = Upgrade::Offered,
+            ["upgrade", "of", _, "is", "withdrawn"] => machine.upgrade = Upgrade::None,
             ["upgrade", "of", _, "is", "interrupted"] => machine.upgrade = Upgrade::Interrupted,
             ["guest", "on", _, "changes", "its", "link"] => {
                 toggle_guest_link(&mut machine.network)?
