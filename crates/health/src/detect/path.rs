@@ -82,7 +82,15 @@ pub(super) fn faulty_ports(world: &World<'_>, faults: &[Fault]) -> BTreeSet<Port
 fn select(world: &World<'_>, is_selected: impl Fn(Loss) -> bool, is_needed: bool) -> Blame {
     let (graph, of_guests) = (&*world.graph, world.guest_networks());
     let tested = &graph.tested;
-    let harms_a_need = |end: &End, loss: Loss| !graph.needs_at(end, loss).is_empty();
+    let harms_a_need = |end: &End, loss: Loss| {
+        // A detour is no fault of a port, so it only matters while its storage is used.
+        let is_idle = |need: &&Need| {
+            end.scope == Scope::Own
+                && matches!(need.purpose, Purpose::Storage(_))
+                && !need.is_in_use()
+        };
+        !graph.needs_at(end, loss).iter().all(is_idle)
+    };
 
     let mut blame = Blame {
         sound: tested.sound.clone(),

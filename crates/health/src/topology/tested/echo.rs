@@ -390,8 +390,8 @@ fn trace_exit(
 
     let live = ports_towards(view, &stack, other);
     let port = match live.as_slice() {
-        // The ports below a tunnel over a routed fabric are unknown.
-        [] if scope == Scope::Overlay && stack.is_untraced() => stack.card()?,
+        // The ports below a tunnel over a routed fabric are unknown, and so are those below a VPN.
+        [] if scope != Scope::All && stack.is_untraced() => stack.card()?,
         [] => return None,
         [port] => &port.name,
         _ => stack.card()?,
