@@ -34,6 +34,36 @@ fn reboot_reasons(fixture: &ClusterFixture, kind: ReasonKind) -> String {
 }
 
 #[test]
+fn guest_does_not_move_to_a_bond_while_it_keeps_losing_its_link() {
+    let flapping = |nodes: &[&str], interface: &str| {
+        let mut fixture = trunk(ACTIVE_BACKUP);
+        migrate_by_ha(&mut fixture);
+        for carrier in [false, true].repeat(4) {
+            for node in nodes {
+                fixture.edit(node, |report| {
+                    link(report, interface).carrier = Some(carrier)
+                });
+            }
+            fixture.advance_s(5);
+        }
+        fixture
+    };
+    let answer = |fixture: &ClusterFixture| reboot(fixture, "pve-01").answer;
+
+    let mut fixture = flapping(&["pve-02", "pve-03"], "bond0");
+    assert_eq!(answer(&fixture), Answer::NoGo);
+    assert_eq!(answer(fixture.advance_s(60)), Answer::Warn);
+
+    // The bond has another port, or the guest loses nothing by moving.
+    assert_eq!(
+        answer(&flapping(&["pve-02", "pve-03"], "nic1")),
+        Answer::Warn
+    );
+    let everywhere = flapping(&["pve-01", "pve-02", "pve-03"], "bond0");
+    assert_eq!(answer(&everywhere), Answer::Warn);
+}
+
+#[test]
 fn recent_frame_tests_prove_standby_ports() {
     let mut fixture = trunk(ACTIVE_BACKUP);
     test_frames(&mut fixture, None, |_, _, _| Delivery::Passed);

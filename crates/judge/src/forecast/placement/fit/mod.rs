@@ -551,10 +551,20 @@ impl Fit<'_> {
     /// Checks whether a need of the destination loses packets. A heavy loss counts as an outage,
     /// unless the guest has it on its own node too.
     fn check_packet_loss(&self, need: &Need) -> Found {
+        let at_home = self.placement.need(self.from, &need.purpose);
+        // Echo tests are too few to measure short outages (trial `kind-bond-flapping`).
+        if self
+            .destination
+            .is_some_and(|node| keeps_dropping(node, need))
+            && !at_home
+                .as_ref()
+                .is_some_and(|need| keeps_dropping(self.from, need))
+        {
+            return Some((Cause::Broken(need.purpose.clone()), CutOff));
+        }
+
         let tested = &self.placement.graph.tested;
         let loss = tested.partial_loss(self.to, need)?;
-
-        let at_home = self.placement.need(self.from, &need.purpose);
         let has_it_now = at_home.is_some_and(|need| tested.has_heavy_loss(self.from.name(), &need));
         let is_cut_off = loss.is_heavy_loss() && !has_it_now;
 
@@ -577,4 +587,17 @@ impl Fit<'_> {
         let lost = &self.placement.lost;
         !lost.is_empty() && lost.contains(&(self.to.clone(), purpose.clone()))
     }
+}
+
+/// Whether each of a need's cards or bonds has lost its link three times in the last minute. A link
+/// takes seconds to return, so that is as bad as a heavy loss.
+fn keeps_dropping(node: &FreshNode<'_>, need: &Need) -> bool {
+    const WINDOW_MS: u64 = 60_000;
+    const LOSSES_AND_RETURNS: usize = 6;
+
+    !need.paths.is_empty()
+        && need.stacks().all(|stack| {
+            let past = stack.card().and_then(|card| node.port_past(card));
+            past.is_some_and(|past| past.carrier.within(WINDOW_MS, node.now) >= LOSSES_AND_RETURNS)
+        })
 }
