@@ -227,6 +227,8 @@ pub struct Mistake {
     pub interfaces: Vec<String>,
     /// The switch that a right problem is about, if the mistake hits all its ports.
     pub whole_switch: Option<String>,
+    /// Whether it changes the whole cluster, which a right problem is then about.
+    pub whole_cluster: bool,
     /// Whether it makes the node collide with the next one. A problem may then be about either.
     pub collides: bool,
     /// Whether only a test can find it. A problem may then be about the whole node.

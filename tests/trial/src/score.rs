@@ -529,7 +529,10 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             is_vlan || is_its_interface || is_port(subject, port, site)
         }
         Event::CablesSwapped(port, other) => {
-            is_interface(subject, port.node, &port.card) || is_interface(subject, port.node, other)
+            // The cables then contradict what collector.toml says of their switches.
+            (site.declared && subject.switch.is_some())
+                || is_interface(subject, port.node, &port.card)
+                || is_interface(subject, port.node, other)
         }
         Event::FromStart(fault) => is_about(subject, fault, site, truth),
         Event::Switch(fault, switch) => {
@@ -574,6 +577,9 @@ fn is_mistake(subject: &Subject, name: &str, node: Node, site: &Site) -> bool {
     };
     if let Some(switch) = &mistake.whole_switch {
         return is_switch(subject, switch, site);
+    }
+    if mistake.whole_cluster {
+        return subject.cluster.is_some();
     }
     if mistake.hidden && is_node(subject, node) {
         return true;
