@@ -13,6 +13,7 @@ use crate::topology::tested::{End, Scope, ServerFault};
 use crate::topology::{Graph, Need, PortId, Stack};
 use crate::world::guest_network::Sign;
 use crate::world::place::{Blame, Extent, Place};
+use crate::world::usage::is_idle_storage;
 use crate::world::{World, port};
 use facts::network::stack::Failover;
 
@@ -84,10 +85,9 @@ fn select(world: &World<'_>, is_selected: impl Fn(Loss) -> bool, is_needed: bool
     let tested = &graph.tested;
     let harms_a_need = |end: &End, loss: Loss| {
         // A detour is no fault of a port, so it only matters while its storage is used.
+        let node = graph.nodes.get(&end.node);
         let is_idle = |need: &&Need| {
-            end.scope == Scope::Own
-                && matches!(need.purpose, Purpose::Storage(_))
-                && !need.is_in_use()
+            end.scope == Scope::Own && node.is_some_and(|node| is_idle_storage(node, need))
         };
         !graph.needs_at(end, loss).iter().all(is_idle)
     };

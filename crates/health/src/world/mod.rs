@@ -24,7 +24,7 @@ pub(crate) mod traffic;
 pub mod transfer;
 pub mod unknown_name;
 mod uplink;
-mod usage;
+pub(crate) mod usage;
 pub mod votes;
 pub mod watchdog;
 

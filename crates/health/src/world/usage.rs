@@ -78,7 +78,7 @@ impl World<'_> {
 }
 
 /// Whether nothing uses this storage now. A backup server on its own cable can sleep between jobs.
-fn is_idle_storage(node: &GraphNode, need: &Need) -> bool {
+pub(crate) fn is_idle_storage(node: &GraphNode, need: &Need) -> bool {
     // Unread guests can use it, and so can a volume group that does not name its iSCSI target.
     let has_untraced_storage = node.needs.iter().any(|other| {
         matches!(other.purpose, Purpose::Storage(_)) && other.is_vital() && !other.is_traced()
