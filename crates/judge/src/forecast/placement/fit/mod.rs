@@ -551,21 +551,20 @@ impl Fit<'_> {
     /// Checks whether a need of the destination loses packets. A heavy loss counts as an outage,
     /// unless the guest has it on its own node too.
     fn check_packet_loss(&self, need: &Need) -> Found {
-        let at_home = self.placement.need(self.from, &need.purpose);
-        // Echo tests are too few to measure short outages (trial `kind-bond-flapping`).
-        if self
-            .destination
-            .is_some_and(|node| keeps_dropping(node, need))
-            && !at_home
-                .as_ref()
-                .is_some_and(|need| keeps_dropping(self.from, need))
+        // This can trace a guest network, and most destinations lose nothing.
+        let at_home = || self.placement.need(self.from, &need.purpose);
+
+        if let Some(node) = self.destination
+            && keeps_dropping(node, need)
+            && !at_home().is_some_and(|need| keeps_dropping(self.from, &need))
         {
             return Some((Cause::Broken(need.purpose.clone()), CutOff));
         }
 
         let tested = &self.placement.graph.tested;
         let loss = tested.partial_loss(self.to, need)?;
-        let has_it_now = at_home.is_some_and(|need| tested.has_heavy_loss(self.from.name(), &need));
+        let has_it_now =
+            at_home().is_some_and(|need| tested.has_heavy_loss(self.from.name(), &need));
         let is_cut_off = loss.is_heavy_loss() && !has_it_now;
 
         let cause = Cause::Lossy(need.purpose.clone(), loss.loss_percent());
@@ -590,7 +589,8 @@ impl Fit<'_> {
 }
 
 /// Whether each of a need's cards or bonds has lost its link three times in the last minute. A link
-/// takes seconds to return, so that is as bad as a heavy loss.
+/// takes two seconds or more to return, so that costs the 10 % of a heavy loss. Echo tests are too few
+/// to measure it (trial `kind-bond-flapping`).
 fn keeps_dropping(node: &FreshNode<'_>, need: &Need) -> bool {
     const WINDOW_MS: u64 = 60_000;
     const LOSSES_AND_RETURNS: usize = 6;
