@@ -529,10 +529,7 @@ pub(crate) fn is_about(subject: &Subject, event: &Event, site: &Site, truth: &Tr
             is_vlan || is_its_interface || is_port(subject, port, site)
         }
         Event::CablesSwapped(port, other) => {
-            // The cables then contradict what collector.toml says of their switches.
-            (site.declared && subject.switch.is_some())
-                || is_interface(subject, port.node, &port.card)
-                || is_interface(subject, port.node, other)
+            is_interface(subject, port.node, &port.card) || is_interface(subject, port.node, other)
         }
         Event::FromStart(fault) => is_about(subject, fault, site, truth),
         Event::Switch(fault, switch) => {
