@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 
-use facts::name::is_guest_interface;
+use facts::name::{IfaceName, is_guest_interface};
 use facts::network::bridge::{Bridge, VlanRange};
 use facts::network::link::{Address, Link};
 use facts::network::ovs::Ovs;
@@ -45,8 +45,7 @@ pub enum Setting {
     /// The switch and its port, as LLDP names them.
     SwitchPort,
     Gateway,
-    /// The interface that a destination is reached by. It is the subject, `before` is the former
-    /// one, and `after` is the destination.
+    /// The interface that a destination is reached by.
     Route,
 }
 
@@ -74,7 +73,7 @@ impl fmt::Display for Setting {
 pub struct SettingChange {
     /// When the collector noticed the change.
     pub at_unix_ms: i64,
-    /// The interface or file that has the setting.
+    /// The interface, file or destination that has the setting.
     pub subject: String,
     pub setting: Setting,
     pub before: String,
@@ -92,7 +91,7 @@ impl fmt::Display for SettingChange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (subject, before, after) = (&self.subject, &self.before, &self.after);
         match self.setting {
-            Setting::Route => write!(f, "{subject} took the route to {after} from {before}"),
+            Setting::Route => write!(f, "{after} took the route to {subject} from {before}"),
             Setting::SwitchPort => write!(f, "{subject} moved from {before} to {after}"),
             setting => write!(
                 f,
@@ -118,26 +117,27 @@ impl SettingChange {
         }
     }
 
+    /// Returns the interface that is different now.
+    pub(crate) fn interface(&self) -> Option<IfaceName> {
+        let name = match self.setting {
+            Setting::Route => &self.after,
+            _ => &self.subject,
+        };
+        IfaceName::new(name).ok()
+    }
+
     /// Adds it to a node's `changes`. One that takes back a recent change is a repair, and neither is a
     /// suspect from then on.
     pub(crate) fn add_to(mut self, changes: &mut VecDeque<Self>) {
-        let is_same_setting = |earlier: &Self| match self.setting {
-            Setting::Route => earlier.setting == Setting::Route && earlier.subject == self.before,
-            setting => earlier.setting == setting && earlier.subject == self.subject,
-        };
         let place = changes.iter().rposition(|earlier| {
-            is_same_setting(earlier) && can_be_cause(earlier.at_unix_ms, self.at_unix_ms)
+            (earlier.setting, &earlier.subject) == (self.setting, &self.subject)
+                && can_be_cause(earlier.at_unix_ms, self.at_unix_ms)
         });
 
         if let Some(place) = place
             && let Some(earlier) = changes.get(place)
         {
-            let now = if self.setting == Setting::Route {
-                &self.subject
-            } else {
-                &self.after
-            };
-            if earlier.before == *now {
+            if earlier.before == self.after {
                 changes.remove(place);
                 return;
             }
@@ -196,12 +196,13 @@ pub(crate) fn route_changes(
                 && old != new
                 && let Some(first) = moved.find(is_static)
             {
-                let (setting, old_value, new_value) = match old.interface == new.interface {
-                    true => (Setting::Gateway, or_none(old.gateway), or_none(new.gateway)),
-                    false => (Setting::Route, old.interface.to_string(), first.to_string()),
-                };
-                let (subject, values) = (new.interface.as_str(), [&*old_value, &*new_value]);
-                changes.push(SettingChange::new(subject, setting, values, at_unix_ms));
+                let (was, is) = (old.interface.as_str(), new.interface.as_str());
+                changes.push(if was == is {
+                    let gateways = [&*or_none(old.gateway), &*or_none(new.gateway)];
+                    SettingChange::new(is, Setting::Gateway, gateways, at_unix_ms)
+                } else {
+                    SettingChange::new(&first.to_string(), Setting::Route, [was, is], at_unix_ms)
+                });
             }
         }
     }

@@ -187,7 +187,7 @@ impl Health<'_> {
 
             let node = self.world.cluster.nodes.get(name);
             for change in node.iter().flat_map(|node| &node.past.changes) {
-                let changed = IfaceName::new(&change.subject).ok();
+                let changed = change.interface();
                 let uses_it = |need: &&Need| changed.as_ref().is_some_and(|it| need.uses(it));
                 let users = Vec::from_iter(self.needs_of(name).filter(uses_it));
                 let is_on_path = users.iter().any(|need| suffers(need))
