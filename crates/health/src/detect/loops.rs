@@ -53,6 +53,11 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     if looped.is_empty()
         && let Some(fault) = second_uplink(world, faults)
     {
+        let is_elsewhere = |flood: &LoopFault| {
+            let mut ports = fault.ports.iter();
+            ports.all(|(name, own)| !shares_bridge(world, flood, name, own))
+        };
+        faults.extend(flood.filter(is_elsewhere).map(|flood| place(world, flood)));
         faults.push(place(world, fault));
         return;
     }
@@ -77,8 +82,24 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     faults.push(place(world, fault));
 }
 
+/// Whether one of the node's `ports` is in a network that has the loop.
+fn shares_bridge(
+    world: &World<'_>,
+    fault: &LoopFault,
+    name: &NodeName,
+    ports: &BTreeSet<IfaceName>,
+) -> bool {
+    let needs = looped_needs(world, fault, name);
+    ports
+        .iter()
+        .any(|it| needs.iter().any(|need| need.uses(it)))
+}
+
 /// Finds a card that has lately joined a bridge with another uplink, whose network has lost packets since
 /// (trial `outage-two-cards-one-bridge`). Without that loss, the card can lead to a single machine.
+///
+/// The price: it is also blamed for a loss that only follows by chance (trial `second-card-and-loss`). A loop's
+/// loss shows at one node at a time, and the counters of its flood come a minute late, so neither tells them apart.
 fn second_uplink(world: &World<'_>, faults: &[Fault]) -> Option<LoopFault> {
     for node in &world.nodes {
         for change in &node.node.past.changes {
