@@ -98,8 +98,15 @@ impl Client {
 
     pub(crate) fn add_note(
         &self,
-        request: &v1::AddNoteRequest,
+        cluster: &str,
+        node: &str,
+        text: &str,
     ) -> Result<v1::MaintenanceResponse, ClientError> {
+        let request = v1::AddNoteRequest {
+            cluster: cluster.to_owned(),
+            node: node.to_owned(),
+            text: text.to_owned(),
+        };
         self.call(&async |channel| ChecksClient::new(channel).add_note(request.clone()).await)
     }
 

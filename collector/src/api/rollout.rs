@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use facts::name::NodeName;
+use health::element::Element;
 use judge::check::{Action, Answer, CephAnswer, ReasonKind, Request, Verdict, Visibility};
 use judge::forecast::placement::{Fate, Transfer};
 use judge::maintenance::rollout::Decision;
@@ -210,14 +211,20 @@ fn judge_upgrade(known: &MaintenanceView<'_>, answers: &PlanAnswers, node: &Node
 
 /// Returns the reasons that keep a node from going down.
 fn obstacles(verdict: &Verdict, maintenances: &Maintenances) -> Vec<v1::Reason> {
-    // While a node is in maintenance or evacuated, the rollout's own work would be listed for all others.
     let rollout = maintenances.rollout().filter(|rollout| rollout.is_open());
-    let is_at_work = maintenances.current().is_some()
-        || rollout.is_some_and(|rollout| rollout.nodes.iter().any(|node| node.is_evacuated));
+    let mut evacuated = Vec::new();
+    for node in rollout.iter().flat_map(|rollout| &rollout.nodes) {
+        if node.is_evacuated {
+            evacuated.push(Element::Node(node.name.clone()));
+        }
+    }
 
     let mut obstacles = Vec::new();
     for reason in &verdict.reasons {
-        let is_listed = !is_at_work || reason.kind == ReasonKind::CanaryFailed;
+        // The rollout's own work would be listed for all other nodes. A node that is down for it
+        // shows in most reasons, but one that is only evacuated just in those about itself.
+        let is_own_work = maintenances.current().is_some() || evacuated.contains(&reason.subject);
+        let is_listed = !is_own_work || reason.kind == ReasonKind::CanaryFailed;
         let is_block =
             reason.visibility == Visibility::Shown || reason.kind == ReasonKind::CephNotAsked;
         if reason.answer > Answer::Go && is_block && is_listed {

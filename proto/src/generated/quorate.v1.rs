@@ -2575,7 +2575,7 @@ pub mod checks_client {
                 .insert(GrpcMethod::new("quorate.v1.Checks", "ListMaintenances"));
             self.inner.unary(req, path, codec).await
         }
-        /// Adds a note to the caller's maintenance, for example that the script behind it was interrupted.
+        /// Notes why the caller gives up, and leaves its maintenance open. In a rollout, that sends a warning.
         pub async fn add_note(
             &mut self,
             request: impl tonic::IntoRequest<super::AddNoteRequest>,
@@ -2730,7 +2730,7 @@ pub mod checks_server {
             tonic::Response<super::ListMaintenancesResponse>,
             tonic::Status,
         >;
-        /// Adds a note to the caller's maintenance, for example that the script behind it was interrupted.
+        /// Notes why the caller gives up, and leaves its maintenance open. In a rollout, that sends a warning.
         async fn add_note(
             &self,
             request: tonic::Request<super::AddNoteRequest>,

@@ -38,7 +38,6 @@ const PLACEHOLDER: &str = "{node}";
 const BY_HAND: u8 = 1;
 /// The exit code if the operator said no, or somebody closed the rollout.
 const DECLINED: u8 = 2;
-const UPGRADE_FAILED: u8 = 72;
 /// The time in which the rollout must count a node as done after its maintenance.
 const GRACE: Duration = Duration::from_secs(60);
 
@@ -427,15 +426,7 @@ impl<'a> Runner<'a> {
             print_status(&format!("upgrading {node}"));
             let step = self.guard_args(number, node, ActionArg::Upgrade);
             self.once_allowed(number, node, &step, || {
-                let outcome = self.session.run(&step)?;
-                if let Some(code) = outcome.command_code.filter(|code| *code != 0) {
-                    let why = format!(
-                        "the upgrade of {node} exited with {code}; it was not rebooted, and stays in \
-                         maintenance. Look at dpkg there, then run this again"
-                    );
-                    return Err(Stop::new(UPGRADE_FAILED, why));
-                }
-                require_finished(outcome)
+                require_finished(self.session.run(&step)?)
             })?;
         }
 

@@ -18,7 +18,8 @@ use judge::rule::names::{LATE_HISTORY as RULE, NODE_SHUTTING_DOWN};
 
 /// A journal line that is older than this when it arrives is history.
 pub const LATE_MS: i64 = 300_000;
-/// The time in which the problem about a shutdown opens.
+/// The time in which the problem about a shutdown opens. The node logs its first lines before that
+/// (recording `rollout-node-stays-away`).
 const SHUTDOWN_SHOWS_MS: i64 = 10_000;
 /// The number of late lines that a problem records. Beyond it, only a node's first line of each
 /// kind is recorded.

@@ -20,7 +20,7 @@ crate::rules! {
     COLLECTOR_BUG: "collector-bug", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
 }
 
-/// The time that a member gets for a reboot.
+/// The time that a member gets for a reboot, as after its own updates. The others do its work meanwhile.
 const REBOOT_MS: u64 = 120_000;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -17,9 +17,14 @@ use health::world::delay::Delay;
 const BROKEN_FOR_MS: i64 = 600_000;
 /// The longest ordinary reboot of a server.
 const BOOTS_WITHIN_MS: i64 = 900_000;
+const RUN_AGAIN: &str = "Unless it is running, start `quorate rollout run` again: it continues.";
 
 enum Irregularity<'a> {
     Overdue,
+    /// The same in a rollout, whose run may have been killed.
+    RolloutOverdue,
+    /// The run has given up, and left the maintenance open.
+    RolloutStopped,
     /// The work is no longer safe, so its nodes must stay up.
     Withdrawn,
     /// The maintenance was taken against this verdict.
@@ -71,10 +76,12 @@ fn late_work(scene: &Scene<'_>, all: &Maintenances, maintenance: &Maintenance) -
         return None;
     }
 
-    let names = maintenance.names();
-    let mut found = finding(scene, maintenance, Irregularity::Overdue);
-    // The work can also end by force, so this does not say that a node is back.
-    found.recovery = format!("the wait for {names} is over");
+    let irregularity = match (has_stopped, is_of_rollout) {
+        (true, _) => Irregularity::RolloutStopped,
+        (false, true) => Irregularity::RolloutOverdue,
+        (false, false) => Irregularity::Overdue,
+    };
+    let mut found = finding(scene, maintenance, irregularity);
 
     // A node that went down late still gets the time for its boot (story `shutdown-hangs`).
     let allowed_ms = BOOTS_WITHIN_MS.min(i64::from(maintenance.grant.planned_s) * 1_000);
@@ -93,14 +100,6 @@ fn late_work(scene: &Scene<'_>, all: &Maintenances, maintenance: &Maintenance) -
             ..absence.news
         };
         return Some(found);
-    }
-
-    if has_stopped {
-        found.news.cause = format!("the rollout stopped, and left {names} in maintenance");
-    }
-    if is_of_rollout {
-        found =
-            found.look("Unless it is running, start `quorate rollout run` again: it continues.");
     }
     (has_stopped || is_overdue).then_some(found)
 }
@@ -143,9 +142,13 @@ fn faults_of<'a>(scene: &Scene<'_>, maintenance: &'a Maintenance) -> Vec<Irregul
     faults
 }
 
-fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>) -> Finding {
+/// Returns the rule, the headline, a detail and the step.
+fn words<'a>(
+    maintenance: &'a Maintenance,
+    fault: Irregularity<'a>,
+) -> (RuleId, String, &'a str, String) {
     let names = maintenance.names();
-    let (rule, headline, detail, fix) = match fault {
+    match fault {
         Irregularity::Overdue => (
             MAINTENANCE_OVERDUE,
             format!("the maintenance of {names} takes longer than planned"),
@@ -154,6 +157,18 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>
                 "`quorate maintenance list` shows what is missing. If nobody works on it any more, end it by force: `{}`.",
                 maintenance.break_command()
             ),
+        ),
+        Irregularity::RolloutOverdue => (
+            MAINTENANCE_OVERDUE,
+            format!("the maintenance of {names} takes longer than planned"),
+            "it blocks other maintenance",
+            RUN_AGAIN.to_owned(),
+        ),
+        Irregularity::RolloutStopped => (
+            MAINTENANCE_OVERDUE,
+            format!("the rollout stopped, and left {names} in maintenance"),
+            "it blocks other maintenance",
+            RUN_AGAIN.to_owned(),
         ),
         Irregularity::Withdrawn => (
             MAINTENANCE_WITHDRAWN,
@@ -187,8 +202,11 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>
                 "Make sure that its owner has stopped working on {names}: others can begin maintenance now."
             ),
         ),
-    };
+    }
+}
 
+fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>) -> Finding {
+    let (rule, headline, detail, fix) = words(maintenance, fault);
     let mut found = Finding::new(
         Severity::Warning,
         Element::Cluster,
@@ -203,9 +221,11 @@ fn finding(scene: &Scene<'_>, maintenance: &Maintenance, fault: Irregularity<'_>
     } else {
         found = found.remark(detail);
     }
-    // Work that is late still explains why its nodes are away.
     if rule == MAINTENANCE_OVERDUE {
+        // Work that is late still explains why its nodes are away.
         found.effects = scene.health().lost_with_nodes(&maintenance.grant.nodes);
+        // The work can also end by force, so this does not say that a node is back.
+        found.recovery = format!("the wait for {} is over", maintenance.names());
     }
     of_record(rule, found.remark(maintenance.describe_plan()))
 }

@@ -109,7 +109,7 @@ pub(super) fn spawn_signal_watcher(
         if let Some(name) = name {
             // The lock is held until the exit, so that no other command starts.
             let stage = shared_progress.lock();
-            report_and_exit(&client, cluster, is_json, &stage, name, &leftovers);
+            report_and_exit(&client, &cluster, is_json, &stage, name, &leftovers);
         }
     });
     progress
@@ -160,7 +160,7 @@ fn is_hangup_ignored() -> bool {
 /// Stops the command, reports the interruption by the signal `name`, and exits.
 fn report_and_exit(
     client: &Client,
-    cluster: String,
+    cluster: &str,
     is_json: bool,
     stage: &GuardStage,
     name: &str,
@@ -196,14 +196,10 @@ fn report_and_exit(
 }
 
 /// Adds a note to the maintenance that stays held, and returns the sentence for the operator.
-fn note_interruption(client: &Client, cluster: String, stage: &GuardStage, name: &str) -> String {
+fn note_interruption(client: &Client, cluster: &str, stage: &GuardStage, name: &str) -> String {
     let (node, activity) = (&stage.node, stage.activity);
-    let response = client.add_note(&v1::AddNoteRequest {
-        cluster,
-        node: node.clone(),
-        text: format!("its run was interrupted by {name} while {activity}"),
-    });
-    let not_noted = match response {
+    let note = format!("its run was interrupted by {name} while {activity}");
+    let not_noted = match client.add_note(cluster, node, &note) {
         Ok(answer) if answer.is_done() => String::new(),
         Ok(_) => "; the collector did not record that".to_owned(),
         Err(error) => format!(

@@ -39,6 +39,8 @@ pub(crate) const HELD: u8 = 69;
 pub(crate) const NOT_BACK: u8 = 70;
 /// The exit code if the node is back and healthy, but the `--verify` command failed.
 const NOT_VERIFIED: u8 = 71;
+/// The exit code if a rollout's upgrade failed.
+const UPGRADE_FAILED: u8 = 72;
 /// The shell's exit codes for a command that cannot be run or is killed by a signal.
 const CANNOT_RUN: u8 = 126;
 const SIGNAL_EXIT_BASE: i32 = 128;
@@ -345,7 +347,13 @@ impl Guard<'_> {
 
         // After a lost ssh session, dpkg goes on. The maintenance keeps others away from the node.
         if self.args.is_rollout && !self.args.is_rollout_reboot() {
-            self.leave_open(format!("the upgrade exited with {code}"));
+            self.leave_open(&format!("the upgrade exited with {code}"));
+            outcome.code = UPGRADE_FAILED;
+            outcome.sentence = format!(
+                "the upgrade of {} exited with {code}; it was not rebooted, and stays in \
+                 maintenance. Look at dpkg there, then run this again",
+                self.args.node
+            );
             return false;
         }
 
@@ -533,7 +541,7 @@ impl Guard<'_> {
         }
 
         if self.args.is_rollout {
-            self.leave_open(format!("--verify exited with {code}"));
+            self.leave_open(&format!("--verify exited with {code}"));
         }
 
         let node = &self.args.node;
@@ -551,12 +559,9 @@ impl Guard<'_> {
 
     /// Notes why a rollout stops with its maintenance open. The note sends a warning, and lets the next
     /// run take over. Without it, that run stops and says what to do.
-    fn leave_open(&self, text: String) {
-        let _ = self.client.add_note(&v1::AddNoteRequest {
-            cluster: self.args.cluster.name.clone(),
-            node: self.args.node.clone(),
-            text,
-        });
+    fn leave_open(&self, text: &str) {
+        let (cluster, node) = (&self.args.cluster.name, &self.args.node);
+        let _ = self.client.add_note(cluster, node, text);
     }
 
     /// Writes to `outcome` that the node is healthy again, and whether its maintenance has ended.
