@@ -84,6 +84,21 @@ impl Simulator {
                 guest.node = *self.parse_nodes(node)?.first().context("no such node")?;
                 self.ha.add(guest);
             }
+            [
+                "guests",
+                first,
+                "to",
+                last,
+                "are",
+                event @ ("created" | "deleted"),
+            ] => {
+                for id in first.parse()?..=last.parse()? {
+                    match event {
+                        "created" => self.create_guest(id)?,
+                        _ => drop(self.ha.remove(id).context("no such guest")?),
+                    }
+                }
+            }
             ["membership", "hangs"] => self.set_stalled(true)?,
             ["membership", "completes"] => self.set_stalled(false)?,
             ["qdevice", "goes", "away"] => self.set_server(self.site.qnetd.clone(), false)?,
@@ -435,6 +450,22 @@ impl Simulator {
             let end_ms = self.clock.after(duration_ms * number as u64 / count as u64);
             self.ha.migrations.push((end_ms, id));
         }
+    }
+
+    /// Adds a clone of a node's first guest. The nodes take turns.
+    fn create_guest(&mut self, id: usize) -> Result<()> {
+        let original = self.ha.guests_on(Node(id % self.site.nodes + 1)).next();
+        let Some(original) = original.or(self.ha.guests().next()) else {
+            bail!("the site has no guest to clone");
+        };
+
+        self.ha.add(Guest {
+            id,
+            name: format!("guest-{id}"),
+            address: String::new(),
+            ..original.clone()
+        });
+        Ok(())
     }
 
     fn set_stalled(&mut self, is_stalled: bool) -> Result<()> {
