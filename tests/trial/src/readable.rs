@@ -78,7 +78,11 @@ fn parts_in_question(record: &Record) -> String {
     let mut parts = Vec::from_iter(events.iter().map(ToString::to_string));
     for event in events {
         if let Event::Switch(_, name) = event {
-            parts.extend(site.ports_of(name).into_iter().map(|port| port.card));
+            let plugged = site.ports_of(name);
+            for (port, card) in site.ports().filter(|(port, _)| plugged.contains(port)) {
+                parts.push(port.card);
+                parts.extend(card.bond.clone());
+            }
         }
         if let Event::Mistake(_, name) = event
             && let Some(mistake) = site.mistakes.get(name)

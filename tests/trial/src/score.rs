@@ -212,8 +212,14 @@ pub(crate) fn score_verdict(record: &Record, verdict: &Verdict) -> Option<Failur
         (Answer::Warn, false) => {
             let is_unreadable = has_only_hidden_faults(record);
             let rebooted = record.trial.action.rebooted();
-            let is_uncertain =
-                |event: &Event| is_unreadable || rebooted.is_some_and(|it| event.is_gamble_for(it));
+            // A move onto a lossy port is a WARN by design, unless it cuts something off.
+            let mut states = [&record.during].into_iter().chain(&record.after);
+            let only_loses = states.all(|it| it.broken_since(before_action(record)).count() == 0);
+            let is_uncertain = |event: &Event| {
+                is_unreadable
+                    || rebooted.is_some_and(|it| event.is_gamble_for(it))
+                    || (only_loses && matches!(event, Event::Port(fault, _) if fault.is_loss()))
+            };
             events
                 .iter()
                 .any(|event| event.is_fault() && is_uncertain(event) && warns_of(event))
