@@ -295,7 +295,12 @@ impl AgentState {
 fn open_spool(config: &Config) -> anyhow::Result<Result<SharedSpool, String>> {
     let max_bytes = u64::from(config.spool.max_mib) * BYTES_PER_MIB;
     match Spool::open(&config.spool_dir(), max_bytes) {
-        Ok(spool) => Ok(Ok(Arc::new(Mutex::new(spool)))),
+        Ok(mut spool) => {
+            let node = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+            // Only the first label names a node. On a disk that cannot be written, the spool says so itself.
+            drop(spool.claim(node.split(['.', '\n']).next().unwrap_or_default()));
+            Ok(Ok(Arc::new(Mutex::new(spool))))
+        }
         Err(error @ SpoolError::InUse { .. }) => Err(error.into()),
         Err(error) => {
             let why = format!("events are kept in memory only: {}", error_chain(&error));

@@ -19,6 +19,7 @@ mod tests;
 use std::collections::VecDeque;
 use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
+use std::io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -40,6 +41,10 @@ use segment::{HEADER_BYTES, Scan, SegmentHeader};
 pub const MIN_MAX_BYTES: u64 = 1 << 20;
 const MIN_SEGMENT_BYTES: u64 = 128 << 10;
 const SEGMENTS: u64 = 16;
+/// The file that is locked. It holds the name of the node.
+const LOCK: &str = "lock";
+/// No node writes this many records, and a collector refuses numbers that are much higher.
+const MAX_NUMBER: u64 = 1 << 62;
 const LOCK_ATTEMPTS: u32 = 20;
 const BETWEEN_LOCK_ATTEMPTS: Duration = Duration::from_millis(25);
 
@@ -68,6 +73,16 @@ pub enum SpoolItem {
     },
 }
 
+/// Which records the spool has. It is published, so that no connection waits for a disk that hangs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SpoolRange {
+    pub id: [u8; 16],
+    pub first: u64,
+    pub next: u64,
+    /// The first record that this process has written.
+    pub first_own: u64,
+}
+
 #[derive(Debug)]
 struct Segment {
     first: u64,
@@ -79,7 +94,7 @@ struct Segment {
 pub struct Spool {
     dir: PathBuf,
     /// The lock file, which keeps other agents out while the queue is open.
-    _lock: File,
+    lock: File,
     max_bytes: u64,
     segment_bytes: u64,
     /// The queue's files, oldest first. New records are appended to the last one.
@@ -90,8 +105,7 @@ pub struct Spool {
     cursor: Option<String>,
     position: AckPosition,
     places: RecordPlaces,
-    /// Publishes the next record number after each append.
-    grown: watch::Sender<u64>,
+    range: watch::Sender<SpoolRange>,
     /// Whether the newest file ends in a failed write, and must be truncated before the next one.
     needs_truncation: bool,
     dropped: u64,
@@ -115,7 +129,7 @@ impl Spool {
 
         let mut options = OpenOptions::new();
         options.create(true).truncate(false).write(true).mode(0o600);
-        let lock = options.open(dir.join("lock")).map_err(failed)?;
+        let lock = options.open(dir.join(LOCK)).map_err(failed)?;
         lock_with_retries(&lock).map_err(|error| match error {
             TryLockError::WouldBlock => SpoolError::InUse {
                 dir: dir.to_owned(),
@@ -123,7 +137,65 @@ impl Spool {
             TryLockError::Error(source) => failed(source),
         })?;
 
-        Self::open_existing(dir, lock, max_bytes.max(MIN_MAX_BYTES)).map_err(failed)
+        let open = || Self::open_existing(dir, lock.try_clone()?, max_bytes.max(MIN_MAX_BYTES));
+        let why = match open() {
+            Ok(spool) if spool.next < MAX_NUMBER => return Ok(spool),
+            Ok(_) => "its numbers are impossible".to_owned(),
+            // The spool can be in order on a disk that is full or read-only.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    StorageFull | QuotaExceeded | ReadOnlyFilesystem
+                ) =>
+            {
+                return Err(failed(error));
+            }
+            Err(error) => error.to_string(),
+        };
+        remove_contents(dir).map_err(failed)?;
+        tracing::warn!("starting a new spool, because the old one is damaged: {why}");
+        open().map_err(failed)
+    }
+
+    /// Empties the spool if it comes from another node, as on a cloned disk. Its events are not ours.
+    pub fn claim(&mut self, node: &str) -> io::Result<()> {
+        let path = self.dir.join(LOCK);
+        let owner = std::fs::read(&path)?;
+        if owner == node.as_bytes() {
+            return Ok(());
+        }
+
+        // Version 0.1.0 wrote no owner.
+        if !owner.is_empty() {
+            self.cursor = None;
+            self.start_again("it belongs to another node")?;
+        }
+        std::fs::write(path, node)
+    }
+
+    /// Becomes a spool with a new id. It keeps the cursor, and one batch of the records that this process
+    /// has written and no collector has.
+    pub fn start_again(&mut self, why: &str) -> io::Result<()> {
+        let from = self.range.borrow().first_own.max(self.acknowledged() + 1);
+        let mut kept = Vec::new();
+        for item in self.read_from(from, usize::MAX).unwrap_or_default() {
+            if let SpoolItem::Record(Record {
+                kind, cursor, json, ..
+            }) = item
+            {
+                kept.push(NewRecord { kind, cursor, json });
+            }
+        }
+
+        remove_contents(&self.dir)?;
+        let mut new = Self::open_existing(&self.dir, self.lock.try_clone()?, self.max_bytes)?;
+        tracing::warn!("starting a new spool, because {why}");
+        new.cursor = self.cursor.take();
+        // Streams go on listening to the old channel.
+        self.range.send_replace(*new.range.borrow());
+        new.range = self.range.clone();
+        *self = new;
+        self.append(&kept).map_err(io::Error::other)
     }
 
     /// Restores the spool's state from the locked directory, and repairs a damaged end. An empty
@@ -150,7 +222,7 @@ impl Spool {
 
         let mut spool = Self {
             dir: dir.to_owned(),
-            _lock: lock,
+            lock,
             max_bytes,
             segment_bytes: (max_bytes / SEGMENTS).max(MIN_SEGMENT_BYTES),
             segments: found.segments,
@@ -163,7 +235,12 @@ impl Spool {
                 .map_or(header.cursor, |scan| scan.cursor.clone()),
             position: AckPosition::load(dir, &header.id),
             places: RecordPlaces::default(),
-            grown: watch::Sender::new(next),
+            range: watch::Sender::new(SpoolRange {
+                id: header.id,
+                first: next,
+                next,
+                first_own: next,
+            }),
             needs_truncation: false,
             dropped: header.dropped,
             overflows: header.overflows,
@@ -185,6 +262,7 @@ impl Spool {
             let repaired = spool.repair_end(&scan);
             spool.not_written = repaired.err().map(|error| error.to_string());
         }
+        spool.publish_range();
         Ok(spool)
     }
 
@@ -214,7 +292,7 @@ impl Spool {
     pub fn append(&mut self, records: &[NewRecord]) -> Result<(), SpoolError> {
         let written = self.try_append(records);
         self.not_written = written.as_ref().err().map(io::Error::to_string);
-        self.grown.send_replace(self.next);
+        self.publish_range();
         written.map_err(|source| self.write_error(source))
     }
 
@@ -359,9 +437,15 @@ impl Spool {
             .map_or(self.next, |segment| segment.first)
     }
 
-    /// Subscribes to the next record number, which is published after each append.
-    pub fn listen(&self) -> watch::Receiver<u64> {
-        self.grown.subscribe()
+    /// Subscribes to the range of records, which is published after each append.
+    pub fn listen(&self) -> watch::Receiver<SpoolRange> {
+        self.range.subscribe()
+    }
+
+    fn publish_range(&self) {
+        let numbers = (self.first_number(), self.next);
+        self.range
+            .send_modify(|range| (range.first, range.next) = numbers);
     }
 
     /// Returns the number of the last record that the collector has acknowledged.
@@ -445,6 +529,17 @@ impl Drop for Spool {
         // Ignore errors: an outdated position only causes some records to be sent twice.
         let _ = self.position.write();
     }
+}
+
+/// Removes everything but the lock.
+fn remove_contents(dir: &Path) -> io::Result<()> {
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        if !path.ends_with(LOCK) {
+            std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir_all(&path))?;
+        }
+    }
+    Ok(())
 }
 
 /// Takes the exclusive file lock, retrying briefly. After an agent is killed, a child process that

@@ -3,7 +3,7 @@
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use facts::text::error_chain;
 use jiff::Timestamp;
@@ -12,7 +12,7 @@ use ring::rand::{SecureRandom as _, SystemRandom};
 use serde::Serialize;
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::sleep_until;
+use tokio::time::{sleep_until, timeout};
 
 use super::UplinkOptions;
 use super::event_queue::MAX_BATCH_EVENTS;
@@ -22,7 +22,10 @@ use crate::probe::Prober;
 use crate::process::lock::locked;
 use crate::source::journal::follow::SharedSpool;
 use crate::source::latest_facts::LatestFacts;
-use crate::spool::{SpoolError, SpoolItem};
+use crate::spool::{SpoolError, SpoolItem, SpoolRange};
+
+/// How long the node's facts wait for a new spool.
+const REPLACE_WITHIN: Duration = Duration::from_secs(5);
 
 /// The state of the connection, as the agent's socket shows it.
 #[derive(Debug, Clone, Default, Serialize)]
@@ -42,6 +45,8 @@ pub(crate) struct UplinkStatus {
     /// connection.
     #[serde(skip)]
     handed: u64,
+    #[serde(skip)]
+    has_been_welcomed: bool,
 }
 
 /// State shared by the tasks that talk to the collector. Clones refer to the same state.
@@ -50,6 +55,7 @@ pub(super) struct UplinkContext {
     pub(super) latest_facts: LatestFacts,
     /// The on-disk event queue, or `None` if events cannot be stored.
     pub(super) spool: Option<SharedSpool>,
+    pub(super) spool_range: watch::Receiver<SpoolRange>,
     pub(super) prober: Prober,
     /// Notified when the enrolment could have changed and its files should be reread.
     pub(super) recheck: Arc<Notify>,
@@ -76,7 +82,12 @@ impl UplinkContext {
             spool,
         } = options;
         let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id");
+        let instance = random_bytes();
         Self {
+            spool_range: match &spool {
+                Some(spool) => locked(spool).listen(),
+                None => empty_range(instance),
+            },
             prober: Prober::new(
                 timeouts.clone(),
                 latest_facts.clone(),
@@ -93,7 +104,7 @@ impl UplinkContext {
             root,
             timeouts,
             boot_id: boot_id.unwrap_or_default().trim().to_owned(),
-            instance: random_bytes(),
+            instance,
         }
     }
 
@@ -105,8 +116,8 @@ impl UplinkContext {
 
     /// Builds the first message of a stream: this node's identity, and the range of events in its
     /// spool.
-    pub(super) async fn hello(&self, enrolled: &NodeEnrolment) -> v1::Hello {
-        let mut hello = v1::Hello {
+    pub(super) fn hello(&self, enrolled: &NodeEnrolment, spool: SpoolRange) -> v1::Hello {
+        v1::Hello {
             cluster: Some(v1::Cluster {
                 id: enrolled.cluster.as_str().to_owned(),
                 name: enrolled.cluster_name.clone(),
@@ -116,40 +127,27 @@ impl UplinkContext {
                 version: env!("CARGO_PKG_VERSION").to_owned(),
             }),
             boot_id: self.boot_id.clone(),
-            // Defaults for an agent without an on-disk queue: they describe an empty queue.
-            spool_id: self.instance.to_vec(),
-            spool_first: 1,
-            spool_next: 1,
+            spool_id: spool.id.to_vec(),
+            spool_first: spool.first,
+            spool_next: spool.next,
             authority: Some(enrolled.authority.clone().into()),
             instance: self.instance.to_vec(),
-        };
-
-        if let Some(spool) = self.spool.clone() {
-            let numbers = spawn_blocking(move || {
-                let spool = locked(&spool);
-                (spool.id(), spool.first_number(), spool.next_number())
-            });
-            if let Ok((id, first, next)) = numbers.await {
-                hello.spool_id = id.to_vec();
-                (hello.spool_first, hello.spool_next) = (first, next);
-            }
         }
-        hello
     }
 
-    /// Returns a receiver for the on-disk queue's next record number, which changes with each
-    /// append.
-    pub(super) fn spool_growth(&self) -> watch::Receiver<u64> {
-        match &self.spool {
-            // Blocking is acceptable: writers hold the lock briefly, and this runs once per stream.
-            Some(spool) => {
-                let mut growth = locked(spool).listen();
-                // Mark the value as changed, so that records written since the `Hello` message are
-                // noticed.
-                growth.mark_changed();
-                growth
-            }
-            None => watch::channel(1).1,
+    /// Replaces a spool that is older than what the collector has of it. If the disk allows no new one, this
+    /// process's streams go on without events.
+    pub(super) async fn replace_spool(&mut self) {
+        let Some(spool) = self.spool.clone() else {
+            return;
+        };
+        let why = "the old one went back in time, as after a rollback of the disk";
+        let started = spawn_blocking(move || locked(&spool).start_again(why));
+        if !matches!(timeout(REPLACE_WITHIN, started).await, Ok(Ok(Ok(())))) {
+            tracing::warn!(
+                "the spool went back in time and cannot be replaced, so no events are sent"
+            );
+            (self.spool, self.spool_range) = (None, empty_range(self.instance));
         }
     }
 
@@ -191,6 +189,12 @@ impl UplinkContext {
         status.connected_to = Some(address.to_owned());
         status.since = Some(Timestamp::now());
         status.handed = 0;
+        status.has_been_welcomed = true;
+    }
+
+    /// Whether any collector has accepted a stream of this process.
+    pub(super) fn has_been_welcomed(&self) -> bool {
+        locked(&self.status).has_been_welcomed
     }
 
     /// Records that all readings up to the update counter value `count` were passed to the
@@ -247,6 +251,17 @@ impl UplinkContext {
     }
 }
 
+/// Describes the spool of an agent that has none.
+fn empty_range(id: [u8; 16]) -> watch::Receiver<SpoolRange> {
+    let range = SpoolRange {
+        id,
+        first: 1,
+        next: 1,
+        first_own: 1,
+    };
+    watch::channel(range).1
+}
+
 /// Returns 16 random bytes. Errors are ignored: without random numbers, TLS would not work either.
 fn random_bytes() -> [u8; 16] {
     let mut bytes = [0; 16];
@@ -256,12 +271,9 @@ fn random_bytes() -> [u8; 16] {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use facts::report::Fact;
     use facts::report::reading::Reading;
     use proto::fact::ReadFact;
-    use tokio::time::timeout;
 
     use super::*;
     use crate::probe::logins::LoginHandle;

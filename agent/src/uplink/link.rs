@@ -139,6 +139,13 @@ impl CollectorLink {
             if matches!(ended, StreamEnd::Changed) {
                 return Some(Duration::MAX);
             }
+            if matches!(
+                ended,
+                StreamEnd::Protocol(ProtocolError::KeptBeyondSpool { .. })
+            ) {
+                self.shared.replace_spool().await;
+                return None;
+            }
             self.shared.note_error(&ended);
 
             if let Some(welcomed_at) = welcomed_at {
@@ -181,7 +188,11 @@ impl CollectorLink {
 
         let since = Instant::now();
         let now = ClockReading::read(since);
-        let mut session = Session::new(self.shared.hello(&enrolled).await, now);
+        let spool = *self.shared.spool_range.borrow();
+        let mut session = Session::new(self.shared.hello(&enrolled, spool), now);
+        if !self.shared.has_been_welcomed() {
+            session.nothing_sent_from(spool.first_own);
+        }
         session.missed_before(self.missed);
         let (outgoing, messages) = mpsc::channel(1);
         if let Some(hello) = session.next(now) {
@@ -210,7 +221,9 @@ impl CollectorLink {
     /// Drives the stream until it ends.
     async fn drive(&mut self, stream: &mut CollectorStream, address: &str) -> StreamEnd {
         let mut latest_facts = self.shared.latest_facts.listen();
-        let mut spool = self.shared.spool_growth();
+        let mut spool = self.shared.spool_range.clone();
+        // Records can have been written since the `Hello`.
+        spool.mark_changed();
         let (answer, mut answers) = mpsc::channel(MAX_ANSWERS);
         let mut background = BackgroundTasks::new(stream.since, answer);
         let outgoing = stream.outgoing.clone();
@@ -253,7 +266,7 @@ impl CollectorLink {
                 Some(answer) = answers.recv() => stream.session.answer(answer),
                 _ = background.tasks.join_next(), if !background.tasks.is_empty() => {},
                 _ = latest_facts.changed() => {},
-                Ok(()) = spool.changed() => stream.session.spool_grew(*spool.borrow_and_update()),
+                Ok(()) = spool.changed() => stream.session.spool_grew(spool.borrow_and_update().next),
                 _ = self.enrolled.changed() => return StreamEnd::Changed,
                 () = sleep_until(stream.since + stream.session.wakes_at()) => {},
             }

@@ -44,11 +44,8 @@ pub enum ProtocolError {
     BeforeWelcome,
     #[error("the collector said Welcome twice")]
     WelcomeTwice,
-    #[error(
-        "the spool went back in time: it ends before event {next}, but the collector has events up to {up_to}. \
-         Move the spool directory away to start a new one"
-    )]
-    KeptBeyondSpool { up_to: u64, next: u64 },
+    #[error("the collector has events up to {up_to}, which this spool has not sent")]
+    KeptBeyondSpool { up_to: u64 },
     #[error("the collector acknowledges event {up_to}, which does not exist")]
     KeptUnmade { up_to: u64 },
     #[error("the collector acknowledges events of another spool")]
@@ -83,6 +80,8 @@ pub struct Session {
     hello: v1::Hello,
     encoder: DeltaEncoder,
     outbox: EventQueue,
+    /// The collector cannot have this event, or a later one.
+    first_unsent: u64,
     /// Whether the full report was sent. Only changes follow it.
     has_reported: bool,
     heartbeats: Heartbeats,
@@ -115,6 +114,7 @@ impl Session {
             hello,
             encoder: DeltaEncoder::default(),
             outbox,
+            first_unsent: u64::MAX,
             has_reported: false,
             heartbeats: Heartbeats {
                 every: HEARTBEAT,
@@ -140,6 +140,12 @@ impl Session {
     /// Records that the on-disk event queue has grown. `next` is the number of its next record.
     pub fn spool_grew(&mut self, next: u64) {
         self.outbox.next = self.outbox.next.max(next);
+    }
+
+    /// Records that no stream has sent these events yet. A node that was rolled back can have written
+    /// more of them since than it has lost, and the collector would take them for those that it has.
+    pub fn nothing_sent_from(&mut self, number: u64) {
+        self.first_unsent = number;
     }
 
     /// Adds `count` events lost on earlier streams to the total of lost events.
@@ -221,9 +227,8 @@ impl Session {
         }
 
         let up_to = welcome.events_kept_up_to;
-        if !self.outbox.resume_after(up_to) {
-            let next = self.outbox.next;
-            return Err(ProtocolError::KeptBeyondSpool { up_to, next });
+        if !self.outbox.resume_after(up_to) || up_to >= self.first_unsent {
+            return Err(ProtocolError::KeptBeyondSpool { up_to });
         }
 
         self.heartbeats.every = match u64::from(welcome.heartbeat_ms) {

@@ -31,8 +31,13 @@ struct RunningUplink {
 impl UplinkSupervisor {
     pub(super) async fn run(self) {
         if let Some(spool) = self.shared.spool.clone() {
-            let acknowledged = spawn_blocking(move || locked(&spool).acknowledged()).await;
-            locked(&self.shared.status).acknowledged = acknowledged.unwrap_or(0);
+            // The connection does not wait for this: a writer can hold the spool on a disk that hangs.
+            let status = Arc::clone(&self.shared.status);
+            spawn_blocking(move || {
+                let acknowledged = locked(&spool).acknowledged();
+                let mut status = locked(&status);
+                status.acknowledged = status.acknowledged.max(acknowledged);
+            });
         }
 
         let mut running = None;

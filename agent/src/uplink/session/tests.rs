@@ -374,10 +374,7 @@ fn invalid_messages_give_specific_errors() {
     let mut session = Session::new(hello(5), at(0.0));
     session.next(at(0.0));
     let taken = session.take(welcome(5), at(0.0));
-    assert_eq!(
-        taken,
-        Err(ProtocolError::KeptBeyondSpool { up_to: 5, next: 5 })
-    );
+    assert_eq!(taken, Err(ProtocolError::KeptBeyondSpool { up_to: 5 }));
 }
 
 #[test]
