@@ -17,7 +17,7 @@ body:
     attributes:
       label: Recording
       description: |
-        With a recording we can reproduce the problem without your cluster. Names and addresses in it are replaced.
+        With a recording we can reproduce the problem without your cluster. Names and addresses in it are replaced, except for plain numbers and technical words such as `backup`. Read it with `zless` before you attach it.
 
         - A wrong alert: `quorate export 12`, with the number of the problem.
         - A wrong answer of `quorate check`: run the `quorate export` command in the last line of `quorate check -v`.

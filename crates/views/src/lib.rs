@@ -6,7 +6,6 @@
 //! described in [`html::live`]. [`html::links::Links`] builds every URL, and [`html::assets`] holds every file that a
 //! page needs.
 
-pub mod anonymize;
 pub mod block;
 pub mod convert;
 pub mod html;

@@ -35,8 +35,6 @@ pub(super) struct Records {
     /// Problems, and outages that the collector learnt of afterwards.
     pub(super) lines: Vec<(Timestamp, String)>,
     pub(super) notes: Vec<Line>,
-    /// The name of each cluster, guest, storage and switch, for `--anonymize`.
-    pub(super) names: Vec<String>,
 }
 
 /// Fetches the journal lines, problems and outages that the collector has for a post-mortem.
@@ -47,15 +45,11 @@ pub(super) fn fetch_records(args: &Args, question: &Question) -> Result<Records,
     let status = client.complete_status(&v1::GetStatusRequest {
         cluster: cluster.clone(),
         with_closed_problems: true,
-        with_overview: args.anonymize,
+        with_overview: false,
     })?;
 
     let mut records = Records::default();
     let mut changes = read_history(&client, cluster, question, &mut records.past)?;
-    if args.anonymize {
-        let storages = client.list_targets(cluster, &[v1::ThingKind::Storage])?;
-        records.names = names_to_anonymize(&status, storages);
-    }
 
     let (mut problems, mut skews_ms) = (Vec::new(), BTreeMap::new());
     for cluster in status.clusters {
@@ -158,27 +152,6 @@ fn fetch_corosync_ids(
     None
 }
 
-fn names_to_anonymize(status: &v1::GetStatusResponse, storages: Vec<v1::Thing>) -> Vec<String> {
-    let mut names = Vec::new();
-    for storage in storages {
-        names.push(storage.name);
-    }
-
-    for cluster in &status.clusters {
-        names.push(cluster.name.clone());
-        let Some(overview) = &cluster.overview else {
-            continue;
-        };
-        for switch in &overview.switches {
-            names.push(switch.name.clone());
-        }
-        for guest in overview.nodes.iter().flat_map(|node| &node.guests) {
-            names.extend(guest.name.clone());
-        }
-    }
-    names
-}
-
 /// Adds what happened while the nodes could not reach the collector.
 fn add_late_reported_outages(records: &mut Records, outages: Vec<(Timestamp, String)>) {
     let more = outages.len().saturating_sub(MAX_UNSEEN);
@@ -248,7 +221,7 @@ fn add_weak_points(records: &mut Records, problems: &[v1::Problem], since_ms: i6
     for problem in problems {
         if problem.closed_unix_ms.is_none() && is_weak_point(problem) {
             let note = format!("Advice: {}.", problem.one_line());
-            records.notes.push(Line::new(note).foreign());
+            records.notes.push(Line::new(note));
         }
     }
 }

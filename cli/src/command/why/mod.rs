@@ -5,11 +5,9 @@ pub(crate) mod events;
 mod journals;
 pub(crate) mod problems;
 
-use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use facts::journal::past::Past;
 use facts::name::NodeName;
@@ -27,19 +25,10 @@ use crate::direct;
 use crate::render::answer;
 use crate::render::answer::OutputArgs;
 use crate::render::terminal::{self, BAD, HEAD, PLAIN};
-use crate::ssh::{self, Node, Shell, SshError};
+use crate::ssh::{self, Node, SshError};
 
 /// A report is meant to be pasted into a mail or a forum.
 const MAX_WIDTH: usize = 80;
-/// Prints the names that `--anonymize` replaces.
-const NAMES: &str = r"cd /etc/pve || exit
-ls nodes
-cat nodes/*/qemu-server/*.conf nodes/*/lxc/*.conf | sed -nE 's/^(host)?name: //p'
-sed -nE 's/^[a-z]+: //p; s/^\s+(server|portal) //p' storage.cfg
-sed -nE 's/^\s*cluster_name: //p' corosync.conf
-exit 0";
-/// `/etc/pve` hangs when pmxcfs does.
-const NAMES_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Show what happened: outages, restarts, past problems, events
 ///
@@ -52,7 +41,7 @@ Examples:
   quorate why
   quorate why pve-03 --since yesterday
   quorate why --since '2026-11-21 02:00'
-  quorate why --anonymize --html outage.html
+  quorate why --html outage.html
   quorate why sw-a --problems
   quorate why pve-03 --events -f
 
@@ -91,9 +80,6 @@ pub(crate) struct Args {
     /// Also write a report that needs no other file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["events", "problems"])]
     html: Option<PathBuf>,
-    /// Replace names and addresses, for a post in a forum
-    #[arg(long, conflicts_with_all = ["events", "problems"])]
-    anonymize: bool,
     #[command(flatten)]
     pub(super) client_args: ClientArgs,
     #[command(flatten)]
@@ -181,22 +167,12 @@ fn build_post_mortem(args: &Args) -> Result<PostMortem, WhyError> {
     };
     let mut records = gather_records(args, &mut question)?;
 
-    let nodes = records.past.nodes.keys().chain(records.past.ids.values());
-    let nodes = BTreeSet::from_iter(nodes.map(NodeName::to_string));
-
     // Outages belong to nodes. For anything else, only its problems are listed.
     if args.target.is_some() && question.node.is_none() {
         records.past = Past::default();
     }
 
-    if args.anonymize {
-        add_private_names(&mut records);
-    }
-
-    let mut report = Analysis::new(&question, records.past, &records.lines).report(records.notes);
-    if args.anonymize {
-        views::page::why::anonymize(&mut report, &nodes, &records.names);
-    }
+    let report = Analysis::new(&question, records.past, &records.lines).report(records.notes);
     if let Some(path) = args.html.clone() {
         std::fs::write(&path, views::page::why::render(&report))
             .map_err(|source| WhyError::Write { path, source })?;
@@ -251,7 +227,7 @@ fn fall_back_to_journals(
     };
     if is_installed {
         let note = Line::new(format!("No collector answers: {why}"));
-        records.notes.push(note.foreign());
+        records.notes.push(note);
     }
     Ok(records)
 }
@@ -298,24 +274,6 @@ fn read_journals(nodes: &[Node], question: &Question, past: &mut Past) {
         past.ids.extend(facts::corosync::conf::names_by_id(&conf));
     }
     journals::read(nodes, question.read_since(), past);
-}
-
-/// Adds the names in `/etc/pve` to those that the collector knows, and a note on what remains.
-fn add_private_names(records: &mut Records) {
-    if direct::is_node()
-        && let Ok(text) = Shell::Local.run(NAMES, &[], NAMES_TIMEOUT)
-    {
-        records.names.extend(text.lines().map(str::to_owned));
-    }
-
-    records.notes.push(Line::new(
-        "Names and addresses are replaced. Read this before you post it: serial numbers, common \
-         words and names that Proxmox VE does not know remain.",
-    ));
-    if records.names.is_empty() {
-        let note = "The names of guests and storages could not be read, so these remain too.";
-        records.notes.push(Line::new(note));
-    }
 }
 
 fn render_post_mortem(report: &PostMortem, is_verbose: bool, width: usize) -> String {

@@ -100,14 +100,6 @@ fn why_reads_all_journals_over_ssh() {
     assert!(brief.lines().count() <= 30, "{brief}");
     assert_eq!(brief.matches("\n  do   ").count(), 3, "{brief}");
 
-    let args = ["why", "-v", "--anonymize", "--html", "/run/why.html"];
-    let public =
-        text(&quorate(&rack, "pve-01", &args)) + &shell(&rack, "pve-01", "cat /run/why.html");
-    assert!(public.contains("node-3 was fenced"), "{public}");
-    for private in ["pve-0", "payroll-db", "example.org", "2001:db8", "ntfy"] {
-        assert!(!public.contains(private), "{private}: {public}");
-    }
-
     rack.stop_node("pve-02").unwrap();
     let report = json(&quorate(&rack, "pve-01", &["why", "pve-02", "--json"]));
     assert_eq!(headlines(&report).last(), Some(&"pve-02 went out of reach"));

@@ -4,6 +4,8 @@
 //! field that is added later is therefore private by default. The vocabulary holds the words of our
 //! own types and those that rules look for, so a storage called `backup` keeps its name.
 
+mod aliases;
+mod patterns;
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -11,11 +13,13 @@ use std::collections::BTreeSet;
 use std::{io, mem};
 
 use serde_json::{Map, Value};
-use views::anonymize::{Aliases, Words, match_mac_address};
 
-/// Fields that describe software. They stay as they are.
-const SOFTWARE: &str = "version manager_version on_hold package \
-    unbooted driver module cpu_generation state_name ring_id";
+use aliases::Aliases;
+use patterns::match_mac_address;
+
+/// Fields that describe software. They stay as they are. A package's name does not: a site builds its own.
+const SOFTWARE: &str =
+    "version manager_version unbooted driver module cpu_generation state_name ring_id";
 /// Fields that a person wrote, or that can quote a file or a command.
 const FREE_TEXT: &str = "args blind_spots comment cursor description detail error errors failed \
     fingerprint headline line message not_written note quote reason rejection reminders request_id \
@@ -23,7 +27,7 @@ const FREE_TEXT: &str = "args blind_spots comment cursor description detail erro
 /// The endings of corosync's keys whose values are names, addresses or keywords.
 const COROSYNC_KEYS: &str = "name addr .ip host status provider model mode version transport \
     algorithm tie_breaker tie_breaker_node cipher hash keyfile type tls";
-/// The programs whose journal lines are kept. The API's daemons are missing: they quote commands.
+/// The programs whose known journal lines keep their form. The API's daemons are missing: they quote commands.
 const DAEMONS: &str = "kernel corosync corosync-qdevice pmxcfs watchdog-mux pve-ha-lrm pve-ha-crm \
     pvestatd ovs-vswitchd";
 /// A string with more words is free text, whatever its field is called.
@@ -123,11 +127,11 @@ struct Place<'a> {
     field: &'a str,
     parent: &'a str,
     is_in_cmap: bool,
-    is_from_daemon: bool,
+    is_known_line: bool,
 }
 
 fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
-    if (is_listed(SOFTWARE, place.field) && !value.is_object()) || place.holds_packages() {
+    if (is_listed(SOFTWARE, place.field) || place.is_package_version()) && !value.is_object() {
         return;
     }
 
@@ -148,12 +152,12 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
             *value = "missing".into();
         }
         Value::Object(object) => {
-            let is_from_daemon = place.field == "summary" || is_from_daemon(object);
+            let is_known_line = place.field == "summary" || is_known_line(object);
             for (key, mut child) in mem::take(object) {
                 let inner = Place {
                     field: &key,
                     parent: place.field,
-                    is_from_daemon,
+                    is_known_line,
                     ..place
                 };
                 rewrite(&mut child, inner, aliases);
@@ -161,7 +165,7 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
                 // The keys of `checks` are Ceph's own codes.
                 match place.field {
                     "checks" => object.insert(key, child),
-                    _ => object.insert(aliases.replace(&key, Words::All), child),
+                    _ => object.insert(aliases.replace(&key), child),
                 };
             }
         }
@@ -170,9 +174,8 @@ fn rewrite(value: &mut Value, mut place: Place<'_>, aliases: &mut Aliases) {
 }
 
 impl Place<'_> {
-    fn holds_packages(self) -> bool {
-        is_listed("versions updates installed_at", self.field)
-            || (self.parent, self.field) == ("regressions", "packages")
+    fn is_package_version(self) -> bool {
+        is_listed("versions updates packages", self.parent)
     }
 
     fn is_corosync_setting(self) -> bool {
@@ -180,20 +183,19 @@ impl Place<'_> {
     }
 }
 
-/// Whether `object` is a journal line of the kernel or a cluster daemon, or a symptom that quotes one.
-fn is_from_daemon(object: &Map<String, Value>) -> bool {
-    let text = |field| object.get(field).and_then(Value::as_str).unwrap_or("");
-    let kernel_symptoms = "machine_check storage_failure storage_errors kernel_fault \
-        corrected_errors out_of_memory hung_tasks card_errors";
-    is_listed(DAEMONS, text("identifier")) || is_listed(kernel_symptoms, text("kind"))
+/// Whether `object` is a line of the kernel or a cluster daemon that a rule knows. Any other line can name
+/// a share, a disk or a customer, and the vocabulary would leave too much of that.
+fn is_known_line(object: &Map<String, Value>) -> bool {
+    let program = object.get("identifier").and_then(Value::as_str);
+    program.is_some_and(|program| is_listed(DAEMONS, program)) && object.contains_key("meaning")
 }
 
 fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String {
     if text.is_empty() || place.parent == "drivers" || text.parse::<jiff::Timestamp>().is_ok() {
         return text.to_owned();
     }
-    if place.is_from_daemon && is_listed("message quote", place.field) {
-        return aliases.replace_in_log_line(text);
+    if place.is_known_line && place.field == "message" {
+        return aliases.replace(text);
     }
 
     let is_free_text = if place.is_corosync_setting() {
@@ -216,5 +218,5 @@ fn rewrite_string(text: &str, place: Place<'_>, aliases: &mut Aliases) -> String
         // Rules compare such text between nodes and over time, so different texts stay different.
         return format!("omitted-{:08x}", aliases.digest(text));
     }
-    aliases.replace(text, Words::All)
+    aliases.replace(text)
 }

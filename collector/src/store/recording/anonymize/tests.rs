@@ -27,6 +27,9 @@ fn nothing_planted_survives() {
     let input = json!([
         {"journal": {"identifier": "kernel",
             "message": "payroll on zermatt: filer.initech.com 198.51.100.7 hiccup password=swordfish"}},
+        {"journal": {"identifier": "kernel", "meaning": "hung_task",
+            "message": r"CIFS: VFS: \\ACMEFILES\ledgers blocked, disk WD-WCC4N1234567"}},
+        {"kind": "storage_errors", "quote": "sd 0:0:0:0: serial S3Z9NB0K"},
         {"journal": {"identifier": "sudo", "message": "tiramisu"}},
         {"enrolled": "zermatt"},
         {"named": "acmecorp"},
@@ -42,11 +45,15 @@ fn nothing_planted_survives() {
         ["power", {"known": {"scheduled": {"message": "call dolores"}}}],
         ["tasks", {"known": {"ended": [{"user": "cedric@pam", "outcome": {"failed": "xyzzy"}}]}}],
         {"unjudged": [{"key": "up", "value": "curl hunter2", "checksum": 987_654_321}]},
+        {"id": "u123456", "username": "user7712345", "server": "vps-203-0-113-9"},
+        ["packages", {"known": {"on_hold": ["globex-erp"], "updates": {"soylent": "1.2"},
+            "unsettled": [{"package": "tyrell"}]}}],
         {"a_later_field": {"wonka": "umbrella"}},
     ]);
     let planted = "payroll zermatt filer initech 198.51.100 swordfish tiramisu acmecorp 0b9d3a52 \
         annabel bertram 7654321 marzipan tenantx 24:11:5a synology patients gringotts 2001:db8 \
-        basement 24115a03 root1234 opensesame dolores cedric xyzzy hunter2 987654321 wonka umbrella";
+        basement 24115a03 root1234 opensesame dolores cedric xyzzy hunter2 987654321 wonka umbrella \
+        hiccup ACMEFILES ledgers WCC4N S3Z9NB0K 123456 7712345 203-0-113 globex soylent tyrell";
 
     let (before, after) = (input.to_string(), anonymized(input).to_string());
     for word in planted.split(' ') {
@@ -55,12 +62,13 @@ fn nothing_planted_survives() {
             "{word}: {after}"
         );
     }
-    assert!(after.contains("hiccup"));
+    assert!(after.contains("blocked, disk"));
 }
 
 #[test]
 fn keywords_stay() {
     let input = json!({"name": "name", "id": "nfs", "kind": "nfs", "content": ["backup"],
+        "port": "tap100000i0", "versions": {"proxmox-kernel-6.8": "6.8.12.1-4+deb12"},
         "addresses": ["0.0.0.0/0", "::/0", "::1", "fe80::/64", "255.255.0.0", "00:00:00:00:00:00"]});
     assert_eq!(anonymized(input.clone()), input);
 }

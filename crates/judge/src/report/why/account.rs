@@ -289,7 +289,7 @@ impl Writer<'_> {
             );
             why.push(Line::new(text));
         }
-        (why, Line::new(step).foreign())
+        (why, Line::new(step))
     }
 
     /// Says what stays unknown, and where to look next.

@@ -128,7 +128,7 @@ impl<'a> Analysis<'a> {
 
         let mut recorded = Vec::new();
         for (at, text) in self.recorded {
-            recorded.push(self.dated_line(at.as_millisecond(), text.clone()).foreign());
+            recorded.push(self.dated_line(at.as_millisecond(), text.clone()));
         }
 
         let summary = self.summary(&explained, faults.len(), !unusual.is_empty());
@@ -360,7 +360,7 @@ impl<'a> Analysis<'a> {
         for (name, node) in &self.past.nodes {
             if let Some(error) = &node.error {
                 let all = if node.is_read { "all of " } else { "" };
-                notes.push(Line::new(format!("Cannot read {all}{name}: {error}")).foreign());
+                notes.push(Line::new(format!("Cannot read {all}{name}: {error}")));
             }
 
             let date = |at: Timestamp| self.format_local_time(at.as_millisecond(), DATE);

@@ -45,9 +45,6 @@ pub struct Line {
     pub text: String,
     /// Whether the text is a line of a journal.
     pub is_quote: bool,
-    /// Whether the text can name guests, storages or other machines.
-    #[serde(skip)]
-    pub is_foreign: bool,
 }
 
 impl Line {
@@ -69,14 +66,6 @@ impl Line {
     pub(super) fn quoted(self) -> Self {
         Self {
             is_quote: true,
-            ..self.foreign()
-        }
-    }
-
-    /// Marks the line as text that can name guests, storages or other machines.
-    pub fn foreign(self) -> Self {
-        Self {
-            is_foreign: true,
             ..self
         }
     }
@@ -86,23 +75,4 @@ impl Line {
 pub(super) fn sections(all: impl IntoIterator<Item = (&'static str, Vec<Line>)>) -> Vec<Section> {
     let filled = all.into_iter().filter(|(_, lines)| !lines.is_empty());
     Vec::from_iter(filled.map(|(title, lines)| Section { title, lines }))
-}
-
-impl PostMortem {
-    /// Replaces every text that can contain a name. `replace` also gets [`Line::is_foreign`].
-    pub fn rewrite(&mut self, replace: &mut dyn FnMut(&str, bool) -> String) {
-        self.summary = replace(&self.summary, false);
-        let mut lines = Vec::new();
-        let mut sections = Vec::from_iter(self.sections.iter_mut().chain(&mut self.details));
-        for outage in &mut self.outages {
-            outage.headline = replace(&outage.headline, false);
-            lines.extend(outage.why.iter_mut().chain(&mut outage.step));
-            sections.extend(&mut outage.details);
-        }
-
-        lines.extend(sections.into_iter().flat_map(|section| &mut section.lines));
-        for line in lines {
-            line.text = replace(&line.text, line.is_foreign);
-        }
-    }
 }

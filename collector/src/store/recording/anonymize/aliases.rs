@@ -1,25 +1,16 @@
-//! Gives each name and address one alias for a whole export or post-mortem.
-
-mod patterns;
+//! Gives each name and address one alias for a whole export.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-pub use patterns::match_mac_address;
-use patterns::{match_ip_address, match_private_name};
+use facts::name::is_guest_interface;
+
+use super::patterns::{match_dashed_address, match_ip_address, match_mac_address};
 
 const VOCABULARY: &str = include_str!("vocabulary.txt");
-/// A journal line is cut off at the first of these.
-const SECRET_MARKERS: [&str; 7] = [
-    "passw",
-    "secret",
-    "token=",
-    "key=",
-    "://",
-    "command '",
-    "command line",
-];
+/// A longer number in a name is an account, a serial number or a ticket, unless it is a guest's id.
+const MAX_PUBLIC_DIGITS: usize = 4;
 
 /// Ranges with a meaning, which no address enters or leaves: the first 16 bits and the length.
 const IPV4_RANGES: &[(u16, u32)] = &[
@@ -33,18 +24,8 @@ const IPV4_RANGES: &[(u16, u32)] = &[
 ];
 const IPV6_RANGES: &[(u16, u32)] = &[(0x0000, 16), (0xfc00, 7), (0xfe80, 64), (0xff00, 16)];
 
-/// Which words outside the vocabulary are replaced.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub enum Words {
-    All,
-    /// Users, domains, and words that have an alias already.
-    KnownNames,
-    /// Only nodes and addresses are replaced, in text that Quorate wrote.
-    None,
-}
-
 #[derive(Debug)]
-pub struct Aliases {
+pub(super) struct Aliases {
     /// A hash function with a random key, which is never written down.
     key: RandomState,
     vocabulary: HashSet<&'static str>,
@@ -55,7 +36,7 @@ pub struct Aliases {
 }
 
 impl Aliases {
-    pub fn new(nodes: &BTreeSet<String>) -> Self {
+    pub(super) fn new(nodes: &BTreeSet<String>) -> Self {
         let mut aliases = Self {
             key: RandomState::new(),
             vocabulary: VOCABULARY.split_whitespace().collect(),
@@ -73,7 +54,7 @@ impl Aliases {
             if aliases.is_keyword(node) {
                 stem = format!("{node}-");
             } else if node.parse::<IpAddr>().is_err() {
-                aliases.replace(node, Words::All);
+                aliases.replace(node);
                 let alias = format!("{stem}node-{number:0width$}");
                 aliases.nodes.push((node.clone(), alias));
             }
@@ -81,12 +62,12 @@ impl Aliases {
         aliases
     }
 
-    pub fn digest(&self, value: impl Hash) -> u32 {
+    pub(super) fn digest(&self, value: impl Hash) -> u32 {
         u32::try_from(self.key.hash_one(value) >> 32).unwrap_or_default()
     }
 
     /// Whether `text` has only words of the vocabulary, single letters and numbers.
-    pub fn is_public(&self, text: &str) -> bool {
+    pub(super) fn is_public(&self, text: &str) -> bool {
         let lower = text.to_lowercase();
         let mut words = lower.split(|letter: char| !letter.is_alphabetic());
         words.all(|word| word.len() <= 1 || self.vocabulary.contains(word))
@@ -98,32 +79,17 @@ impl Aliases {
         is_number || (self.is_public(node) && !node.contains(char::is_numeric))
     }
 
-    /// Replaces the names in a line that another program wrote, and cuts it off where a secret or a
-    /// URL can begin.
-    pub fn replace_in_log_line(&mut self, line: &str) -> String {
-        self.replace(before_secret(line), Words::KnownNames)
-    }
-
-    pub fn replace(&mut self, text: &str, words: Words) -> String {
+    pub(super) fn replace(&mut self, text: &str) -> String {
         let mut result = String::new();
         let mut rest = text;
-        let mut name_bytes_left = 0;
         while let Some(letter) = rest.chars().next() {
-            if words == Words::KnownNames
-                && let Some(name) = match_private_name(rest)
-            {
-                name_bytes_left = name_bytes_left.max(name.len());
-            }
-
             let (length, alias) = match (self.address_or_node(rest), first_word(rest)) {
                 (Some(found), _) => found,
                 (None, "") => (letter.len_utf8(), letter.to_string()),
-                (None, word) if name_bytes_left > 0 => (word.len(), self.word(word, Words::All)),
-                (None, word) => (word.len(), self.word(word, words)),
+                (None, word) => (word.len(), self.word(word)),
             };
             result.push_str(&alias);
             rest = rest.get(length..).unwrap_or_default();
-            name_bytes_left = name_bytes_left.saturating_sub(length);
         }
         result
     }
@@ -148,6 +114,10 @@ impl Aliases {
             };
             return Some((length, alias.to_string()));
         }
+        if let Some((length, address)) = match_dashed_address(text) {
+            let alias = self.ip(address.into(), None)?;
+            return Some((length, alias.to_string().replace('.', "-")));
+        }
 
         // From the end, so that `web-2` is tried before `web`.
         for (node, alias) in self.nodes.iter().rev() {
@@ -159,24 +129,25 @@ impl Aliases {
     }
 
     /// Keeps the length, for interface names, and a short number at the end, for `uplink*`.
-    fn word(&mut self, word: &str, words: Words) -> String {
-        let min_id_length = if words == Words::All { 8 } else { 12 };
-        if word.len() >= min_id_length && is_hex(word) {
+    fn word(&mut self, word: &str) -> String {
+        if word.len() >= 8 && is_hex(word) {
             return self.hex(word);
         }
-        if words == Words::None || self.is_public(word) {
+        let mut numbers = word.split(char::is_alphabetic);
+        let has_long_number = word.contains(char::is_alphabetic)
+            && numbers.any(|number| number.len() > MAX_PUBLIC_DIGITS);
+        if self.is_public(word) && (!has_long_number || is_guest_interface(word)) {
             return word.to_owned();
         }
 
         let stem = word.trim_end_matches(|letter: char| letter.is_ascii_digit());
         let (stem, number) = match word.strip_prefix(stem) {
-            Some(number) if number.len() <= 4 => (stem.to_lowercase(), number),
+            Some(number) if number.len() <= MAX_PUBLIC_DIGITS => (stem.to_lowercase(), number),
             _ => (word.to_lowercase(), ""),
         };
         let mut alias = match self.words.get(&stem) {
             Some(alias) => alias.clone(),
-            None if words == Words::All => self.add_word(stem),
-            None => return word.to_owned(),
+            None => self.add_word(stem),
         };
         if word.contains(char::is_uppercase) {
             alias.make_ascii_uppercase();
@@ -276,14 +247,6 @@ impl Aliases {
         }
         alias
     }
-}
-
-fn before_secret(line: &str) -> &str {
-    let lower = line.to_ascii_lowercase();
-    let starts = SECRET_MARKERS
-        .iter()
-        .filter_map(|marker| lower.find(marker));
-    starts.min().and_then(|end| line.get(..end)).unwrap_or(line)
 }
 
 fn first_word(text: &str) -> &str {
