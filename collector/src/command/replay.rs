@@ -3,15 +3,18 @@
 use std::fs::File;
 use std::io::BufReader;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
 use facts::text::{counted, error_chain, escape_unprintable};
 use jiff::Timestamp;
+use nix::time::{ClockId, clock_gettime};
 use proto::v1;
 use serde::Serialize;
 
 use super::OutputArg;
-use crate::command::exit::print;
+use crate::command::exit::{note, print};
+use crate::process::memory;
 use crate::replay::{Outcome, replay};
 
 /// Judges a file of `quorate export` again, and prints its messages, verdicts and problems
@@ -35,6 +38,7 @@ struct JsonLine {
 pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
     let path = args.file.display();
     let file = File::open(&args.file).with_context(|| format!("cannot open {path}"))?;
+    stop_beyond_limits(file.metadata()?.len());
 
     let mut problems = Vec::new();
     let mut printed = Ok(());
@@ -61,6 +65,26 @@ pub(crate) fn run(args: &Args) -> anyhow::Result<()> {
         )
     })?;
     printed
+}
+
+/// Ends the process if it needs far more than a real recording of this size. A few kilobytes can unpack to
+/// gigabytes of facts or to years of timers, in more ways than limits on the content could list.
+fn stop_beyond_limits(file_bytes: u64) {
+    let units = file_bytes / 10_000;
+    let (max_mb, max_s) = (300 + units, 10 + units);
+    std::thread::spawn(move || {
+        loop {
+            let used = clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map(Duration::from);
+            if used.is_ok_and(|used| used.as_secs() >= max_s) || memory::used_mib() >= Some(max_mb)
+            {
+                note(format!(
+                    "error: the replay needs over {max_mb} MB or {max_s} s, which is unusual for its size. If you trust the file, unpack it: a larger file gets more"
+                ));
+                std::process::exit(1);
+            }
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    });
 }
 
 /// Prints an outcome. The `problems` are only listed at the end.

@@ -33,6 +33,11 @@ pub(crate) fn check_room() -> Result<(), MemoryFull> {
     Ok(())
 }
 
+pub(crate) fn used_mib() -> Option<u64> {
+    let read = |path: &Path| std::fs::read_to_string(path).ok();
+    kib_field_in_mib(&read, "/proc/self/status", "RssAnon:")
+}
+
 /// Compares memory use with the limits. Unreadable limits are ignored.
 fn check_usage(read: impl Fn(&Path) -> Option<String>) -> Result<(), MemoryFull> {
     let used_mib = kib_field_in_mib(&read, "/proc/self/status", "RssAnon:");

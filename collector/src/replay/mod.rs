@@ -176,14 +176,22 @@ fn read_entry(text: &mut impl BufRead, line: u64) -> Result<Entry, ReplayError> 
         return Err(ReplayError::NoEnd);
     }
 
-    let invalid = |error| ReplayError::Entry(line, error);
-    let json: Value = json.parse().map_err(invalid)?;
-    let format = json.pointer("/input/start/format").and_then(Value::as_u64);
-    if let Some(other) = format.filter(|format| *format != FORMAT) {
-        return Err(ReplayError::Format(other));
+    let entry: Entry = match serde_json::from_str(&json) {
+        Ok(entry) => entry,
+        Err(error) => {
+            let json = json.parse::<Value>().unwrap_or_default();
+            let format = json.pointer("/input/start/format").and_then(Value::as_u64);
+            return Err(match format {
+                Some(other) if other != FORMAT => ReplayError::Format(other),
+                _ => ReplayError::Entry(line, error),
+            });
+        }
+    };
+    if let Input::Start(start) = &entry.input
+        && start.format != FORMAT
+    {
+        return Err(ReplayError::Format(start.format));
     }
-
-    let entry: Entry = serde_json::from_value(json).map_err(invalid)?;
     if entry.at.mono_ms > MAX_BOOTTIME_MS || Timestamp::from_millisecond(entry.at.unix_ms).is_err()
     {
         return Err(ReplayError::Time(line));

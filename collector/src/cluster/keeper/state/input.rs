@@ -71,7 +71,7 @@ pub(crate) enum Input {
 /// The settings, and what a keeper retains of earlier inputs. A replay can begin here.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Start {
-    format: u64,
+    pub(crate) format: u64,
     /// The number of inputs since the keeper started. It shows whether any are missing before this.
     pub(crate) position: u64,
     pub(crate) version: String,
