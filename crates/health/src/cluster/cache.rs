@@ -35,8 +35,6 @@ struct Checked {
     alike: BTreeMap<Family, Vec<Weak<Fact>>>,
     /// For each search, the input in which it last found nothing.
     in_vain: BTreeMap<&'static str, SearchInput>,
-    /// For each memo, its last key and value.
-    memos: BTreeMap<&'static str, Box<dyn Any + Send>>,
 }
 
 struct SearchInput {
@@ -164,27 +162,6 @@ impl Cache {
             self.lock_checked().in_vain.insert(name, input);
         }
         found
-    }
-
-    /// Returns the value that was last computed under this name, unless the key has changed. New
-    /// facts do not renew it, so it suits only results that may be out of date.
-    pub fn memo<K, V>(&self, name: &'static str, key: K, compute: impl FnOnce() -> V) -> V
-    where
-        K: Any + Send + PartialEq,
-        V: Any + Send + Clone,
-    {
-        if let Some(memo) = self.lock_checked().memos.get(name)
-            && let Some((last_key, value)) = memo.downcast_ref::<(K, V)>()
-            && *last_key == key
-        {
-            return value.clone();
-        }
-
-        let value = compute();
-        self.lock_checked()
-            .memos
-            .insert(name, Box::new((key, value.clone())));
-        value
     }
 
     fn lock_checked(&self) -> MutexGuard<'_, Checked> {

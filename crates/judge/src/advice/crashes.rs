@@ -13,9 +13,6 @@ use crate::forecast::placement::Cause;
 use crate::forecast::{Effect, Forecaster, GuestForecast, Hindrance, words};
 use crate::scene::Scene;
 
-/// The simulation costs more than the whole diagnosis, so its result is kept for this long.
-const PERIOD_MS: u64 = 60_000;
-
 /// Returns `None` while a node or vote is missing, because that would distort the simulation.
 pub(super) fn ha_recovers_guests(setup: &Setup<'_>) -> Option<Outcome> {
     let scene = setup.scene;
@@ -32,13 +29,7 @@ pub(super) fn ha_recovers_guests(setup: &Setup<'_>) -> Option<Outcome> {
         return None;
     }
 
-    let readable = setup
-        .nodes
-        .iter()
-        .filter(|node| node.guests().is_some() && node.storage().is_some());
-    let key = (scene.now.mono_ms / PERIOD_MS, readable.count());
-    let cache = &scene.cluster.cache;
-    cache.memo("crashes", key, || simulate_each_crash(setup))
+    simulate_each_crash(setup)
 }
 
 /// Returns `None` if it finds no guest, but a fault or a missing reading can have hidden one.
@@ -144,11 +135,7 @@ mod tests {
     }
 
     fn is_conclusive(fixture: &crate::testing::ClusterFixture) -> bool {
-        let row = crate::advice::ROWS
-            .iter()
-            .find(|row| row.rule == HA_CANNOT_RECOVER)
-            .unwrap();
-        (row.check)(&crate::advice::Setup::new(&fixture.scene())).is_some()
+        ha_recovers_guests(&Setup::new(&fixture.scene())).is_some()
     }
 
     #[test]

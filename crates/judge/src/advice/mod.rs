@@ -16,7 +16,7 @@ use crate::scene::Scene;
 use checks::{Outcome, Setup};
 use health::element::Element;
 use health::rule::RuleId;
-use table::{ROWS, Row};
+use table::{CRASHES, ROWS, Row};
 
 pub use table::{COLLECTOR_INSIDE, MARGIN, SINGLE_LINK};
 
@@ -24,15 +24,24 @@ pub use table::{COLLECTOR_INSIDE, MARGIN, SINGLE_LINK};
 pub const MANUAL: &str = "https://pve.proxmox.com/pve-docs/";
 
 pub fn all() -> impl Iterator<Item = RuleId> + Clone {
-    ROWS.iter().map(|row| row.rule)
+    ROWS.iter().chain([&CRASHES]).map(|row| row.rule)
 }
 
 /// Returns a finding for each piece of advice that the cluster does not follow.
 pub(crate) fn findings(scene: &Scene<'_>) -> Vec<Finding> {
     let setup = Setup::new(scene);
-    let mut found = Vec::new();
-    for row in rows_for(&setup) {
-        let Some(Outcome::Failed { nodes, values }) = (row.check)(&setup) else {
+    findings_of(rows_for(&setup), &setup)
+}
+
+/// Returns the advice that takes too long for the path of alerts and verdicts.
+pub(crate) fn slow_findings(scene: &Scene<'_>) -> Vec<Finding> {
+    findings_of([&CRASHES], &Setup::new(scene))
+}
+
+fn findings_of(rows: impl IntoIterator<Item = &'static Row>, setup: &Setup<'_>) -> Vec<Finding> {
+    let (scene, mut found) = (setup.scene, Vec::new());
+    for row in rows {
+        let Some(Outcome::Failed { nodes, values }) = (row.check)(setup) else {
             continue;
         };
 

@@ -62,12 +62,26 @@ const BONDS: &str = "chapter-pvecm.html#pvecm_corosync_over_bonds";
 const QDEVICE: &str = "chapter-pvecm.html#_corosync_external_vote_support";
 
 pub(super) const HA_CANNOT_RECOVER: RuleId =
-    rule! { "ha-cannot-recover", Ha, "HA can recover every guest" };
+    rule! { "ha-cannot-recover", Ha, "`quorate what-if` and `quorate doctor` show this now" };
 pub const COLLECTOR_INSIDE: RuleId = rule! { "collector-inside", Collector, "the collector runs outside the cluster", acceptable: true };
 pub const SINGLE_LINK: RuleId =
     rule! { "corosync-single-link", CorosyncSetup, "corosync has a second link" };
 pub const MARGIN: RuleId =
     rule! { "corosync-margin", Votes, "the cluster has at least three votes" };
+
+/// With 32 nodes and 3,000 guests this takes 230 ms, four times the whole diagnosis. So only `doctor` runs it.
+/// The collector's risks name the same guests.
+pub(super) const CRASHES: Row = Row {
+    rule: HA_CANNOT_RECOVER,
+    headline: "HA might not recover every guest after a crash",
+    why: "",
+    fix: "`quorate what-if NODE` lists each guest with its reason. Move local disks to shared storage, or \
+              replicate them. Limit a guest to the nodes that can run it, with a strict node affinity rule. If \
+              quorum would be lost, add a node, or a QDevice outside the cluster.",
+    section: "",
+    inputs: &[Family::Guests, Family::Storage],
+    check: crashes::ha_recovers_guests,
+};
 
 pub(super) const ROWS: &[Row] = &[
     Row {
@@ -78,17 +92,6 @@ pub(super) const ROWS: &[Row] = &[
         section: "",
         inputs: CONF,
         check: checks::draft_is_sound,
-    },
-    Row {
-        rule: HA_CANNOT_RECOVER,
-        headline: "HA might not recover every guest after a crash",
-        why: "",
-        fix: "`quorate what-if NODE` lists each guest with its reason. Move local disks to shared storage, or \
-              replicate them. Limit a guest to the nodes that can run it, with a strict node affinity rule. If \
-              quorum would be lost, add a node, or a QDevice outside the cluster.",
-        section: "",
-        inputs: &[Family::Guests, Family::Storage],
-        check: crashes::ha_recovers_guests,
     },
     Row {
         rule: SINGLE_LINK,

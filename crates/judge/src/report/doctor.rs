@@ -102,6 +102,7 @@ pub struct UnreadNode {
 impl Diagnosis {
     pub fn new(scene: &Scene<'_>, background: Background) -> Self {
         let mut found = rule::findings(scene);
+        found.extend(advice::slow_findings(scene));
         let review = Review::new(scene);
         found.retain(|finding| !finding.is_settling);
         let nodes = &scene.world().nodes;

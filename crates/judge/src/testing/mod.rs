@@ -171,7 +171,11 @@ impl ClusterFixture {
     }
 
     fn findings(&self, rule: RuleId) -> Vec<Finding> {
-        let findings = crate::rule::findings_of(rule, &self.scene());
+        let mut findings = crate::rule::findings_of(rule, &self.scene());
+        if crate::advice::all().any(|advice| advice == rule) {
+            let slow = crate::advice::slow_findings(&self.scene());
+            findings.extend(slow.into_iter().filter(|found| found.rule == rule));
+        }
         findings
             .iter()
             .for_each(|found| assert_short(found.news.headline()));
