@@ -8,6 +8,7 @@
 use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -90,6 +91,7 @@ impl SqlLedger {
             path,
             inode,
             writer,
+            is_replaced: AtomicBool::new(false),
         }))
     }
 
@@ -149,20 +151,26 @@ impl SqlLedger {
         Ok(removed)
     }
 
-    /// Enforces the retention limits. Never returns.
-    pub async fn retain_for_ever(&self, retention: Retention) {
-        loop {
+    /// Whether a read or a write has found that the open file is no longer the ledger.
+    pub(super) fn is_replaced(&self) -> bool {
+        matches!(&*self.engine, DatabaseEngine::Sqlite(file) if file.is_replaced.load(Ordering::Relaxed))
+    }
+
+    /// Enforces the retention limits, for as long as this file is the ledger.
+    pub async fn retain_until_replaced(&self, retention: Retention) {
+        while !self.is_replaced() {
             let now_unix_ms = jiff::Timestamp::now().as_millisecond();
             match self.clamp_clock_advance(now_unix_ms).await {
                 Ok(now_unix_ms) => {
                     let kept_small = self.enforce_retention(retention, now_unix_ms);
-                    // Ignore the result: the size check runs forever, so this always ends by
-                    // timeout.
+                    // The timeout is the usual end.
                     let _ = tokio::time::timeout(RETAIN_EVERY, kept_small).await;
                 }
                 Err(error) => {
                     tracing::error!("cannot delete old events from the ledger: {error}");
-                    tokio::time::sleep(RETAIN_EVERY).await;
+                    // This notices a replaced file.
+                    let too_large = self.wait_until_too_large(u64::MAX);
+                    let _ = tokio::time::timeout(RETAIN_EVERY, too_large).await;
                 }
             }
         }
@@ -175,13 +183,12 @@ impl SqlLedger {
             .await
     }
 
-    /// Deletes old and excess events, and does so again whenever the ledger grows too large. Never
-    /// returns.
+    /// Deletes old and excess events, and does so again whenever the ledger grows too large.
     async fn enforce_retention(&self, retention: Retention, now_unix_ms: i64) {
-        loop {
+        while !self.is_replaced() {
             match self.retain(retention, now_unix_ms).await {
                 Ok(0) => self.wait_until_too_large(retention.max_bytes).await,
-                Ok(count) => tracing::info!("deleted {count} old events from the ledger"),
+                Ok(count) => tracing::info!("deleted {count} old entries from the ledger"),
                 Err(error) => {
                     tracing::error!("cannot delete old events from the ledger: {error}");
                     tokio::time::sleep(SIZE_EVERY).await;
@@ -190,10 +197,10 @@ impl SqlLedger {
         }
     }
 
-    /// Waits until the ledger is larger than `max_bytes`.
+    /// Waits until the ledger is larger than `max_bytes`, or was replaced.
     async fn wait_until_too_large(&self, max_bytes: u64) {
         let query = move |sql: &dyn Sql| is_too_large(sql, max_bytes);
-        loop {
+        while !self.is_replaced() {
             tokio::time::sleep(SIZE_EVERY).await;
             if self.read_with(query).await.unwrap_or_default() {
                 return;
@@ -372,9 +379,11 @@ fn check_file_not_replaced(engine: &DatabaseEngine) -> Result<(), LedgerError> {
     };
     match schema::existing(&file.path) {
         Ok(found) if found.ino() == file.inode => Ok(()),
-        Ok(_) | Err(LedgerError::Missing { .. }) => Err(LedgerError::Replaced {
-            path: file.path.clone(),
-        }),
+        Ok(_) | Err(LedgerError::Missing { .. }) => {
+            file.is_replaced.store(true, Ordering::Relaxed);
+            let path = file.path.clone();
+            Err(LedgerError::Replaced { path })
+        }
         Err(error) => Err(error),
     }
 }

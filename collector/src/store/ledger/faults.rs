@@ -115,3 +115,15 @@ pub(super) fn forget_closed(sql: &dyn Sql, cluster: &str, before_unix_ms: i64) -
     }
     Ok(())
 }
+
+/// Deletes up to `count` of the oldest changes, and the closed faults that have no later one. Returns the
+/// number of changes.
+pub(super) fn forget_oldest(sql: &dyn Sql, cluster: &str, count: u64) -> SqlResult<u64> {
+    let first = "SELECT MIN(place) FROM transition WHERE cluster = ?1";
+    let kept_from = number(sql.count(first, params![cluster])? + count);
+
+    let faults = format!("DELETE FROM fault WHERE cluster = ?1 AND place < ?2 AND NOT {OPEN}");
+    sql.execute(&faults, params![cluster, kept_from])?;
+    let changes = "DELETE FROM transition WHERE cluster = ?1 AND place < ?2 RETURNING place";
+    Ok(sql.query(changes, params![cluster, kept_from])?.len() as u64)
+}

@@ -94,7 +94,7 @@ pub enum LedgerError {
     #[error("the ledger {} is missing or empty: {RECOVERY}", path.display())]
     Missing { path: PathBuf },
     #[error(
-        "the ledger {} was deleted, emptied or replaced while the collector ran: restart the collector",
+        "the ledger {} was deleted, emptied or replaced while the collector ran",
         path.display()
     )]
     Replaced { path: PathBuf },

@@ -17,6 +17,18 @@ const KEPT_DECISIONS: u64 = 100_000;
 const MAX_REMOVED_AT_ONCE: u64 = 5_000;
 /// The storage overhead of an event, in addition to its body.
 const ROW_BYTES: u64 = 100;
+/// The usual size of a change of a problem, with its share of the problem's record.
+const CHANGE_BYTES: u64 = 2_000;
+/// The size limit leaves this many of a cluster's newest changes.
+const KEPT_CHANGES: u64 = 1_000;
+/// Each cluster, the bytes of its events, and the most changes of problems that it can have. Counting those
+/// would read them all, every few seconds.
+const SIZES: &str = "
+    SELECT cluster,
+        (SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share WHERE cluster = head.cluster),
+        (SELECT MAX(place) FROM transition WHERE cluster = head.cluster) + 1
+            - (SELECT MIN(place) FROM transition WHERE cluster = head.cluster)
+    FROM head";
 /// The most that the clock is trusted to advance between two hourly retention runs.
 const MAX_CLOCK_ADVANCE_MS: i64 = 86_400_000;
 
@@ -25,8 +37,7 @@ const MAX_CLOCK_ADVANCE_MS: i64 = 86_400_000;
 pub struct Retention {
     pub max_age: Duration,
     pub max_events: u64,
-    /// The size limit for all clusters together. Problem changes count towards it, but only events
-    /// are deleted to meet it.
+    /// The size limit for all clusters together. Events and the history of problems are deleted to meet it.
     pub max_bytes: u64,
 }
 
@@ -113,21 +124,30 @@ pub(super) fn delete_expired_batch(
     Ok(too_old + too_many)
 }
 
-/// If the ledger is too large, deletes events of the largest node in the largest cluster.
+/// If the ledger is too large, shortens what takes the most room: the events of a cluster, at its largest
+/// node, or a cluster's history of problems.
 pub(super) fn shrink_if_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<u64> {
     if !is_too_large(sql, max_bytes)? {
         return Ok(0);
     }
-    let largest =
-        "SELECT cluster FROM event_share GROUP BY cluster ORDER BY SUM(bytes) DESC LIMIT 1";
-    let Some(row) = sql.query(largest, &[])?.pop() else {
-        return Ok(0);
-    };
-    let cluster: String = row.get(0)?;
-    if !sql.can_write_cluster(&cluster)? {
-        return Ok(0);
+
+    let mut largest = None;
+    for row in sql.query(SIZES, &[])? {
+        let (cluster, event_bytes): (String, _) = (row.get(0)?, row.count(1)?);
+        let spare_changes = row.count(2)?.saturating_sub(KEPT_CHANGES);
+        largest = largest
+            .max(Some((event_bytes, cluster.clone(), 0)))
+            .max(Some((spare_changes * CHANGE_BYTES, cluster, spare_changes)));
     }
-    delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE)
+
+    match largest {
+        Some((_, cluster, _)) if !sql.can_write_cluster(&cluster)? => Ok(0),
+        Some((_, cluster, 0)) => delete_oldest_events(sql, &cluster, "bytes", MAX_REMOVED_AT_ONCE),
+        Some((_, cluster, spare)) => {
+            super::faults::forget_oldest(sql, &cluster, spare.min(MAX_REMOVED_AT_ONCE))
+        }
+        None => Ok(0),
+    }
 }
 
 /// Deletes the oldest events of the node with the highest value in `column` of `event_share`.
@@ -197,9 +217,13 @@ pub(super) fn clamp_clock_advance(sql: &dyn Sql, now_unix_ms: i64) -> SqlResult<
 
 /// Whether all clusters together use more than `max_bytes`.
 pub(super) fn is_too_large(sql: &dyn Sql, max_bytes: u64) -> SqlResult<bool> {
-    let used_bytes = match sql.used_bytes()? {
-        Some(bytes) => bytes,
-        None => sql.count("SELECT CAST(SUM(bytes) AS BIGINT) FROM event_share", &[])?,
-    };
+    if let Some(used_bytes) = sql.used_bytes()? {
+        return Ok(used_bytes > max_bytes);
+    }
+
+    let mut used_bytes = 0;
+    for row in sql.query(SIZES, &[])? {
+        used_bytes += row.count(1)? + row.count(2)? * CHANGE_BYTES;
+    }
     Ok(used_bytes > max_bytes)
 }

@@ -2,7 +2,8 @@
 //!
 //! Opening is retried, because a disk can gain space or become writable. A missing file is never
 //! created here, and a damaged one is checked again only after it has changed: a person must decide
-//! what to do. The same goes for a file from a newer version.
+//! what to do. The same goes for a file from a newer version. A file that replaces the open one, as
+//! after `reset-ledger`, is opened in its place.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -94,7 +95,7 @@ impl LedgerStore {
     pub async fn retain_for_ever(&self, retention: Retention) {
         loop {
             match self.get_or_reopen().await {
-                Ok(file) => file.retain_for_ever(retention).await,
+                Ok(file) => file.retain_until_replaced(retention).await,
                 Err(_) => tokio::time::sleep(RETRY_EVERY).await,
             }
         }
@@ -116,6 +117,10 @@ impl LedgerStore {
     /// Returns the open ledger. If it is closed, first tries to open it again when a retry is due.
     async fn get_or_reopen(&self) -> Result<Arc<SqlLedger>, LedgerError> {
         let mut state = self.state.lock().await;
+        if matches!(&*state, StoreState::Open(file) if file.is_replaced()) {
+            *state = state_after_opening(&self.path, open(&self.path).await);
+            self.set_can_write(matches!(&*state, StoreState::Open(_)));
+        }
         if let StoreState::Closed {
             retry_at, rejected, ..
         } = &mut *state
@@ -348,6 +353,8 @@ mod tests {
             std::fs::remove_file(&path).unwrap();
             let error = store.snapshot(&cluster).await.unwrap_err();
             assert!(matches!(error, LedgerError::Replaced { .. }), "{error}");
+            let error = retry().await.unwrap_err().to_string();
+            assert!(error.ends_with(crate::store::ledger::RECOVERY), "{error}");
         }
     }
 }

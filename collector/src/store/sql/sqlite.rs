@@ -1,6 +1,7 @@
 //! One SQLite file: one connection writes, and each reader opens its own.
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ pub(crate) struct SqliteFile {
     /// The inode of the file that `writer` has open.
     pub(crate) inode: u64,
     pub(crate) writer: Mutex<Connection>,
+    /// Whether `path` was found to be another file now, or none.
+    pub(crate) is_replaced: AtomicBool,
 }
 
 impl SqliteFile {

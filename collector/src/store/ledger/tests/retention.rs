@@ -57,6 +57,29 @@ async fn size_limit_trims_the_largest_cluster() {
 }
 
 #[tokio::test]
+async fn size_limit_trims_the_history_of_problems() {
+    let dir = tempfile::tempdir().unwrap();
+    let ledger = new_ledger(dir.path());
+    let mut all = vec![opened(1)];
+    all.extend((2..=800).flat_map(|id| [opened(id), closed(id)]));
+    ledger
+        .append(&cluster(1), Revision(0), 1, steps(1, all))
+        .await;
+    let few = decision(2, vec![event("pve-01", 1, 5)]);
+    ledger.append(&cluster(1), Revision(1), 1, few).await;
+
+    let small = Retention {
+        max_bytes: 1,
+        ..Retention::default()
+    };
+    assert_eq!(ledger.retain(small, 10).await.unwrap(), 599);
+    assert_eq!(numbers(&ledger, &wanted(0, None)).await.len(), 1);
+    let kept = ledger.snapshot(&cluster(1)).await.unwrap().kept.problems;
+    assert_eq!((kept.open().count(), kept.last()), (1, 800));
+    assert!(kept.closed().all(|fault| fault.id > 300));
+}
+
+#[tokio::test]
 async fn old_problems_are_deleted_without_reusing_numbers() {
     let dir = tempfile::tempdir().unwrap();
     let ledger = new_ledger(dir.path());
