@@ -51,7 +51,7 @@ pub(super) fn store_status_or_redirect(
         && placement
             .clusters
             .values()
-            .all(|placed| placed.decider.is_empty())
+            .all(|placed| placed.decider.is_empty() && !placed.is_own)
     {
         return Err(Status::unavailable(format!(
             "this member waits for its store: {why}"

@@ -182,7 +182,7 @@ impl AgentStream {
         let mut greeting = hello::check(first, &self.cluster, &self.node)?;
         let keeper = self
             .keepers
-            .keeper_or_live_decider(&self.cluster)
+            .keeper_or_live_decider(&self.cluster, &self.node)
             .await
             .map_err(Status::from)?;
 

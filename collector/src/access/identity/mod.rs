@@ -19,6 +19,7 @@ pub(crate) mod password;
 mod reserve;
 mod revocation;
 mod root;
+pub(crate) mod set_back;
 pub(crate) mod store;
 pub mod token;
 

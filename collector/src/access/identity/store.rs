@@ -7,12 +7,13 @@
 use std::fs::File;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 
 use super::member::Membership;
-use super::{CACHE, DatabaseContext as _, IdentityError, random, reserve};
+use super::{CACHE, DatabaseContext as _, IdentityError, reserve, set_back};
 use crate::store::ledger::sqlite_schema;
 use crate::store::sql::DATABASE;
 use crate::store::sql::parameter::params;
@@ -40,6 +41,8 @@ pub(super) struct IdentityStore {
     /// A separate connection, so that certificate lookups do not wait for a writer.
     reader: OpenFile,
     cache: OpenFile,
+    /// Whether the database is older than the cache, and could not be repaired yet.
+    is_set_back: AtomicBool,
 }
 
 impl IdentityStore {
@@ -65,13 +68,22 @@ impl IdentityStore {
             _ => {}
         }
 
-        Ok(Self {
+        let store = Self {
             state_dir: state_dir.to_owned(),
             membership,
+            is_set_back: AtomicBool::new(false),
             writer: OpenFile::new(&database, open_database),
             reader,
             cache: OpenFile::new(&cache, open_cache),
-        })
+        };
+        // A standalone collector reads the database itself, so it must know before its first handshake.
+        if store.membership.is_none()
+            && let Ok(Ok(stored)) = store.reader.transaction(SqlAccess::Read, Version::read)
+            && store.newer_cache(&stored).is_some()
+        {
+            drop(store.repair());
+        }
+        Ok(store)
     }
 
     /// Runs a query, always on SQLite.
@@ -80,7 +92,7 @@ impl IdentityStore {
         query: impl Fn(&dyn Sql) -> Result<T, IdentityError>,
     ) -> Result<T, IdentityError> {
         let cached = || self.cache.transaction(SqlAccess::Read, &query)?;
-        if self.membership.is_some() {
+        if self.membership.is_some() || self.is_set_back.load(Ordering::Relaxed) {
             return cached();
         }
 
@@ -121,10 +133,14 @@ impl IdentityStore {
         check_format(stored.format)?;
 
         match open_cache(&self.cache.path).and_then(|cache| Version::read(&cache)) {
-            Ok(cached) if cached == stored => return Ok(()),
+            Ok(cached) if cached == stored => {
+                self.is_set_back.store(false, Ordering::Relaxed);
+                return Ok(());
+            }
             Ok(cached) if cached.collector != stored.collector => {
                 return Err(IdentityError::OtherCollector);
             }
+            Ok(cached) if set_back::is_later(cached.stamp, stored.stamp) => return self.repair(),
             _ => {}
         }
 
@@ -133,14 +149,44 @@ impl IdentityStore {
         self.save_cache(copy.doing("copying the identities")?)
     }
 
+    /// Returns the cache if it has changes that the database lacks.
+    fn newer_cache(&self, stored: &Version) -> Option<Connection> {
+        let cache = open_cache(&self.cache.path).ok()?;
+        let cached = Version::read(&cache).ok()?;
+        let is_comparable =
+            (cached.format, &cached.collector) == (stored.format, &stored.collector);
+        (is_comparable && set_back::is_later(cached.stamp, stored.stamp)).then_some(cache)
+    }
+
+    /// Repairs a database that seems older than the cache. Until that succeeds, the cache serves.
+    fn repair(&self) -> Result<(), IdentityError> {
+        self.is_set_back.store(true, Ordering::Relaxed);
+        self.transaction(SqlAccess::Write, |sql| self.lock_and_repair(sql))??;
+        self.is_set_back.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Begins a change. Only under the lock is a newer cache certain not to come from a concurrent change.
+    fn lock_and_repair(&self, sql: &dyn Sql) -> Result<(), IdentityError> {
+        // The lock on this row makes the writers on PostgreSQL take turns.
+        sql.execute("UPDATE collector SET stamp = stamp", &[])
+            .doing("beginning a change")?;
+        let stored = Version::read(sql)?;
+        check_format(stored.format)?;
+
+        match self.newer_cache(&stored) {
+            Some(cache) => set_back::repair(sql, &cache, &self.state_dir),
+            None => Ok(()),
+        }
+    }
+
     fn write_database<T, E: From<IdentityError>>(
         &self,
         work: impl FnOnce(&dyn Sql) -> Result<T, E>,
     ) -> Result<T, E> {
         self.transaction(SqlAccess::Write, |sql| {
-            // This comes first, because its row lock makes the writers on PostgreSQL take turns.
+            self.lock_and_repair(sql)?;
             renew_stamp(sql)?;
-            check_format(sql.format().doing("reading the format")?)?;
             if let Some(membership) = &self.membership {
                 membership.check_not_removed(sql)?;
             }
@@ -206,9 +252,9 @@ impl Version {
     }
 }
 
-/// Marks the identities as changed. A counter could repeat after the database was set back.
+/// Marks the identities as changed.
 pub(super) fn renew_stamp(sql: &dyn Sql) -> Result<(), IdentityError> {
-    let stamp = i64::from_be_bytes(random()?);
+    let stamp = set_back::next_stamp(Version::read(sql)?.stamp)?;
     sql.execute("UPDATE collector SET stamp = ?1", params![stamp])
         .doing("beginning a change")
 }

@@ -43,6 +43,10 @@ pub use health::cluster::Now;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct StreamId(pub u64);
 
+/// The epoch of a member that stands in for a cluster's owner. Every owner's is higher, so the ledger
+/// refuses what it writes.
+pub(crate) const STAND_IN_EPOCH: u64 = 0;
+
 /// This collector's identity and epochs for a cluster.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectorRole {

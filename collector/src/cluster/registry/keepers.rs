@@ -1,5 +1,6 @@
 //! The registry of keepers: one task per cluster that owns its state, started on first use.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use tokio::sync::{Mutex, RwLock, Semaphore, watch};
 use tokio::time::{Instant, timeout};
 use tonic::Status;
 
-use super::placement::ClusterPlacement;
+use super::placement::{ClusterPlacement, Outage};
 use crate::access::identity::member::CollectorMember;
 use crate::cluster::declarations::Declarations;
 use crate::cluster::keeper::handle::ClustersWithPendingAlerts;
@@ -57,6 +58,10 @@ impl From<KeepersError> for Status {
 /// How long to wait for a live collector to be in charge of a cluster. Long enough for a takeover
 /// from a dead one.
 const DECIDER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long an agent gets to find the member that was upgraded. That one takes a cluster after 10 s.
+const FINDS_UPGRADED_WITHIN: Duration = Duration::from_secs(30);
+/// An agent that was sent away and stays away for this long has found another member.
+const SENT_AWAY_FOR: Duration = Duration::from_secs(120);
 const SPREAD_MS: u64 = 10_000;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -84,6 +89,8 @@ pub struct Keepers {
     moves: watch::Sender<()>,
     /// The clusters whose agents were sent to another member.
     redirected: Mutex<BTreeSet<ClusterId>>,
+    /// When each agent was first sent away because this member has neither its cluster nor the store.
+    sent_away: Mutex<BTreeMap<(ClusterId, NodeName), Instant>>,
     /// Signals that a collector was added to or removed from the group.
     other_members: watch::Sender<()>,
     /// The handle to each running cluster. Not behind a mutex: if thousands of agents connected at
@@ -126,6 +133,7 @@ impl Keepers {
             tick_permits: Arc::new(Semaphore::new(TICKS_PER_ROUND)),
             moves: watch::Sender::default(),
             redirected: Mutex::default(),
+            sent_away: Mutex::default(),
             other_members: watch::Sender::default(),
             keepers: RwLock::new(BTreeMap::new()),
             newest_backup: watch::channel(None).0,
@@ -274,17 +282,25 @@ impl Keepers {
 
     /// Returns the cluster's keeper for a connecting agent, or an error that redirects the agent to
     /// a member that held the cluster's lock after it connected.
+    ///
+    /// Without the store, nobody can take a lock. So this member stands in if the agent finds no
+    /// owner: an alert twice is better than none.
     pub(crate) async fn keeper_or_live_decider(
         &self,
         cluster: &ClusterId,
+        node: &NodeName,
     ) -> Result<Keeper, KeepersError> {
         if let Some(placement) = &self.placement {
             let connected_at = Instant::now();
             let mut placements = placement.subscribe();
             let settled = placements.wait_for(|now| {
-                now.store_error.is_some() || now.has_live_decider(cluster, connected_at)
+                now.outage.is_some() || now.has_live_decider(cluster, connected_at)
             });
             drop(timeout(DECIDER_TIMEOUT, settled).await);
+        }
+        if self.must_stand_in(cluster, node).await {
+            tracing::warn!(%cluster, "standing in without the store");
+            self.place(|placement| placement.stand_in(cluster)).await;
         }
 
         let keeper = self.keeper(cluster).await;
@@ -292,6 +308,34 @@ impl Keepers {
             self.redirected.lock().await.insert(cluster.clone());
         }
         keeper
+    }
+
+    /// Whether the store is away, and this agent has had its chance to find the cluster's owner.
+    async fn must_stand_in(&self, cluster: &ClusterId, node: &NodeName) -> bool {
+        let Some(placement) = self
+            .placement()
+            .filter(|it| it.own_epoch(cluster).is_none())
+        else {
+            return false;
+        };
+        let chance = match placement.outage {
+            Some(Outage::Failed) => Duration::ZERO,
+            Some(Outage::NewerFormat) => FINDS_UPGRADED_WITHIN,
+            // A store that hangs has not failed yet.
+            None if placement.store_error.is_some() => Duration::ZERO,
+            None => return false,
+        };
+
+        // An agent that is sent away tries all other members before it returns.
+        let mut sent_away = self.sent_away.lock().await;
+        sent_away.retain(|_, at| at.elapsed() < SENT_AWAY_FOR);
+        match sent_away.entry((cluster.clone(), node.clone())) {
+            Entry::Occupied(first) => first.get().elapsed() >= chance,
+            Entry::Vacant(first) => {
+                first.insert(Instant::now());
+                false
+            }
+        }
     }
 
     /// Returns the clusters whose agents were sent to another member since the last call.

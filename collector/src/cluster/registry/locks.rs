@@ -49,6 +49,10 @@ impl Locks {
         self.of_member(member) != Holder::Nobody
     }
 
+    pub(super) fn is_outdated(&self, member: &str) -> bool {
+        self.holder(&outdated_lock(member)) != Holder::Nobody
+    }
+
     fn holder(&self, name: &str) -> Holder {
         match self.0.get(&lock_key(name)) {
             None => Holder::Nobody,
@@ -60,6 +64,20 @@ impl Locks {
 
 fn member_lock(member: &str) -> String {
     format!("member {member}")
+}
+
+fn outdated_lock(member: &str) -> String {
+    format!("outdated member {member}")
+}
+
+/// Frees a member's clusters and its own lock. Another lock tells the newer members that it is not down.
+pub(super) fn wait_for_upgrade(sql: &dyn Sql, member: &str) -> SqlResult<()> {
+    let name = outdated_lock(member);
+    if Locks::read(sql)?.holder(&name) != Holder::This {
+        sql.execute("SELECT pg_advisory_unlock_all()::text", &[])?;
+        try_lock(sql, &name)?;
+    }
+    Ok(())
 }
 
 /// Takes a member's own lock. Returns `false` if another session has it.

@@ -2,8 +2,8 @@
 //! [lock](super::locks).
 //!
 //! Once a second each member looks at the locks, and takes free ones. A member that cannot reach
-//! PostgreSQL changes nothing: it goes on alerting for its clusters, and takes no others. Clocks
-//! only decide when a lock is tried or released.
+//! PostgreSQL goes on alerting for its clusters, and for those whose agents find no other member
+//! ([`Keepers::keeper_or_live_decider`]). Clocks only decide when a lock is tried or released.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::keepers::Keepers;
 use super::locks::{self, Holder, Locks, Owner};
-use super::placement::{ClusterPlacement, MemberState, PlacedCluster};
+use super::placement::{ClusterPlacement, MemberState, Outage, PlacedCluster};
 use crate::access::identity::node::KnownCluster;
 use crate::access::identity::{Identities, IdentityError};
 use crate::store::ledger::store::LedgerStore;
@@ -76,12 +76,11 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: Arc<Keepers>, ledg
             Err(error) => {
                 let why = error_chain(error.as_ref());
                 if !was_away {
-                    tracing::error!(
-                        "cannot use the store: {why}; this member only sends alerts, for the clusters that it has"
-                    );
+                    tracing::error!("cannot use the store: {why}; this member only sends alerts");
                 }
+                let outage = outage_of(error);
                 keepers
-                    .place(|placement| placement.store_error = Some(why))
+                    .place(|placement| placement.begin_outage(outage, why))
                     .await;
             }
         }
@@ -89,6 +88,13 @@ pub(crate) async fn run(identities: Arc<Identities>, keepers: Arc<Keepers>, ledg
 
         sleep(EVERY).await;
         ownership.note_agents(&keepers).await;
+    }
+}
+
+fn outage_of(error: &anyhow::Error) -> Outage {
+    match error.downcast_ref() {
+        Some(IdentityError::Format { .. }) => Outage::NewerFormat,
+        _ => Outage::Failed,
     }
 }
 
@@ -124,7 +130,13 @@ impl Ownership {
             // A member that may have missed a revocation must not hold any lock.
             Err(error) => Err(error.into()),
         };
-        let placed = placed.inspect_err(|_| store.end_session())?;
+        let placed = placed.inspect_err(|error| {
+            if outage_of(error) == Outage::Failed {
+                return store.end_session();
+            }
+            // If this fails, the session has ended, and with it all locks.
+            drop(store.in_session(|sql| locks::wait_for_upgrade(sql, own)));
+        })?;
 
         // Only a round that succeeds keeps the locks that it took.
         for (id, cluster) in &placed.clusters {
@@ -160,9 +172,12 @@ impl Ownership {
             ..ClusterPlacement::default()
         };
         for member in members {
-            let is_alive = member.name == own || locks.is_running(&member.name);
-            next.members
-                .insert(member.name.clone(), MemberState { member, is_alive });
+            let state = MemberState {
+                is_alive: member.name == own || locks.is_running(&member.name),
+                is_outdated: locks.is_outdated(&member.name),
+                member,
+            };
+            next.members.insert(state.member.name.clone(), state);
         }
 
         // Each member takes no more than its share, which spreads the load. While a cluster is

@@ -8,6 +8,15 @@ use proto::v1;
 use tokio::time::Instant;
 
 use crate::access::identity::member::CollectorMember;
+use crate::cluster::keeper::STAND_IN_EPOCH;
+
+/// Why a member cannot use its store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Outage {
+    Failed,
+    /// Another member was upgraded, and has converted it.
+    NewerFormat,
+}
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClusterPlacement {
@@ -17,6 +26,8 @@ pub(crate) struct ClusterPlacement {
     pub(crate) clusters: BTreeMap<ClusterId, PlacedCluster>,
     /// The error, if the store is unavailable. The other fields then date from before the error.
     pub(crate) store_error: Option<String>,
+    /// `None` also until the store's first answer.
+    pub(crate) outage: Option<Outage>,
     /// The locks and the identities were read after this instant.
     pub(crate) read_at: Option<Instant>,
     /// PostgreSQL's `synchronous_standby_names`.
@@ -28,6 +39,8 @@ pub(crate) struct MemberState {
     pub(crate) member: CollectorMember,
     /// Whether it holds its own lock.
     pub(crate) is_alive: bool,
+    /// Whether it runs, but is too old for the store.
+    pub(crate) is_outdated: bool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -46,6 +59,26 @@ impl ClusterPlacement {
     pub(crate) fn own_epoch(&self, cluster: &ClusterId) -> Option<u64> {
         let placed = self.clusters.get(cluster)?;
         placed.is_own.then_some(placed.epoch)
+    }
+
+    /// Takes a cluster without its lock, until the store is back.
+    pub(super) fn stand_in(&mut self, cluster: &ClusterId) {
+        let placed = self.clusters.entry(cluster.clone()).or_default();
+        // The store can have come back just now.
+        if !placed.is_own && self.store_error.is_some() {
+            (placed.epoch, placed.is_own) = (STAND_IN_EPOCH, true);
+            placed.decider.clone_from(&self.own);
+        }
+    }
+
+    /// Records that the store cannot be used. The clusters stay, unless a newer member can have them.
+    pub(super) fn begin_outage(&mut self, outage: Outage, why: String) {
+        if outage == Outage::NewerFormat && self.outage != Some(outage) {
+            for placed in self.clusters.values_mut() {
+                (placed.decider, placed.is_own) = (String::new(), false);
+            }
+        }
+        (self.outage, self.store_error) = (Some(outage), Some(why));
     }
 
     /// Returns the collector in charge of the cluster, unless it is this one.

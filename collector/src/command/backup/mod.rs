@@ -107,7 +107,9 @@ pub(crate) fn restore(args: &Restore) -> anyhow::Result<()> {
     }
     print(format!(
         "Restored {} from {}. Make sure that the original collector is stopped, then run `systemctl start \
-         quorate-collector`.\nEvents and decisions since the backup are not restored. Nodes with a newer \
+         quorate-collector`.\nAll that happened since the backup is lost. Keys that were revoked since then work \
+         again: look at `quorate-collector node list` and `operator list`, and revoke them once more. Later \
+         maintenances and mutes are forgotten: ask whether anybody is working on a node.\nNodes with a newer \
          certificate join again within minutes; if one does not, see `journalctl -u quorate-agent` there.",
         config.state_dir.display(),
         args.file.display()

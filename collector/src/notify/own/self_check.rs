@@ -14,10 +14,11 @@ use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::sleep;
 
 use super::collector_watch::{CollectorWatch, ID_PREFIX, WatchInput};
+use crate::access::identity::set_back::SetBackNews;
 use crate::cluster::keeper::handle::CollectorClock;
 use crate::cluster::keeper::view::ClusterView;
 use crate::cluster::registry::keepers::Keepers;
-use crate::cluster::registry::placement::ClusterPlacement;
+use crate::cluster::registry::placement::{ClusterPlacement, Outage};
 use crate::notify::health::DeliveryHealth;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -54,9 +55,14 @@ impl SelfCheck {
             RandomState::new().hash_one(()),
         ));
 
-        let clock = CollectorClock::start();
+        let (clock, mut set_back) = (CollectorClock::start(), SetBackNews::default());
         loop {
-            self.update(name.trim_end(), &id, &clock).await;
+            let was_set_back = match state_dir {
+                Some(dir) => set_back.is_news(dir).await,
+                None => false,
+            };
+            self.update(name.trim_end(), &id, &clock, was_set_back)
+                .await;
 
             if let Some(file) = &mut file {
                 let json = own.borrow().to_json();
@@ -67,11 +73,14 @@ impl SelfCheck {
     }
 
     /// Checks the collector once, and publishes its open problems and any new alerts about them.
-    async fn update(&self, name: &str, id: &str, clock: &CollectorClock) {
+    async fn update(&self, name: &str, id: &str, clock: &CollectorClock, was_set_back: bool) {
         let views = self.keepers.views().await;
         let (placement, policy) = (self.keepers.placement(), self.policy());
         let input = WatchInput {
-            record: &self.collector_record(&views, placement.as_deref(), &policy),
+            record: &CollectorRecord {
+                was_set_back,
+                ..self.collector_record(&views, placement.as_deref(), &policy)
+            },
             is_first_member: placement.as_deref().is_none_or(is_first_live_member),
             policy: &policy,
             name,
@@ -131,9 +140,15 @@ impl SelfCheck {
                 clusters.extend([id.as_str(), &placed.name]);
             }
             for (name, member) in &placement.members {
-                if !member.is_alive {
+                if member.is_outdated {
+                    record.members_outdated.insert(name.clone());
+                } else if !member.is_alive {
                     record.members_down.insert(name.clone());
                 }
+            }
+            // The upgraded members do the work, and name this one.
+            if placement.outage == Some(Outage::NewerFormat) && views.is_empty() {
+                record.store_error = None;
             }
         }
         record.has_clusters = !clusters.is_empty();
@@ -224,6 +239,7 @@ mod tests {
     fn only_first_live_member_reports_a_dead_one() {
         let member = |name: &str| {
             let state = MemberState {
+                is_outdated: false,
                 member: CollectorMember {
                     name: name.to_owned(),
                     addresses: Vec::new(),

@@ -15,6 +15,9 @@ pub struct Monitoring {
     pub departed: BTreeSet<NodeName>,
     /// One sentence for each file, token or backup that needs renewal. They can name people.
     pub reminders: Vec<String>,
+    /// Whether this collector only stands in for the cluster's owner. A node that is silent here can be
+    /// reporting to another one.
+    pub is_stand_in: bool,
     /// The parts that all clusters share. They are judged once, in a cluster without nodes, and are
     /// `None` in every real one.
     pub collector: Option<CollectorRecord>,
@@ -78,6 +81,10 @@ pub struct CollectorRecord {
     pub store_error: Option<String>,
     /// The members that are down. Only the store knows them.
     pub members_down: BTreeSet<String>,
+    /// The members that wait for their upgrade, because another one has converted the store.
+    pub members_outdated: BTreeSet<String>,
+    /// Whether the store has just turned out to be older than the cached identities.
+    pub was_set_back: bool,
     pub has_reload_failed: bool,
     /// Whether the collector started with keys or names in its configuration that it does not know.
     pub has_ignored_settings: bool,

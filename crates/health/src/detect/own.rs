@@ -53,6 +53,15 @@ pub(super) fn detect(world: &World<'_>, faults: &mut Vec<Fault>) {
     for name in &collector.members_down {
         add(CollectorPart::Member(name.clone()), OwnFault::MemberDown);
     }
+    for name in &collector.members_outdated {
+        add(
+            CollectorPart::Member(name.clone()),
+            OwnFault::MemberOutdated,
+        );
+    }
+    if collector.was_set_back {
+        add(CollectorPart::History, OwnFault::SetBack);
+    }
     if collector.has_reload_failed {
         add(CollectorPart::Configuration, OwnFault::ReloadFailed);
     } else if collector.has_ignored_settings {

@@ -97,6 +97,10 @@ fn silent_agents(world: &World<'_>, faults: &mut Vec<Fault>) {
         return;
     }
 
+    if world.cluster.monitoring.is_stand_in {
+        return;
+    }
+
     for name in all {
         let is_alone = world.cluster.nodes.len() == 1 && is_unseen(name);
         if is_alone || world.presence(name).standing == Standing::AgentSilent {

@@ -83,6 +83,8 @@ pub enum Element {
 pub enum CollectorPart {
     /// The ledger, on SQLite or on PostgreSQL.
     Store,
+    /// What the store has held.
+    History,
     /// One of the collectors that share a store.
     Member(String),
     Configuration,
@@ -100,6 +102,7 @@ impl fmt::Display for CollectorPart {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Store => f.write_str("the store"),
+            Self::History => f.write_str("the store's history"),
             Self::Member(name) => write!(f, "member {name}"),
             Self::Configuration => f.write_str("the configuration"),
             Self::Route(pattern) => write!(f, "route for {pattern}"),

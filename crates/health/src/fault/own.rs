@@ -13,6 +13,7 @@ crate::rules! {
     KEY_COPIED: "node-key-copied", Agent, IfItLasts, NeverExpected, BINDING, "its key was revoked, or the second machine has stopped using it";
     AGENT_PROBLEM: "agent-problem", Agent, WeakPoint, NeverExpected, BINDING, "it is in order again";
     COLLECTOR_STORE: "collector-store", Collector, IfItLasts, NeverExpected, BINDING, "it works again";
+    COLLECTOR_SET_BACK: "collector-set-back", Collector, AtOnce, NeverExpected, BINDING, "it goes on from the older state";
     COLLECTOR_MEMBER: "collector-member", Collector, IfItLasts, NeverExpected, BINDING, "it is no longer missing";
     COLLECTOR_CONFIG: "collector-config", Collector, IfItLasts, NeverExpected, BINDING, "it is in order again";
     COLLECTOR_RECEIVER: "collector-receiver", Collector, IfItLasts, NeverExpected, BINDING, "deliveries stopped failing";
@@ -34,7 +35,10 @@ pub enum OwnFault {
     StoreFails {
         why: String,
     },
+    /// The store is older than it has been, as after the restore of a dump.
+    SetBack,
     MemberDown,
+    MemberOutdated,
     /// The error itself is left out, because it can quote a secret from the file.
     ReloadFailed,
     SettingsIgnored,
@@ -56,21 +60,24 @@ impl OwnFault {
             Self::KeyCopied => KEY_COPIED,
             Self::Agent(_) | Self::Departed => AGENT_PROBLEM,
             Self::StoreFails { .. } => COLLECTOR_STORE,
+            Self::SetBack => COLLECTOR_SET_BACK,
             Self::MemberDown => COLLECTOR_MEMBER,
             Self::ReloadFailed | Self::SettingsIgnored | Self::RouteUnmatched(_) => {
                 COLLECTOR_CONFIG
             }
             Self::Receiver(_) => COLLECTOR_RECEIVER,
-            Self::Outdated(_) | Self::Renewals(_) => COLLECTOR_UPKEEP,
+            Self::Outdated(_) | Self::MemberOutdated | Self::Renewals(_) => COLLECTOR_UPKEEP,
             Self::Panicked { .. } => COLLECTOR_BUG,
         }
     }
 
     pub(super) fn effect(&self) -> Effect {
         match self {
-            Self::Agent(_) | Self::Departed | Self::Outdated(_) | Self::Renewals(_) => {
-                Effect::Minor
-            }
+            Self::Agent(_)
+            | Self::Departed
+            | Self::Outdated(_)
+            | Self::MemberOutdated
+            | Self::Renewals(_) => Effect::Minor,
             Self::KeyCopied => Effect::Impairs,
             _ => Effect::Breaks,
         }
@@ -87,7 +94,7 @@ impl OwnFault {
 
     pub(super) fn delay(&self) -> Delay {
         match self {
-            Self::KeyCopied => Delay::AT_ONCE,
+            Self::KeyCopied | Self::SetBack => Delay::AT_ONCE,
             // A backup or a snapshot can stall the store's disk for 20 s.
             Self::StoreFails { .. } => Delay::LASTING,
             Self::MemberDown => Delay::timer(REBOOT_MS),

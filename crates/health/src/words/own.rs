@@ -19,6 +19,10 @@ pub(super) fn describe(at: &Element, kind: &OwnFault) -> Words {
         OwnFault::Departed => Words::new(format!("{at} still reports, but its node has left the nodelist"))
             .look(format!("If {node} was removed, stop its agent. If not, put it back into /etc/pve/corosync.conf.")),
         OwnFault::StoreFails { why } => Words::failed("the collector cannot use its store", why).read("the collector", "journalctl -u quorate-collector -n 30"),
+        OwnFault::SetBack => Words::new("the collector's database went back in time: recent maintenances, mutes and history can be lost")
+            .look("Before you reboot a node, ask whether anybody is working on another. Revoked keys stay revoked."),
+        OwnFault::MemberOutdated => Words::new(format!("{at} is older than the other members, and takes no cluster"))
+            .look("Upgrade quorate-collector there."),
         OwnFault::MemberDown => Words::new(format!("{at} is down or cannot reach the store"))
             .read("that member", "journalctl -u quorate-collector -n 30"),
         OwnFault::ReloadFailed => Words::new("the collector could not reload its configuration")
@@ -69,7 +73,7 @@ fn agent(node: &str, record: &AgentRecord) -> Words {
     if let Some(number) = record.reused_event {
         troubles.push((
             format!("it reuses event number {number}, so new events look like duplicates"),
-            format!("Remove the agent's spool on {node}: it was restored or copied."),
+            format!("Upgrade the agent on {node}: it then starts a new spool by itself."),
         ));
     }
     if record.is_unanswered {

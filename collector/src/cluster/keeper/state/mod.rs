@@ -30,7 +30,7 @@ use super::questions::{Answered, PendingQuestions};
 use super::refusal::StreamRefusal;
 use super::rule_engine::RuleEngine;
 use super::view::{ClusterView, NodeView, TooLarge};
-use super::{CollectorRole, Now, SILENT_STREAM_ENDS_MS, StreamId};
+use super::{CollectorRole, Now, SILENT_STREAM_ENDS_MS, STAND_IN_EPOCH, StreamId};
 use crate::cluster::declarations::Declarations;
 use crate::cluster::rival::Claim;
 use crate::store::ledger::Snapshot;
@@ -133,6 +133,7 @@ impl KeeperState {
     /// Called at startup.
     pub fn declare(&mut self, declared: Declarations) {
         self.rules = RuleEngine::new(declared);
+        self.rules.cluster.monitoring.is_stand_in = self.own.member_epoch == Some(STAND_IN_EPOCH);
     }
 
     /// Marks a node as enrolled, undoing `revoked`. Called at the start and for each enrolment.

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use quorate_collector::access::identity::CACHE;
 use quorate_collector::access::permission::refusal::RefusalReason;
-use quorate_tests::TIMEOUT;
+use quorate_tests::{TIMEOUT, collector_binary};
 
-use super::text;
+use super::{json, text};
 use failover::MemberFault;
 use site::{MemberSite, TAKEOVER_WITHIN, wait};
 
@@ -77,24 +77,104 @@ fn owner_without_database_alerts_and_grants_nothing() {
     site.wait_for_agents(1 - cut);
 }
 
-#[test]
-#[ignore = "long: needs root"]
-fn nobody_takes_over_without_the_database() {
-    let mut site = MemberSite::build(2);
-    let dead = site.owner();
-    let living = 1 - dead;
-    site.postgres.run("crash 1").unwrap();
-    site.kill(dead);
-
-    let check = site.ask(living, &["check", "pve-02"]);
+/// Switches a node off, which a member without its database must report. It grants nothing until that is back.
+fn assert_stands_in(site: &mut MemberSite, member: usize) {
+    site.wait_for_agents(member);
+    let check = site.ask(member, &["check", "pve-02"]);
     assert_eq!(check.status.code(), Some(3), "{}", text(&check));
-    let begun = site.asking_to_begin(living, "pve-02").output().unwrap();
+    let begun = site.asking_to_begin(member, "pve-02").output().unwrap();
     assert_eq!(begun.status.code(), Some(3), "{}", text(&begun));
-    assert_eq!(site.connected_agents(living), 0);
+
+    site.cluster.rack.stop_node("pve-03").unwrap();
+    site.cluster.forget_stopped_agents();
+    wait("the alert", || site.has_alert("corosync-node-left"));
 
     site.postgres.run("start 1").unwrap();
-    site.wait_for_go(living);
-    assert_eq!(site.owner(), living);
+    site.cluster.rack.start_node("pve-03").unwrap();
+    site.cluster.agents[2].start(&site.cluster.rack).unwrap();
+    site.wait_for_go(member);
+    assert_eq!(site.owner(), member);
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn member_stands_in_for_a_dead_owner_without_the_database() {
+    let mut site = MemberSite::build(2);
+    let dead = site.owner();
+    site.postgres.run("crash 1").unwrap();
+    site.kill(dead);
+    assert_stands_in(&mut site, 1 - dead);
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn member_that_starts_before_its_database_alerts() {
+    let mut site = MemberSite::build(2);
+    site.postgres.run("crash 1").unwrap();
+    site.kill(1);
+    site.restart(0, &collector_binary().unwrap());
+    assert_stands_in(&mut site, 0);
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn stand_in_does_not_miss_a_node_that_reports_elsewhere() {
+    let site = MemberSite::build(2);
+    let (owner, other) = (site.owner(), 1 - site.owner());
+    site.postgres.run("crash 1").unwrap();
+    site.cut_off("pve-01", owner);
+    wait("the stand-in", || site.connected_agents(other) == 1);
+
+    // A collector gives its agents two minutes to connect, and a silent one is sent after a third.
+    std::thread::sleep(Duration::from_secs(200));
+    let status = json(&site.ask(other, &["status", "--json"]));
+    let problems = status["clusters"][0]["problems"].as_array().unwrap();
+    for problem in problems {
+        assert_eq!(problem["severity"], "info", "{problem}");
+    }
+}
+
+#[test]
+#[ignore = "long: needs root"]
+fn restored_dump_undoes_no_revocation_and_is_reported() {
+    let site = MemberSite::build(2);
+    let tables = ["collector", "node", "certificate"];
+    for table in tables {
+        site.sql(&format!("CREATE TABLE dump_{table} AS TABLE {table}"));
+    }
+    let revoke = ["node", "revoke", "pve-03"];
+    site.member(0).command(&site.cluster.rack, &revoke).unwrap();
+
+    let restore = |table| format!("DELETE FROM {table}; INSERT INTO {table} TABLE dump_{table};");
+    site.sql(&tables.map(restore).concat());
+    wait("the revocation", || {
+        site.sql("SELECT standing FROM node WHERE name = 'pve-03'") == "revoked"
+    });
+    wait("the alert", || site.has_alert("collector-set-back"));
+}
+
+#[test]
+#[ignore = "long: alone: needs root"]
+fn members_upgrade_without_an_alert() {
+    let next = xtask::next_version::build()
+        .unwrap()
+        .join("quorate-collector");
+    let mut site = MemberSite::build(2);
+    site.wait_for_go(0);
+    let (last, first) = (site.owner(), 1 - site.owner());
+
+    // The agents are at the member that stays old, for longer than any wait of an alert about it.
+    site.restart(first, &next);
+    std::thread::sleep(Duration::from_secs(200));
+    assert_eq!(site.owner(), first);
+    site.wait_for_agents(first);
+    site.restart(last, &next);
+    site.wait_for_agents(last);
+
+    let mut alerts = Vec::from_iter(site.alerts().into_iter().map(|alert| alert.body));
+    // The site is built with a maintenance that is ended by force.
+    alerts.retain(|alert| alert["problem"]["rule"] != "maintenance-broken");
+    assert_eq!(alerts, Vec::<serde_json::Value>::new());
 }
 
 #[test]
@@ -177,25 +257,9 @@ fn member_keeps_revocations_without_cache_or_database() {
 #[ignore = "long: needs root"]
 fn unreachable_member_loses_control_of_its_cluster() {
     let site = MemberSite::build(2);
-    let (rack, owner) = (&site.cluster.rack, site.deciding());
-    let deaf = site.member(owner).station();
-    for node in rack.nodes() {
-        for link in 0..2 {
-            let route = [
-                "route",
-                "add",
-                "blackhole",
-                &rack.address(deaf, link).unwrap(),
-            ];
-            assert!(
-                rack.command(node, "ip")
-                    .unwrap()
-                    .args(route)
-                    .status()
-                    .unwrap()
-                    .success()
-            );
-        }
+    let owner = site.deciding();
+    for node in site.cluster.rack.nodes() {
+        site.cut_off(node, owner);
     }
     wait("the release", || site.owner() != owner);
     let released = Instant::now();

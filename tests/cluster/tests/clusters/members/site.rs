@@ -2,6 +2,7 @@
 //! docs/reference/collector.md.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
@@ -148,6 +149,25 @@ impl MemberSite {
     pub(super) fn kill(&mut self, number: usize) {
         let other = number.checked_sub(1).map(|other| &mut self.others[other]);
         other.unwrap_or(&mut self.cluster.collector).kill().unwrap();
+    }
+
+    /// Ends a member, and starts this program in its place.
+    pub(super) fn restart(&mut self, number: usize, program: &Path) {
+        let other = number.checked_sub(1).map(|other| &mut self.others[other]);
+        let member = other.unwrap_or(&mut self.cluster.collector);
+        member.end().unwrap();
+        member.run_program(&self.cluster.rack, program).unwrap();
+    }
+
+    /// Keeps a node from reaching a member, on both links.
+    pub(super) fn cut_off(&self, node: &str, member: usize) {
+        let rack = &self.cluster.rack;
+        for link in 0..2 {
+            let address = rack.address(self.member(member).station(), link).unwrap();
+            let mut route = rack.command(node, "ip").unwrap();
+            route.args(["route", "add", "blackhole", &address]);
+            assert!(route.status().unwrap().success());
+        }
     }
 
     pub(super) fn address(&self, member: usize) -> String {
