@@ -45,7 +45,7 @@ pub struct Deb {
     /// Optimise as for a release, which takes longer
     #[arg(long, conflicts_with = "debug")]
     release: bool,
-    /// Override the version in the changelog
+    /// The packages' version [default: the changelog's, with the commit unless --release is given]
     #[arg(long, value_name = "VERSION")]
     version: Option<String>,
     /// Test install, upgrade, removal and purge on Debian 12 and 13 (only 13 if built on 13)
@@ -109,7 +109,8 @@ pub fn run(args: &Deb) -> Result<()> {
     println!("{fits}");
     let out = Path::new(OUT);
     let built = programs::build(args.profile(), &out.join("work"))?;
-    let version = args.version.as_deref();
+    let of_commit = version_of_commit().filter(|_| !args.release);
+    let version = args.version.as_deref().or(of_commit.as_deref());
     let packed = pack(&built, version, out)?;
     let mut lines = packed.iter().map(ToString::to_string).collect::<Vec<_>>();
     lines.push(lintian(&packed)?);
@@ -141,6 +142,22 @@ pub fn run(args: &Deb) -> Result<()> {
         record::keep("deb", &args.command(), &result)?;
     }
     Ok(())
+}
+
+/// Returns a version that grows with each commit, so that `quorate install` upgrades to a later one. `None`
+/// outside a git repository. A shallow clone has no count of commits, but it has their time.
+fn version_of_commit() -> Option<String> {
+    let mut git = Command::new("git");
+    // Under sudo, the repository belongs to another user.
+    git.args(["-c", "safe.directory=*", "log", "-1", "--format=%cd.%h"]);
+    git.args(["--date=format-local:%Y%m%d%H%M%S"])
+        .env("TZ", "UTC");
+    let commit = shell::output(&mut git).ok()?;
+    Some(format!(
+        "{}+git{}",
+        env!("CARGO_PKG_VERSION"),
+        commit.trim()
+    ))
 }
 
 /// Packages the debug build into `out`.
