@@ -1,6 +1,6 @@
-//! Benchmarks of the model: evaluating all rules after a change, and simulating every failure. Each
-//! figure is the median of many runs and fails if it exceeds its limit. `cargo xtask bench` runs
-//! this and stores the result.
+//! Benchmarks of the model: evaluating all rules after a change, and simulating every failure. These are
+//! inner steps, so they have no limits, except for the time in which a collector can send no alert.
+//! `cargo xtask bench` runs this and stores the result.
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
@@ -14,6 +14,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark needs a clock")]
 
 use std::process::ExitCode;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use alerts::problem::{ProblemWatch, Problems};
@@ -30,19 +31,23 @@ use judge::forecast::Forecaster;
 use judge::rule;
 use judge::testing::{ClusterFixture, START_UNIX_MS, iface, name, value};
 
+const MAX_HELD_UP: Duration = Duration::from_millis(50);
+
 fn main() -> ExitCode {
     let figures = [
-        rules(8, Duration::from_micros(100)),
-        rules(32, Duration::from_millis(1)),
-        failures(Depth::Singles, 300, Duration::from_millis(2)),
-        failures(Depth::Pairs, 20, Duration::from_millis(200)),
-        with_guests("check of a node", Duration::from_millis(100), |fixture| {
+        rules("8 nodes", simulated("nodes = 8"), 2_000),
+        rules("32 nodes", simulated("nodes = 32"), 2_000),
+        // Three minutes, so that all periodic work is among the runs.
+        rules("32 nodes and 3,008 guests", cluster_with_guests(), 1_800),
+        failures(Depth::Singles, 300),
+        failures(Depth::Pairs, 20),
+        with_guests("diagnosis and check of a node", |fixture| {
             check(
                 fixture,
                 &Request::of_nodes([name("pve-03")], Action::Reboot),
             );
         }),
-        with_guests("check of a switch", Duration::from_millis(100), |fixture| {
+        with_guests("diagnosis and check of a switch", |fixture| {
             let elements = [Element::Switch("sw-a".to_owned())].into();
             check(
                 fixture,
@@ -52,8 +57,8 @@ fn main() -> ExitCode {
                 },
             );
         }),
-        verdict_alone(Duration::from_millis(100)),
-        with_guests("risks", Duration::from_secs(1), |fixture| {
+        verdict_alone(),
+        with_guests("risks", |fixture| {
             let scene = fixture.scene();
             let nodes = Vec::from_iter(scene.nodes());
             let mut what_if = scene.what_if().unwrap();
@@ -65,41 +70,48 @@ fn main() -> ExitCode {
         }),
     ];
 
-    println!("| | median | limit |\n| --- | --: | --: |");
-    let mut code = ExitCode::SUCCESS;
+    println!("| inner step | median | slowest |\n| --- | --: | --: |");
     for figure in &figures {
         println!("{figure}");
-        if figure.took > figure.limit {
-            eprintln!("over its limit: {}", figure.what);
-            code = ExitCode::FAILURE;
-        }
     }
-    code
+
+    let held_up = figures[2].took.slowest;
+    println!(
+        "\nThe rules hold up an alert of the large cluster for at most {held_up:.0?} (limit {MAX_HELD_UP:?})."
+    );
+    ExitCode::from(u8::from(held_up > MAX_HELD_UP))
 }
 
 struct Figure {
     what: String,
-    took: Duration,
-    limit: Duration,
+    took: Times,
+}
+
+struct Times {
+    median: Duration,
+    slowest: Duration,
 }
 
 impl std::fmt::Display for Figure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let [took, limit] = [self.took, self.limit].map(|time| time.as_secs_f64() * 1e3);
-        write!(f, "| {} | {took:.2} ms | {limit:.2} ms |", self.what)
+        let times = [self.took.median, self.took.slowest];
+        let [median, slowest] = times.map(|time| time.as_secs_f64() * 1e3);
+        write!(f, "| {} | {median:.2} ms | {slowest:.2} ms |", self.what)
     }
 }
 
-/// The median of the durations that `run` returns.
-fn median(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Duration {
+/// Summarises the durations that `run` returns.
+fn times(runs: usize, mut run: impl FnMut(usize) -> Duration) -> Times {
     let mut took: Vec<Duration> = (0..runs).map(&mut run).collect();
     took.sort_unstable();
-    took[runs / 2]
+    Times {
+        median: took[runs / 2],
+        slowest: took[runs - 1],
+    }
 }
 
 /// Toggles a port of one node. After each change, evaluates all rules and updates the problems.
-fn rules(nodes: u32, limit: Duration) -> Figure {
-    let mut fixture = simulated(&format!("nodes = {nodes}"));
+fn rules(cluster: &str, mut fixture: ClusterFixture, runs: usize) -> Figure {
     let node = name("pve-03");
     let up = seen(&fixture, &node);
     fixture.edit("pve-03", |report: &mut NodeReport| {
@@ -107,15 +119,16 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
     });
     let states = [up, seen(&fixture, &node)];
     let (mut watch, problems) = (ProblemWatch::default(), Problems::default());
-    let took = median(2_000, |run| {
+    let took = times(runs, |run| {
         fixture.now.mono_ms += 100;
         fixture.base.now.unix_ms += 100;
-        // Keep all nodes fresh: a silent node costs nothing to evaluate.
+        // Keep all nodes and facts fresh: a silent node costs nothing to evaluate.
+        let now_ms = fixture.base.now.mono_ms;
         for node in fixture.base.cluster.nodes.values_mut() {
-            std::sync::Arc::make_mut(node).seen.heard_at_ms = Some(fixture.base.now.mono_ms);
+            refresh(&mut Arc::make_mut(node).seen, now_ms);
         }
         let mut seen = states[run % 2].clone();
-        seen.heard_at_ms = Some(fixture.base.now.mono_ms);
+        refresh(&mut seen, now_ms);
         let begun = Instant::now();
         fixture.base.cluster.apply(&node, seen, fixture.base.now);
         let scene = fixture.scene();
@@ -126,9 +139,15 @@ fn rules(nodes: u32, limit: Duration) -> Figure {
         took
     });
     Figure {
-        what: format!("one change and all rules, {nodes} nodes"),
+        what: format!("one change and all rules, {cluster}"),
         took,
-        limit,
+    }
+}
+
+fn refresh(node: &mut NodeFacts, now_ms: u64) {
+    node.heard_at_ms = Some(now_ms);
+    for held in Arc::make_mut(&mut node.facts).values_mut() {
+        held.read_at_ms = now_ms.try_into().unwrap();
     }
 }
 
@@ -138,7 +157,7 @@ fn seen(fixture: &ClusterFixture, node: &NodeName) -> NodeFacts {
 
 /// Measures simulating every failure in a cluster of 32 nodes with four ports each. Two switches
 /// form an MLAG pair, and two more are declared in the configuration.
-fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
+fn failures(depth: Depth, runs: usize) -> Figure {
     let mut fixture = simulated("nodes = 32");
     fixture.edit_all(|_, report| {
         let links = value(&mut report.links);
@@ -153,7 +172,7 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     )
     .unwrap();
     let mut simulated = 0;
-    let took = median(runs, |_| {
+    let took = times(runs, |_| {
         let begun = Instant::now();
         let health = Health::of(&fixture.cluster, fixture.now, &fixture.thresholds, &site);
         let what_if = WhatIf::of(&health);
@@ -169,7 +188,6 @@ fn failures(depth: Depth, runs: usize, limit: Duration) -> Figure {
     Figure {
         what: format!("{simulated} {what} of 32 nodes, 4 switches and 128 ports"),
         took,
-        limit,
     }
 }
 
@@ -179,12 +197,12 @@ fn check(fixture: &ClusterFixture, request: &Request) {
 }
 
 /// Measures a check as the collector answers it: from the diagnosis that it already has.
-fn verdict_alone(limit: Duration) -> Figure {
+fn verdict_alone() -> Figure {
     let fixture = cluster_with_guests();
     let found = rule::findings(&fixture.scene());
     let request = Request::of_nodes([name("pve-03")], Action::Reboot);
 
-    let took = median(15, |_| {
+    let took = times(15, |_| {
         let begun = Instant::now();
         drop(check::check(&fixture.scene(), &found, &request));
         begun.elapsed()
@@ -192,7 +210,6 @@ fn verdict_alone(limit: Duration) -> Figure {
     Figure {
         what: "verdict on a node after the diagnosis, 32 nodes and 3,008 guests".to_owned(),
         took,
-        limit,
     }
 }
 
@@ -219,9 +236,9 @@ fn simulated(keys: &str) -> ClusterFixture {
 }
 
 /// Measures `ask` on [`cluster_with_guests`]. Each run includes building the graph.
-fn with_guests(what: &str, limit: Duration, ask: impl Fn(&ClusterFixture)) -> Figure {
+fn with_guests(what: &str, ask: impl Fn(&ClusterFixture)) -> Figure {
     let mut fixture = cluster_with_guests();
-    let took = median(15, |_| {
+    let took = times(15, |_| {
         fixture.cluster.cache = Cache::default();
         let begun = Instant::now();
         ask(&fixture);
@@ -230,6 +247,5 @@ fn with_guests(what: &str, limit: Duration, ask: impl Fn(&ClusterFixture)) -> Fi
     Figure {
         what: format!("{what}, 32 nodes and 3,008 guests"),
         took,
-        limit,
     }
 }

@@ -30,6 +30,8 @@ pub enum BenchPart {
     Page,
     /// Disk writes of a collector with three quiet nodes (64 min)
     Writes,
-    /// Latency of the rules, and of the answers to interactive commands
-    Commands,
+    /// Time from a command to its answer, with 32 nodes and 3,000 guests; a check fails above 100 ms (2 min)
+    Answers,
+    /// Time of the rules and simulations alone; fails if they can hold up an alert for 50 ms
+    Model,
 }

@@ -14,7 +14,7 @@ use super::cost::Meter;
 use super::simulated::{SimulatedFleet, count};
 
 const AGENTS: usize = 808;
-const MAX_MB: f64 = 500.0;
+const MAX_MB: f64 = 420.0;
 /// The limits for the processor are about twice the usual figures, because runs differ by up to 50 %.
 const MAX_CORES_QUIET: f64 = 0.19;
 const MAX_CORES_CHANGING: f64 = 0.44;

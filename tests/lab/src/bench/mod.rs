@@ -1,13 +1,14 @@
 //! `cargo xtask bench` compares Quorate's cost and speed with similar Debian packages. Each
 //! benchmark prints a table.
 
+mod answers;
 mod busy;
-mod commands;
 mod cost;
 mod detect;
 mod fleet;
 mod footprint;
 mod ingest;
+mod model;
 mod page;
 mod simulated;
 mod sink;
@@ -74,7 +75,8 @@ fn measure(part: BenchPart, args: &Bench) -> Result<Table> {
         BenchPart::Fleet => fleet::run(),
         BenchPart::Page => page::run(),
         BenchPart::Writes => writes::run(),
-        BenchPart::Commands => commands::run(),
+        BenchPart::Answers => answers::run(),
+        BenchPart::Model => model::run(),
     }
 }
 

@@ -11,7 +11,7 @@ use xtask::shell;
 
 use super::Table;
 
-const SIZE: SiteSize = SiteSize {
+pub(super) const SIZE: SiteSize = SiteSize {
     nodes: 32,
     min_guests: 3_000,
 };

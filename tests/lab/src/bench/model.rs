@@ -1,4 +1,4 @@
-//! The time that the model needs to answer the interactive commands.
+//! The time of the model's inner steps.
 
 use std::process::Stdio;
 
