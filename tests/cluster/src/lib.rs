@@ -30,6 +30,9 @@ pub mod python;
 mod rack;
 mod simulated;
 
+// Cargo.toml says why this is no dev-dependency.
+use expect_test as _;
+
 pub use agent::{Agent, give_cluster_id, is_agent_ready, write_pve_keys};
 pub use binary::{agent_binary, collector_binary, fleet_binary, terminal_binary};
 pub use browser::{Browser, Look};
