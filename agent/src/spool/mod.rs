@@ -76,6 +76,7 @@ pub enum SpoolItem {
 /// Which records the spool has. It is published, so that no connection waits for a disk that hangs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SpoolRange {
+    /// Random, and chosen when the spool is created. Record numbers are unique per id.
     pub id: [u8; 16],
     pub first: u64,
     pub next: u64,
@@ -422,12 +423,6 @@ impl Spool {
             self.segments.pop_front();
         }
         Ok(())
-    }
-
-    /// Returns the spool's id: 16 random bytes chosen at creation. Record numbers are unique per
-    /// id.
-    pub fn id(&self) -> [u8; 16] {
-        self.id
     }
 
     /// Returns the first stored record number, or the next number if the spool is empty.

@@ -72,8 +72,6 @@ pub(super) struct NodeState {
     openings: VecDeque<(u64, Vec<u8>)>,
     /// The time at which the stream last switched between running agents.
     pub(super) cloned_ms: Option<u64>,
-    /// The number of the agent's next event, if an event with that number is already stored.
-    reused_event: Option<u64>,
     #[serde(with = "super::recorded::authority")]
     pub(super) contests: Option<v1::Authority>,
     /// Whether this node names a rival collector that no other node confirms. This collector then
@@ -144,13 +142,6 @@ impl NodeState {
         if returns >= CLONE_TIMES || self.openings.len() == MAX_OPENINGS {
             self.cloned_ms = Some(now.mono_ms);
         }
-    }
-
-    /// Detects that the agent's event numbers went backwards. `kept_up_to` is the number of its
-    /// last persisted event when the stream opened.
-    pub(super) fn detect_reused_event_numbers(&mut self, greeting: &Greeting, kept_up_to: u64) {
-        let next = greeting.spool_next;
-        self.reused_event = (next <= kept_up_to).then_some(next);
     }
 
     pub(super) fn closed(&mut self) {
@@ -399,7 +390,6 @@ impl NodeState {
         let is_newer = self.version != version && is_newer(&self.version, version);
 
         AgentRecord {
-            reused_event: self.reused_event,
             lost_events: self.dropped.map_or(0, |dropped| dropped.events),
             is_unanswered: self.is_unanswered && is_connected,
             other_cluster_name: has_other_name.then(|| self.cluster_name.clone()),

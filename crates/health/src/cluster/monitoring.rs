@@ -26,8 +26,6 @@ pub struct Monitoring {
 /// What the collector has noticed about one agent. The default is a faultless one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AgentRecord {
-    /// The number of the agent's next event, if the collector already has an event with that number.
-    pub reused_event: Option<u64>,
     /// The number of events that the agent's spool has dropped since the agent started.
     pub lost_events: u64,
     /// Whether the agent's reports arrive, but it receives no answers.
@@ -48,7 +46,6 @@ pub struct AgentRecord {
 impl AgentRecord {
     pub(crate) fn has_fault(&self) -> bool {
         self.rival.is_some()
-            || self.reused_event.is_some()
             || self.is_unanswered
             || self.other_cluster_name.is_some()
             || !self.unreadable.is_empty()

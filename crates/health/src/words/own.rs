@@ -70,12 +70,6 @@ fn agent(node: &str, record: &AgentRecord) -> Words {
             format!("Make sure that only one collector runs, and check the agent on {node}."),
         ));
     }
-    if let Some(number) = record.reused_event {
-        troubles.push((
-            format!("it reuses event number {number}, so new events look like duplicates"),
-            format!("Upgrade the agent on {node}: it then starts a new spool by itself."),
-        ));
-    }
     if record.is_unanswered {
         troubles.push((
             String::from("it gets no answer from the collector"),

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use nix::sys::signal::Signal;
 use quorate_tests::{Hook, Journal, Reply, TIMEOUT, TestCluster, wait_until};
 
 use super::{ask, text};
@@ -45,6 +46,9 @@ fn assert_starts_new_spool(cluster: &TestCluster, why: &str) {
     let logged = agent.stderr.rest();
     assert_eq!(logged.matches(NEW_SPOOL).count(), 1, "{logged}");
     assert!(logged.contains(why), "{logged}");
+    // The next agent does not start while this one has its socket.
+    agent.signal(Signal::SIGKILL).unwrap();
+    agent.wait().unwrap();
 }
 
 #[test]
@@ -58,10 +62,12 @@ fn agent_replaces_an_old_damaged_or_foreign_spool() {
     cluster.agents[0].kill().unwrap();
     copy_dir(&spool, snapshot.path());
 
-    // The journal stays, so after the rollback the agent has as many events as the collector at once.
+    // The agent would read the journal's lines again, but these events are gone with the rollback.
     cluster.agents[0].start(&cluster.rack).unwrap();
-    log(&cluster, "after the snapshot");
-    wait_until_stored(&cluster, "after the snapshot");
+    for mtu in 1_401..=1_405 {
+        cluster.rack.set_mtu(NODE, 0, mtu).unwrap();
+        wait_until_stored(&cluster, &format!("MTU is {mtu}"));
+    }
     cluster.agents[0].kill().unwrap();
     copy_dir(snapshot.path(), &spool);
     assert_starts_new_spool(&cluster, "went back in time");

@@ -199,7 +199,6 @@ impl KeeperState {
         self.events.open_queue(stream, name, greeting.spool);
         let node = self.node_mut(name);
         node.contests = contests;
-        node.detect_reused_event_numbers(greeting, kept.up_to);
         node.opened(stream, greeting, now);
 
         self.check_authority(now);

@@ -901,19 +901,6 @@ fn acknowledgements_cover_missing_events_and_restart_with_a_new_spool() {
 }
 
 #[test]
-fn event_numbers_that_went_backwards_are_detected() {
-    let mut harness = KeeperHarness::new();
-    let stream = harness.open(hello("pve-01"));
-    harness.say(stream, events(1..=9));
-    let mut back = hello("pve-01");
-    back.spool_next = 5;
-    harness.open(back);
-    assert_eq!(harness.agent("pve-01").reused_event, Some(5));
-    harness.open(hello("pve-01"));
-    assert_eq!(harness.agent("pve-01").reused_event, None);
-}
-
-#[test]
 fn unwritable_ledger_stops_acknowledgements_but_not_facts() {
     let broken = Faults {
         unknown_lost: 1_000,

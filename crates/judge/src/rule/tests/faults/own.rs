@@ -51,7 +51,6 @@ fn state(fixture: &ClusterFixture, node: &str) -> State {
 #[test]
 fn all_faults_of_an_agent_are_one_finding() {
     let fixture = with_agent(AgentRecord {
-        reused_event: Some(5),
         lost_events: 12,
         is_unanswered: true,
         other_cluster_name: Some("lab".to_owned()),
