@@ -7,7 +7,7 @@ use std::io;
 use std::os::fd::AsFd;
 use std::os::unix::fs::DirEntryExt as _;
 use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use inotify::{Inotify, WatchMask};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
@@ -99,7 +99,7 @@ fn is_ready(fd: &PollFd<'_>) -> bool {
 }
 
 /// Returns the entries of all directories that can be read.
-fn entries(dirs: &[PathBuf]) -> impl Iterator<Item = DirEntry> {
+pub(crate) fn entries(dirs: &[PathBuf]) -> impl Iterator<Item = DirEntry> {
     dirs.iter()
         .filter_map(|dir| std::fs::read_dir(dir).ok())
         .flatten()
@@ -110,13 +110,6 @@ fn entries(dirs: &[PathBuf]) -> impl Iterator<Item = DirEntry> {
 pub(crate) fn file_names_and_inodes(dirs: &[PathBuf]) -> BTreeSet<(OsString, u64)> {
     entries(dirs)
         .map(|entry| (entry.file_name(), entry.ino()))
-        .collect()
-}
-
-/// Returns when each of the directories' files was last written.
-pub(crate) fn write_times(dirs: &[PathBuf]) -> BTreeSet<(PathBuf, SystemTime)> {
-    entries(dirs)
-        .filter_map(|file| Some((file.path(), file.metadata().ok()?.modified().ok()?)))
         .collect()
 }
 

@@ -1,8 +1,8 @@
 //! Follows the journal without losing or duplicating entries, even if the agent is restarted or
 //! killed.
 //!
-//! When the journal files change, `journalctl -o json` runs from the cursor of the last record in
-//! the spool. The journal library is not linked, because a process that maps a journal file dies of
+//! When the journal's [`contents`] change, `journalctl -o json` runs from the cursor of the last record
+//! in the spool. The journal library is not linked, because a process that maps a journal file dies of
 //! SIGBUS if the file is truncated or its disk fails. journalctl is not kept running, because that
 //! would cost several MiB.
 //!
@@ -18,6 +18,7 @@
 //! This module does not send the entries. It stores them in the spool, the agent's on-disk event
 //! queue.
 
+mod contents;
 mod cursor;
 mod history;
 mod memory;
@@ -26,25 +27,25 @@ mod reader;
 mod settings;
 mod storm;
 
-use std::collections::BTreeSet;
 use std::io::{self, PipeReader, PipeWriter};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::thread::{Builder, JoinHandle};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use facts::journal::{Journal, JournalEvent};
 use facts::parse::journal::{OneOrMany, attribute_volume, parse_line};
 use facts::report::reading::Reading;
 use facts::text::Unreadable;
 
-use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause, write_times};
+use crate::host::dir_watcher::{DirWatcher, WaitOutcome, pause};
 use crate::process::cost;
 use crate::process::lock::locked;
 use crate::source::journal::volume_name_file;
 use crate::spool::{RecordKind, Spool, SpoolItem};
 
+use contents::Contents;
 use memory::{JournalMemory, MAX_SHOWN};
 use reader::JournalReader;
 pub(crate) use settings::JournalSettings;
@@ -140,7 +141,7 @@ impl Follower {
     fn run(&mut self, on_event: &mut dyn FnMut(&JournalEvent)) {
         self.reader.read_history();
 
-        let mut failures = 0;
+        let (mut failures, mut contents) = (0, Contents::new());
         let (mut pace, mut last) = (pace::Pace::default(), Instant::now());
         let memory = self.reader.memory();
         loop {
@@ -149,7 +150,7 @@ impl Follower {
             // Clear pending notifications before the read. A later write is then either included in
             // this read or triggers the next one.
             self.changes.drain();
-            let written = write_times(&self.reader.dirs());
+            let earlier = std::mem::replace(&mut contents, contents::read(&self.reader.dirs()));
 
             let (began, cpu_before) = (Instant::now(), cost::cpu_time_spent());
             let (spacing, again) = match self.reader.read_new(on_event) {
@@ -170,27 +171,35 @@ impl Follower {
             if pause(&self.stop, spacing) == WaitOutcome::Stopped {
                 return;
             }
-            if !again && self.wait_until_read_is_due(&written) == WaitOutcome::Stopped {
+            // journald counts an entry before journalctl can find it by all its fields. So after a
+            // new entry, the next write is read too, whoever makes it.
+            let is_settled = contents == earlier;
+            if !again && self.wait_until_read_is_due(&contents, is_settled) == WaitOutcome::Stopped
+            {
                 return;
             }
         }
     }
 
-    /// Waits for a reason to run journalctl. `written` has the files' times before the last read.
-    fn wait_until_read_is_due(&self, written: &BTreeSet<(PathBuf, SystemTime)>) -> WaitOutcome {
+    /// Waits for a reason to run journalctl. `known` is from before the last read.
+    fn wait_until_read_is_due(&mut self, known: &Contents, is_settled: bool) -> WaitOutcome {
         // Entries without files mean that journalctl looks in other places than the agent.
-        let sees_files = !written.is_empty() || !self.reader.has_seen_entries();
-        let memory = self.reader.memory();
+        let sees_files = !known.is_empty() || !self.reader.has_seen_entries();
+        let (memory, dirs) = (self.reader.memory(), self.reader.dirs());
         loop {
             let max_wait = MAX_WAIT.min(self.reader.until_retry());
             let outcome = self.changes.wait(&self.stop, max_wait);
+            let may_skip = match outcome {
+                WaitOutcome::Changed => is_settled && !max_wait.is_zero(),
+                WaitOutcome::TimeOut => max_wait == MAX_WAIT,
+                WaitOutcome::Stopped => false,
+            };
 
-            // Files that nobody wrote to are not worth a run of journalctl.
+            self.changes.drain();
             let checked = Instant::now();
-            let is_current = outcome == WaitOutcome::TimeOut
-                && max_wait == MAX_WAIT
+            let is_current = may_skip
                 && sees_files
-                && *written == write_times(&self.reader.dirs())
+                && *known == contents::read(&dirs)
                 && locked(&memory).mark_current_at(checked);
             if !is_current {
                 return outcome;

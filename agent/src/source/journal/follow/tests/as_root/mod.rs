@@ -175,6 +175,27 @@ fn ignores_other_programs_and_classifies_known_lines() {
 
 #[test]
 #[ignore = "needs root"]
+fn lines_of_other_programs_leave_the_contents_as_they_are() {
+    let journald = Journald::start();
+    let dirs = journald.settings().dirs();
+    let expect_entries = |count| {
+        wait_for(
+            || match Vec::from_iter(contents::read(&dirs).into_values()) {
+                marks if marks == [contents::Mark::Entries(count)] => Ok(()),
+                marks => Err(format!("{marks:?}")),
+            },
+        );
+    };
+
+    journald.log_lines("corosync", &lines(1, 3));
+    expect_entries(3);
+    journald.log_lines("sshd", &lines(1, 100));
+    journald.log_lines("pmxcfs", &lines(1, 2));
+    expect_entries(5);
+}
+
+#[test]
+#[ignore = "needs root"]
 fn vacuumed_journal_is_reported_as_a_gap() {
     let mut journald = Journald::start();
     let dir = tempfile::tempdir().unwrap();
