@@ -35,8 +35,8 @@ pub(super) fn find<T>(
 }
 
 fn is_mounted_or_not_installed(root: &Path) -> bool {
-    if !root.join(SERVER).exists() {
-        return true;
-    }
-    fs::read_dir(root.join(MOUNT_POINT)).is_ok_and(|mut names| names.next().is_some())
+    // The kernel answers the first from its cache. A listing takes several requests to pmxcfs.
+    root.join(MOUNT_POINT).join(".version").exists()
+        || !root.join(SERVER).exists()
+        || fs::read_dir(root.join(MOUNT_POINT)).is_ok_and(|mut names| names.next().is_some())
 }
