@@ -9,6 +9,12 @@ use netlink_packet_route::link::{InfoBond, InfoBondPort, InfoBridge, InfoBridgeP
 
 use super::attribute::{Attribute, BadAttribute};
 
+/// A bridge and each of its ports have some forty attributes, and a guest with a firewall brings a
+/// bridge and three ports. So only these are parsed.
+const IFLA_BR_STP_STATE: u16 = 5;
+const IFLA_BR_VLAN_FILTERING: u16 = 7;
+const IFLA_BRPORT_STATE: u16 = 1;
+
 /// Parses one type-specific attribute of an interface of type `kind` into `link`.
 pub(super) fn parse_kind_attribute(
     link: &mut Link,
@@ -28,11 +34,13 @@ pub(super) fn parse_kind_attribute(
                 _ => {}
             }
         }
-        "bridge" => match InfoBridge::parse(whole)? {
-            InfoBridge::VlanFiltering(on) => link.vlan_filtering = Some(on),
-            InfoBridge::StpState(state) => link.stp = u32::from(state) != 0,
-            _ => {}
-        },
+        "bridge" if matches!(attribute.kind, IFLA_BR_STP_STATE | IFLA_BR_VLAN_FILTERING) => {
+            match InfoBridge::parse(whole)? {
+                InfoBridge::VlanFiltering(on) => link.vlan_filtering = Some(on),
+                InfoBridge::StpState(state) => link.stp = u32::from(state) != 0,
+                _ => {}
+            }
+        }
         "vlan" => {
             if let InfoVlan::Id(id) = InfoVlan::parse(whole)? {
                 link.vlan = Some(vlan_id(id)?);
@@ -63,7 +71,7 @@ pub(super) fn parse_port_attribute(
                 _ => {}
             }
         }
-        "bridge" => {
+        "bridge" if attribute.kind == IFLA_BRPORT_STATE => {
             if let InfoBridgePort::State(state) = InfoBridgePort::parse(whole)? {
                 link.bridge_port = Some(BridgePortState::from_word(&state.to_string()));
             }

@@ -70,6 +70,7 @@ pub(super) struct DumpRequest {
 
 const RTEXT_FILTER_VF: u32 = 1;
 const RTEXT_FILTER_BRVLAN_COMPRESSED: u32 = 4;
+const RTEXT_FILTER_SKIP_STATS: u32 = 8;
 /// Sizes of the kernel's `struct ifinfomsg`, `struct ifaddrmsg` and `struct ndmsg`.
 const LINK_BYTES: usize = 16;
 const ADDRESS_BYTES: usize = 8;
@@ -85,6 +86,11 @@ impl DumpRequest {
         port: 0,
         filter: Some(RTEXT_FILTER_VF),
         max_messages: usize::MAX,
+    };
+    /// The kernel adds up each counter of each link over all processors, unless it is told not to.
+    pub(super) const LINKS_WITHOUT_COUNTERS: Self = Self {
+        filter: Some(RTEXT_FILTER_SKIP_STATS),
+        ..Self::LINKS
     };
     pub(super) const ADDRESSES: Self = Self {
         what: "addresses",

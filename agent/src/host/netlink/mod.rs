@@ -108,10 +108,10 @@ pub(crate) fn links_named(names: &[String]) -> Option<Vec<Link>> {
     unread.into_messages().is_empty().then_some(links)
 }
 
-/// Returns all interfaces, also those of guests, without their addresses.
+/// Returns all interfaces, also those of guests, without their addresses and counters.
 pub(crate) fn links_with_guests() -> Result<Vec<Link>, NetlinkError> {
     let found = request_dump(
-        &DumpRequest::LINKS,
+        &DumpRequest::LINKS_WITHOUT_COUNTERS,
         link::LinkDump::with_guests,
         link::LinkDump::add_message,
     )?;
