@@ -17,7 +17,7 @@ use tokio::time::{self, timeout};
 use crate::daemon::hub::HubEvent;
 use crate::host::{Host, Timeouts};
 use crate::process::clock::boottime_ms;
-use crate::process::cost;
+use crate::process::{cost, tick};
 use crate::source::wakes::{Subscriber, Wakes};
 use crate::source::{Source, Wake, due_in, next_turn};
 
@@ -172,7 +172,7 @@ impl SourceLoop {
     async fn wait(&mut self, pause: Duration, rest: Duration) {
         let idle_since = time::Instant::now();
         tokio::select! {
-            () = time::sleep(pause) => {}
+            () = time::sleep_until(tick::after(pause)) => {}
             () = self.wakes.woken() => {
                 self.wait_until_wakes_stop().await;
                 // Skip the sleep if it is not needed, because even an expired timer takes up to a

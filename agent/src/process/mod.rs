@@ -8,3 +8,4 @@ pub(crate) mod lock;
 pub(crate) mod log;
 pub(crate) mod privilege;
 pub(crate) mod runtime;
+pub(crate) mod tick;

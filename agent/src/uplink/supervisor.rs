@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::sleep;
+use tokio::time::sleep_until;
 
 use super::context::UplinkContext;
 use super::link::CollectorLink;
 use crate::identity::enrolled::NodeEnrolment;
 use crate::process::lock::locked;
+use crate::process::tick;
 
 /// Interval between rereads of the enrolment files.
 const REREAD_INTERVAL: Duration = Duration::from_secs(10);
@@ -59,7 +60,7 @@ impl UplinkSupervisor {
             }
 
             tokio::select! {
-                () = sleep(REREAD_INTERVAL) => {}
+                () = sleep_until(tick::after(REREAD_INTERVAL)) => {}
                 () = self.shared.recheck.notified() => {}
             }
         }

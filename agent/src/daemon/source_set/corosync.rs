@@ -10,6 +10,7 @@ use tokio::time::{sleep, sleep_until};
 use super::{RETRY_DELAY, fact_event, fact_now};
 use crate::daemon::hub::HubEvent;
 use crate::host::Timeouts;
+use crate::process::tick::{self, TICK};
 use crate::source::Wake;
 use crate::source::corosync::library;
 use crate::source::wakes::Wakes;
@@ -43,8 +44,10 @@ pub(super) fn start(
 
     tokio::spawn(async move {
         loop {
+            // A healthy thread moves its deadline beyond each tick, and so causes no wake of its own.
+            let due = tick::after(TICK).min(supervisor.deadline().into());
             tokio::select! {
-                () = sleep_until(supervisor.deadline().into()) => {}
+                () = sleep_until(due) => {}
                 _ = subscriber.woken() => {
                     // Ignore errors: waking fails only if memory runs out, and the thread polls
                     // soon anyway.

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use facts::report::read_error::ReadError;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::sleep_until;
 
 use crate::host::{Host, Timeouts};
 use crate::process::clock::boottime_ms;
+use crate::process::tick;
 use crate::source::Wake;
 use crate::source::proxmox::pve_version::{CounterChecks, CounterValues, poll_changes};
 use crate::source::wakes::Wakes;
@@ -42,7 +43,7 @@ pub(super) async fn poll_counters(timeouts: Timeouts, wakes: Wakes, counter_chec
         }
 
         tokio::select! {
-            () = sleep(EVERY) => {}
+            () = sleep_until(tick::after(EVERY)) => {}
             () = counter_checks.wait_for_request() => {}
         }
     }

@@ -39,6 +39,7 @@ use crate::host::{Host, Timeouts};
 use crate::probe::network_test::Snapshot;
 use crate::process::cost::cpu_time_spent;
 use crate::process::lock::locked;
+use crate::process::tick;
 use crate::source::Wake;
 use crate::source::latest_facts::LatestFacts;
 use crate::source::wakes::{Subscriber, Wakes};
@@ -110,7 +111,7 @@ impl GuestPortWatcher {
             }
             let is_round = Instant::now() >= self.next_round;
             if is_round {
-                self.next_round = Instant::now() + ROUND;
+                self.next_round = tick::after(ROUND);
             }
 
             let state = Arc::clone(&self.state);
