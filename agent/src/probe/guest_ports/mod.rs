@@ -28,7 +28,7 @@ use facts::report::reading::Reading;
 use facts::report::{Fact, Facts as _, Family};
 use jiff::Timestamp;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use self::attachment::Wiring;
 use self::counter::{Addresses, Card, Connection, Request, Round};
@@ -66,6 +66,7 @@ pub(crate) struct GuestPortWatcher {
     state: Arc<Mutex<State>>,
     changes: Subscriber,
     next_round: Instant,
+    next_step: Instant,
 }
 
 impl GuestPortWatcher {
@@ -97,22 +98,30 @@ impl GuestPortWatcher {
             state: Arc::new(Mutex::new(state)),
             changes: wakes.listen(&[Wake::GuestPorts, Wake::Network, Wake::Ovs]),
             next_round: Instant::now(),
+            next_step: Instant::now(),
         }
     }
 
     /// Watches until there is something to report.
     pub(crate) async fn next(&mut self) -> Vec<Fact> {
         loop {
-            let has_changed = timeout_at(self.next_round, self.changes.woken())
+            let has_changed = timeout_at(self.next_step, self.changes.woken())
                 .await
                 .is_ok();
             if has_changed {
-                sleep(SETTLE).await;
+                // The reading below covers the changes meanwhile, so they need no second one.
+                let settled = Instant::now() + SETTLE;
+                while timeout_at(settled, self.changes.woken()).await.is_ok() {}
             }
             let is_round = Instant::now() >= self.next_round;
             if is_round {
                 self.next_round = tick::after(ROUND);
             }
+            // A guest counts as running only a moment after its interfaces have appeared.
+            self.next_step = match has_changed {
+                true => self.next_round.min(Instant::now() + SETTLE),
+                false => self.next_round,
+            };
 
             let state = Arc::clone(&self.state);
             let why = match spawn_blocking(move || locked(&state).step(has_changed, is_round)).await
