@@ -135,10 +135,14 @@ impl Counter {
         let until = Instant::now() + SETUP_TIME;
         let before = std::mem::replace(&mut self.totals, total_frames()?);
         let mut unused = std::mem::take(&mut self.watched);
-        if request.addresses != self.known {
-            self.known = request.addresses;
-            unused.retain(|card, sockets| sockets.attach(self.programs(*card)).is_ok());
-        }
+        let known = std::mem::replace(&mut self.known, request.addresses);
+        // The kernel compiles each filter, so only those that change are attached again.
+        let has_new_locals = known.locals != self.known.locals;
+        unused.retain(|card, sockets| {
+            let is_new =
+                has_new_locals || known.inner.get(&card.index) != self.known.inner.get(&card.index);
+            !is_new || sockets.attach(self.programs(*card)).is_ok()
+        });
         let cards = BTreeSet::from_iter(request.cards.values().map(|card| card.mac));
         self.admitted.retain(|card, _| cards.contains(card));
 

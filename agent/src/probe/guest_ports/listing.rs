@@ -91,7 +91,11 @@ pub(super) fn update_inner(
         learnt.sort_unstable();
         learnt.dedup();
         learnt.truncate(MAX_INNER);
-        inner.insert(index, learnt);
+        // An empty entry would count as a change.
+        match learnt.is_empty() {
+            true => inner.remove(&index),
+            false => inner.insert(index, learnt),
+        };
     }
     first
 }

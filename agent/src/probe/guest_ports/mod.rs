@@ -18,7 +18,7 @@ use facts::name::hardware_address::HardwareAddress;
 use facts::network::bridge::fnv1a;
 use facts::network::guest_ports::{Answers, Attachment, GuestPort, GuestPorts};
 use facts::network::guest_traffic::{
-    CardTraffic, GuestFirewall, GuestTraffic, MAX_ROUNDS, ROUND_MS,
+    CardTraffic, GuestFirewall, GuestTraffic, Heard, MAX_ROUNDS, ROUND_MS,
 };
 use facts::network::link::BridgePortState;
 use facts::parse::firewall;
@@ -60,6 +60,8 @@ const ROUNDS_PER_READING: u64 = 5 * ROUNDS_PER_MINUTE;
 const SETTLE: Duration = Duration::from_secs(1);
 /// The number of the node's and its guests' addresses that fit into a filter.
 const MAX_LOCALS: usize = 2_000;
+/// So many of them may be those of stopped guests. Each makes the filters longer.
+const MAX_STOPPED: usize = 100;
 
 #[derive(Debug)]
 pub(crate) struct GuestPortWatcher {
@@ -91,6 +93,7 @@ impl GuestPortWatcher {
             addresses: Addresses::default(),
             next_card: 0,
             next_listing: 0,
+            heard: BTreeMap::new(),
             not_forwarding: BTreeSet::new(),
             reported: None,
         };
@@ -161,6 +164,7 @@ struct State {
     /// The index of the card whose inner addresses are listed next, and the round of the next listing.
     next_card: u32,
     next_listing: u64,
+    heard: BTreeMap<IfaceName, Vec<Heard>>,
     not_forwarding: BTreeSet<IfaceName>,
     reported: Option<GuestPorts>,
 }
@@ -192,7 +196,7 @@ impl State {
         if is_old || has_changed || is_reconfigured || is_suspect {
             self.follow_wiring(&facts)?;
         }
-        if is_old || has_changed || is_reconfigured || is_due {
+        if is_round || is_due {
             self.follow_addresses(&facts, is_due);
         }
         if is_round {
@@ -238,6 +242,7 @@ impl State {
         let own = facts.known_links().iter().flat_map(|link| &link.mac);
         let mut locals = BTreeSet::from_iter(own.filter_map(bytes_of));
         locals.extend(self.configured.iter().filter_map(|(_, mac)| *mac));
+        locals.extend(stopped_addresses(facts.known_guests(), &self.heard).take(MAX_STOPPED));
         let inner = self.addresses.inner.values().flatten().copied();
         self.addresses.locals = locals.into_iter().chain(inner).take(MAX_LOCALS).collect();
     }
@@ -373,6 +378,7 @@ impl State {
         let before = cpu_time_spent();
         listing::add_bridges(&mut all, &Host::live(&self.timeouts), facts.known_links());
         let rest = cpu_time_spent().saturating_sub(before) * REST_PER_LISTING;
+        self.heard.clone_from(&all.heard);
 
         // Somebody who turns forwarding off on purpose has removed the NAT rule too.
         if all.not_forwarding != self.not_forwarding {
@@ -384,6 +390,26 @@ impl State {
         self.next_listing = self.round + rounds.clamp(ROUNDS_PER_LISTING, ROUNDS_PER_MINUTE);
         all
     }
+}
+
+/// Returns the addresses of stopped guests that can count as local ahead of their start. A new local
+/// address makes the kernel compile the filters of all cards again, which takes 0.3 s for 300.
+///
+/// A restored copy has the address of a guest that runs on another node, and whose answers must count.
+/// So the card's bridge must have been listed, and none may have heard the address.
+fn stopped_addresses<'a>(
+    guests: impl Iterator<Item = &'a Guest>,
+    heard: &BTreeMap<IfaceName, Vec<Heard>>,
+) -> impl Iterator<Item = Mac> {
+    guests
+        .filter(|guest| guest.running != Some(true))
+        .flat_map(|guest| {
+            guest
+                .plugged_cards()
+                .filter_map(|card| port_of(guest, card))
+        })
+        .filter_map(|(port, mac)| mac.filter(|_| heard.contains_key(&port.bridge)))
+        .filter(|mac| !heard.values().flatten().any(|it| it.contains(fnv1a(mac))))
 }
 
 fn known<T>(value: T) -> Reading<T> {

@@ -12,6 +12,7 @@ use socket2::{Domain, Socket, Type};
 
 use super::counter::{Addresses, Card, Counter, Request};
 use super::filter::Mac;
+use super::{Guest, GuestKind, Heard, IfaceName, fnv1a, stopped_addresses};
 
 const GUEST: Mac = [2, 0, 0, 1, 0, 0];
 const ROUTER: Mac = [2, 0, 0, 2, 0, 0];
@@ -265,4 +266,33 @@ fn busy_card_is_left_alone_between_samples() {
 fn watches_only_guests() {
     let mut lab = Lab::new();
     assert_eq!([lab.count("eth0"), lab.count("eth0")], [None, None]);
+}
+
+#[test]
+fn stopped_guest_is_local_unless_it_may_run_elsewhere() {
+    let kind = GuestKind::Machine;
+    let config =
+        facts::parse::guests::config::parse(&kind, "net0: virtio=02:00:00:01:00:00,bridge=vmbr0\n");
+    let guests = [Guest {
+        id: 1,
+        kind,
+        running: Some(false),
+        config: Some(config.value),
+    }];
+
+    for (bridge, station, expected) in [
+        ("vmbr0", ROUTER, &[GUEST][..]),
+        ("vmbr0", GUEST, &[]),
+        ("vmbr1", ROUTER, &[]),
+    ] {
+        let heard = Heard {
+            earlier: [fnv1a(&station)].into(),
+            ..Heard::default()
+        };
+        let heard = [(IfaceName::new(bridge).unwrap(), vec![heard])].into();
+        assert_eq!(
+            Vec::from_iter(stopped_addresses(guests.iter(), &heard)),
+            expected
+        );
+    }
 }
