@@ -6,6 +6,7 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::thread;
+use std::time::Instant;
 
 use inotify::{EventMask, Inotify, WatchDescriptor, WatchMask};
 use nix::errno::Errno;
@@ -81,9 +82,12 @@ pub(super) fn listen(wakes: Wakes, limits: Limits) -> io::Result<()> {
 /// Wakes the sources that each inotify event concerns. Returns only on an error.
 fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::Result<()> {
     let mut buffer = [0; BUFFER_BYTES];
-    let mut watched = Vec::new();
+    let (mut watched, mut watched_at) = (Vec::new(), None::<Instant>);
     loop {
-        watch_all(&inotify, &mut watched);
+        if watched_at.is_none_or(|at| at.elapsed().as_millis() >= RETRY_MS.into()) {
+            watch_all(&inotify, &mut watched);
+            watched_at = Some(Instant::now());
+        }
         match poll(
             &mut [PollFd::new(inotify.as_fd(), PollFlags::POLLIN)],
             RETRY_MS,
@@ -94,21 +98,36 @@ fn forward_events(mut inotify: Inotify, wakes: &Wakes, limits: &Limits) -> io::R
         }
 
         for event in inotify.read_events(&mut buffer)? {
+            let name = event.name.unwrap_or_default().to_string_lossy();
+            // pvestatd takes this lock every 10 s, and writes the lists only if a task has ended.
+            // The guests are still read then: nothing else shows so soon that a disk is gone.
+            if name == ".active.lock" {
+                wakes.wake(Wake::Guests);
+                continue;
+            }
+
             for (watch, wake) in &watched {
-                // The other files beside the list of updates change every minute.
-                let is_relevant =
-                    *wake != Wake::Updates || event.name.is_some_and(|name| name == "pkgupdates");
+                let is_relevant = match wake {
+                    // The other files beside the list of updates change every minute.
+                    Wake::Updates => name == "pkgupdates",
+                    // A list is written under another name first.
+                    Wake::Tasks => !name.contains(".tmp"),
+                    _ => true,
+                };
                 if *watch == event.wd && is_relevant {
                     wakes.wake(*wake);
+                    // A task creates none of the directories.
+                    watched_at = watched_at.filter(|_| *wake == Wake::Tasks);
                 }
             }
             // Other files in /etc change too often to read the boot files each time.
-            if event.name.is_some_and(|name| name == "fstab") {
+            if name == "fstab" {
                 wakes.wake(Wake::Boot);
             }
             if event.mask.contains(EventMask::Q_OVERFLOW) {
                 limits.hit("changes of files lost, and all looked at instead", 1);
                 wakes.wake_all();
+                watched_at = None;
             }
             if event.mask.contains(EventMask::IGNORED) {
                 watched.retain(|(watch, _)| *watch != event.wd);

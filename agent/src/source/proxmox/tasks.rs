@@ -29,8 +29,8 @@ pub(crate) const FILES: &[&str] = &[ACTIVE, INDEX, OLDER_INDEX];
 const MAX_INDEX_BYTES: u64 = 512 << 10;
 /// Number of bytes read from the start of a backup's log.
 const LOG_START_BYTES: u64 = 16 << 10;
-/// The interval between reads while a running backup has not logged its storage.
-const BACKUP_START_INTERVAL: Duration = Duration::from_secs(30);
+/// The interval between reads while a running task has not logged its target.
+const START_INTERVAL: Duration = Duration::from_secs(10);
 
 static BACKUP_CACHE: Mutex<BackupCache> = Mutex::new(BackupCache::new());
 
@@ -125,15 +125,17 @@ fn backup_storage(host: &Host, task: &Task) -> Option<String> {
     tasks::backs_up_to(&String::from_utf8_lossy(&start))
 }
 
-/// Returns a shorter interval while a running backup has not logged its storage, because writing
-/// the log does not wake this source.
+/// Returns a shorter interval while a backup or a migration has not logged its target, because
+/// writing the log does not wake this source.
 pub(crate) fn due_in(tasks: &Tasks) -> Option<Duration> {
     let is_waiting = tasks.running.iter().any(|running| {
-        running.task.kind == TaskKind::Backup
+        let has_target = running.task.kind == TaskKind::Backup || running.task.kind.is_migration();
+        has_target
             && running.alive == Some(true)
             && running.storage.is_none()
+            && running.to.is_none()
     });
-    is_waiting.then_some(BACKUP_START_INTERVAL)
+    is_waiting.then_some(START_INTERVAL)
 }
 
 /// Returns whether the task's process still exists with the same start time, or `None` if that is
@@ -290,7 +292,7 @@ mod tests {
             let tasks = reading.known().unwrap();
             (tasks.running[0].storage.clone(), due_in(tasks))
         };
-        assert_eq!(read(), (None, Some(BACKUP_START_INTERVAL)));
+        assert_eq!(read(), (None, Some(START_INTERVAL)));
         let log = "INFO: starting new backup job: vzdump 100 --storage nas\n";
         write(&format!("{LOGS}/0/{BACKUP}"), log);
         assert_eq!(read(), (Some("nas".to_owned()), None));
